@@ -8,6 +8,10 @@ pub mod add_offsets_to_txn_response;
 pub mod add_partitions_to_txn_request;
 /// `AddPartitionsToTxnResponse`, versions 0-5.
 pub mod add_partitions_to_txn_response;
+/// `AlterClientQuotasRequest`, versions 0-1.
+pub mod alter_client_quotas_request;
+/// `AlterClientQuotasResponse`, versions 0-1.
+pub mod alter_client_quotas_response;
 /// `AlterPartitionReassignmentsRequest`, versions 0-1.
 pub mod alter_partition_reassignments_request;
 /// `AlterPartitionReassignmentsResponse`, versions 0-1.
@@ -16,6 +20,10 @@ pub mod alter_partition_reassignments_response;
 pub mod alter_partition_request;
 /// `AlterPartitionResponse`, versions 2-3.
 pub mod alter_partition_response;
+/// `AlterUserScramCredentialsRequest`, versions 0.
+pub mod alter_user_scram_credentials_request;
+/// `AlterUserScramCredentialsResponse`, versions 0.
+pub mod alter_user_scram_credentials_response;
 pub(crate) mod api_key;
 /// `ApiVersionsRequest`, versions 0-5.
 pub mod api_versions_request;
@@ -65,6 +73,14 @@ pub mod consumer_protocol_subscription;
 pub mod controlled_shutdown_request;
 /// `ControlledShutdownResponse`, versions 0-3.
 pub mod controlled_shutdown_response;
+/// `CreateAclsRequest`, versions 1-3.
+pub mod create_acls_request;
+/// `CreateAclsResponse`, versions 1-3.
+pub mod create_acls_response;
+/// `CreateDelegationTokenRequest`, versions 1-3.
+pub mod create_delegation_token_request;
+/// `CreateDelegationTokenResponse`, versions 1-3.
+pub mod create_delegation_token_response;
 /// `CreatePartitionsRequest`, versions 0-3.
 pub mod create_partitions_request;
 /// `CreatePartitionsResponse`, versions 0-3.
@@ -73,6 +89,10 @@ pub mod create_partitions_response;
 pub mod create_topics_request;
 /// `CreateTopicsResponse`, versions 2-7.
 pub mod create_topics_response;
+/// `DeleteAclsRequest`, versions 1-3.
+pub mod delete_acls_request;
+/// `DeleteAclsResponse`, versions 1-3.
+pub mod delete_acls_response;
 /// `DeleteGroupsRequest`, versions 0-3.
 pub mod delete_groups_request;
 /// `DeleteGroupsResponse`, versions 0-3.
@@ -85,6 +105,14 @@ pub mod delete_records_response;
 pub mod delete_topics_request;
 /// `DeleteTopicsResponse`, versions 1-6.
 pub mod delete_topics_response;
+/// `DescribeAclsRequest`, versions 1-3.
+pub mod describe_acls_request;
+/// `DescribeAclsResponse`, versions 1-3.
+pub mod describe_acls_response;
+/// `DescribeClientQuotasRequest`, versions 0-1.
+pub mod describe_client_quotas_request;
+/// `DescribeClientQuotasResponse`, versions 0-1.
+pub mod describe_client_quotas_response;
 /// `DescribeClusterRequest`, versions 0-2.
 pub mod describe_cluster_request;
 /// `DescribeClusterResponse`, versions 0-2.
@@ -93,6 +121,10 @@ pub mod describe_cluster_response;
 pub mod describe_configs_request;
 /// `DescribeConfigsResponse`, versions 1-4.
 pub mod describe_configs_response;
+/// `DescribeDelegationTokenRequest`, versions 1-3.
+pub mod describe_delegation_token_request;
+/// `DescribeDelegationTokenResponse`, versions 1-3.
+pub mod describe_delegation_token_response;
 /// `DescribeGroupsRequest`, versions 0-6.
 pub mod describe_groups_request;
 /// `DescribeGroupsResponse`, versions 0-6.
@@ -109,6 +141,10 @@ pub mod describe_producers_response;
 pub mod describe_topic_partitions_request;
 /// `DescribeTopicPartitionsResponse`, versions 0.
 pub mod describe_topic_partitions_response;
+/// `DescribeUserScramCredentialsRequest`, versions 0.
+pub mod describe_user_scram_credentials_request;
+/// `DescribeUserScramCredentialsResponse`, versions 0.
+pub mod describe_user_scram_credentials_response;
 /// `ElectLeadersRequest`, versions 0-2.
 pub mod elect_leaders_request;
 /// `ElectLeadersResponse`, versions 0-2.
@@ -117,6 +153,10 @@ pub mod elect_leaders_response;
 pub mod end_txn_request;
 /// `EndTxnResponse`, versions 0-5.
 pub mod end_txn_response;
+/// `ExpireDelegationTokenRequest`, versions 1-2.
+pub mod expire_delegation_token_request;
+/// `ExpireDelegationTokenResponse`, versions 1-2.
+pub mod expire_delegation_token_response;
 /// `FetchRequest`, versions 4-18.
 pub mod fetch_request;
 /// `FetchResponse`, versions 4-18.
@@ -193,6 +233,10 @@ pub mod offset_for_leader_epoch_response;
 pub mod produce_request;
 /// `ProduceResponse`, versions 3-13.
 pub mod produce_response;
+/// `RenewDelegationTokenRequest`, versions 1-2.
+pub mod renew_delegation_token_request;
+/// `RenewDelegationTokenResponse`, versions 1-2.
+pub mod renew_delegation_token_response;
 /// `RequestHeader`, versions 1-2.
 pub mod request_header;
 /// `ResponseHeader`, versions 0-1.
@@ -235,6 +279,8 @@ pub use add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
     AddPartitionsToTxnTopicResult,
 };
+pub use alter_client_quotas_request::{AlterClientQuotasRequest, OpData};
+pub use alter_client_quotas_response::AlterClientQuotasResponse;
 pub use alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -243,6 +289,12 @@ pub use alter_partition_reassignments_response::{
 };
 pub use alter_partition_request::{AlterPartitionRequest, BrokerState};
 pub use alter_partition_response::AlterPartitionResponse;
+pub use alter_user_scram_credentials_request::{
+    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+pub use alter_user_scram_credentials_response::{
+    AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
+};
 pub use api_versions_request::ApiVersionsRequest;
 pub use api_versions_response::{ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 pub use consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
@@ -267,6 +319,10 @@ pub use consumer_protocol_assignment::ConsumerProtocolAssignment;
 pub use consumer_protocol_subscription::ConsumerProtocolSubscription;
 pub use controlled_shutdown_request::ControlledShutdownRequest;
 pub use controlled_shutdown_response::{ControlledShutdownResponse, RemainingPartition};
+pub use create_acls_request::{AclCreation, CreateAclsRequest};
+pub use create_acls_response::{AclCreationResult, CreateAclsResponse};
+pub use create_delegation_token_request::{CreatableRenewers, CreateDelegationTokenRequest};
+pub use create_delegation_token_response::CreateDelegationTokenResponse;
 pub use create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
@@ -275,6 +331,8 @@ pub use create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 pub use create_topics_response::{CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse};
+pub use delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+pub use delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse};
 pub use delete_groups_request::DeleteGroupsRequest;
 pub use delete_groups_response::{DeletableGroupResult, DeleteGroupsResponse};
 pub use delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
@@ -283,11 +341,19 @@ pub use delete_records_response::{
 };
 pub use delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 pub use delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
+pub use describe_acls_request::DescribeAclsRequest;
+pub use describe_acls_response::{AclDescription, DescribeAclsResource, DescribeAclsResponse};
+pub use describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
+pub use describe_client_quotas_response::{DescribeClientQuotasResponse, ValueData};
 pub use describe_cluster_request::DescribeClusterRequest;
 pub use describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
 pub use describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 pub use describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+pub use describe_delegation_token_request::{DescribeDelegationTokenOwner, DescribeDelegationTokenRequest};
+pub use describe_delegation_token_response::{
+    DescribeDelegationTokenResponse, DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
 pub use describe_groups_request::DescribeGroupsRequest;
 pub use describe_groups_response::{DescribeGroupsResponse, DescribedGroupMember};
@@ -304,10 +370,16 @@ pub use describe_topic_partitions_response::{
     DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 };
+pub use describe_user_scram_credentials_request::{DescribeUserScramCredentialsRequest, UserName};
+pub use describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
+};
 pub use elect_leaders_request::ElectLeadersRequest;
 pub use elect_leaders_response::{ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 pub use end_txn_request::EndTxnRequest;
 pub use end_txn_response::EndTxnResponse;
+pub use expire_delegation_token_request::ExpireDelegationTokenRequest;
+pub use expire_delegation_token_response::ExpireDelegationTokenResponse;
 pub use fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 pub use fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, SnapshotId};
 pub use find_coordinator_request::FindCoordinatorRequest;
@@ -375,6 +447,8 @@ pub use produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData
 pub use produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
+pub use renew_delegation_token_request::RenewDelegationTokenRequest;
+pub use renew_delegation_token_response::RenewDelegationTokenResponse;
 pub use request_header::RequestHeader;
 pub use response_header::ResponseHeader;
 pub use sasl_authenticate_request::SaslAuthenticateRequest;
@@ -414,10 +488,14 @@ macro_rules! for_each_message {
         (add_offsets_to_txn_response AddOffsetsToTxnResponse)
         (add_partitions_to_txn_request AddPartitionsToTxnRequest)
         (add_partitions_to_txn_response AddPartitionsToTxnResponse)
+        (alter_client_quotas_request AlterClientQuotasRequest)
+        (alter_client_quotas_response AlterClientQuotasResponse)
         (alter_partition_reassignments_request AlterPartitionReassignmentsRequest)
         (alter_partition_reassignments_response AlterPartitionReassignmentsResponse)
         (alter_partition_request AlterPartitionRequest)
         (alter_partition_response AlterPartitionResponse)
+        (alter_user_scram_credentials_request AlterUserScramCredentialsRequest)
+        (alter_user_scram_credentials_response AlterUserScramCredentialsResponse)
         (api_versions_request ApiVersionsRequest)
         (api_versions_response ApiVersionsResponse)
         (consumer_group_current_member_assignment_key ConsumerGroupCurrentMemberAssignmentKey)
@@ -442,20 +520,32 @@ macro_rules! for_each_message {
         (consumer_protocol_subscription ConsumerProtocolSubscription)
         (controlled_shutdown_request ControlledShutdownRequest)
         (controlled_shutdown_response ControlledShutdownResponse)
+        (create_acls_request CreateAclsRequest)
+        (create_acls_response CreateAclsResponse)
+        (create_delegation_token_request CreateDelegationTokenRequest)
+        (create_delegation_token_response CreateDelegationTokenResponse)
         (create_partitions_request CreatePartitionsRequest)
         (create_partitions_response CreatePartitionsResponse)
         (create_topics_request CreateTopicsRequest)
         (create_topics_response CreateTopicsResponse)
+        (delete_acls_request DeleteAclsRequest)
+        (delete_acls_response DeleteAclsResponse)
         (delete_groups_request DeleteGroupsRequest)
         (delete_groups_response DeleteGroupsResponse)
         (delete_records_request DeleteRecordsRequest)
         (delete_records_response DeleteRecordsResponse)
         (delete_topics_request DeleteTopicsRequest)
         (delete_topics_response DeleteTopicsResponse)
+        (describe_acls_request DescribeAclsRequest)
+        (describe_acls_response DescribeAclsResponse)
+        (describe_client_quotas_request DescribeClientQuotasRequest)
+        (describe_client_quotas_response DescribeClientQuotasResponse)
         (describe_cluster_request DescribeClusterRequest)
         (describe_cluster_response DescribeClusterResponse)
         (describe_configs_request DescribeConfigsRequest)
         (describe_configs_response DescribeConfigsResponse)
+        (describe_delegation_token_request DescribeDelegationTokenRequest)
+        (describe_delegation_token_response DescribeDelegationTokenResponse)
         (describe_groups_request DescribeGroupsRequest)
         (describe_groups_response DescribeGroupsResponse)
         (describe_log_dirs_request DescribeLogDirsRequest)
@@ -464,10 +554,14 @@ macro_rules! for_each_message {
         (describe_producers_response DescribeProducersResponse)
         (describe_topic_partitions_request DescribeTopicPartitionsRequest)
         (describe_topic_partitions_response DescribeTopicPartitionsResponse)
+        (describe_user_scram_credentials_request DescribeUserScramCredentialsRequest)
+        (describe_user_scram_credentials_response DescribeUserScramCredentialsResponse)
         (elect_leaders_request ElectLeadersRequest)
         (elect_leaders_response ElectLeadersResponse)
         (end_txn_request EndTxnRequest)
         (end_txn_response EndTxnResponse)
+        (expire_delegation_token_request ExpireDelegationTokenRequest)
+        (expire_delegation_token_response ExpireDelegationTokenResponse)
         (fetch_request FetchRequest)
         (fetch_response FetchResponse)
         (find_coordinator_request FindCoordinatorRequest)
@@ -506,6 +600,8 @@ macro_rules! for_each_message {
         (offset_for_leader_epoch_response OffsetForLeaderEpochResponse)
         (produce_request ProduceRequest)
         (produce_response ProduceResponse)
+        (renew_delegation_token_request RenewDelegationTokenRequest)
+        (renew_delegation_token_response RenewDelegationTokenResponse)
         (request_header RequestHeader)
         (response_header ResponseHeader)
         (sasl_authenticate_request SaslAuthenticateRequest)
@@ -533,25 +629,35 @@ macro_rules! for_each_request {
     ($callback:ident) => {
         $callback! { (AddOffsetsToTxn AddOffsetsToTxnRequest)
         (AddPartitionsToTxn AddPartitionsToTxnRequest)
+        (AlterClientQuotas AlterClientQuotasRequest)
         (AlterPartitionReassignments AlterPartitionReassignmentsRequest)
         (AlterPartition AlterPartitionRequest)
+        (AlterUserScramCredentials AlterUserScramCredentialsRequest)
         (ApiVersions ApiVersionsRequest)
         (ConsumerGroupDescribe ConsumerGroupDescribeRequest)
         (ConsumerGroupHeartbeat ConsumerGroupHeartbeatRequest)
         (ControlledShutdown ControlledShutdownRequest)
+        (CreateAcls CreateAclsRequest)
+        (CreateDelegationToken CreateDelegationTokenRequest)
         (CreatePartitions CreatePartitionsRequest)
         (CreateTopics CreateTopicsRequest)
+        (DeleteAcls DeleteAclsRequest)
         (DeleteGroups DeleteGroupsRequest)
         (DeleteRecords DeleteRecordsRequest)
         (DeleteTopics DeleteTopicsRequest)
+        (DescribeAcls DescribeAclsRequest)
+        (DescribeClientQuotas DescribeClientQuotasRequest)
         (DescribeCluster DescribeClusterRequest)
         (DescribeConfigs DescribeConfigsRequest)
+        (DescribeDelegationToken DescribeDelegationTokenRequest)
         (DescribeGroups DescribeGroupsRequest)
         (DescribeLogDirs DescribeLogDirsRequest)
         (DescribeProducers DescribeProducersRequest)
         (DescribeTopicPartitions DescribeTopicPartitionsRequest)
+        (DescribeUserScramCredentials DescribeUserScramCredentialsRequest)
         (ElectLeaders ElectLeadersRequest)
         (EndTxn EndTxnRequest)
+        (ExpireDelegationToken ExpireDelegationTokenRequest)
         (Fetch FetchRequest)
         (FindCoordinator FindCoordinatorRequest)
         (Heartbeat HeartbeatRequest)
@@ -569,6 +675,7 @@ macro_rules! for_each_request {
         (OffsetFetch OffsetFetchRequest)
         (OffsetForLeaderEpoch OffsetForLeaderEpochRequest)
         (Produce ProduceRequest)
+        (RenewDelegationToken RenewDelegationTokenRequest)
         (SaslAuthenticate SaslAuthenticateRequest)
         (SaslHandshake SaslHandshakeRequest)
         (StopReplica StopReplicaRequest)

@@ -128,6 +128,65 @@ impl Fill for messages::add_partitions_to_txn_response::AddPartitionsToTxnPartit
     }
 }
 
+impl Fill for messages::alter_client_quotas_request::AlterClientQuotasRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            entries: random
+                .vec(|random| messages::alter_client_quotas_request::EntryData::fill(random, version)),
+            validate_only: random.bool(),
+        }
+    }
+}
+
+impl Fill for messages::alter_client_quotas_request::EntryData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            entity: random
+                .vec(|random| messages::alter_client_quotas_request::EntityData::fill(random, version)),
+            ops: random.vec(|random| messages::alter_client_quotas_request::OpData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::alter_client_quotas_request::EntityData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { entity_type: random.string(), entity_name: random.option(|random| random.string()) }
+    }
+}
+
+impl Fill for messages::alter_client_quotas_request::OpData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { key: random.string(), value: random.int() as f64, remove: random.bool() }
+    }
+}
+
+impl Fill for messages::alter_client_quotas_response::AlterClientQuotasResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            entries: random
+                .vec(|random| messages::alter_client_quotas_response::EntryData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::alter_client_quotas_response::EntryData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            entity: random
+                .vec(|random| messages::alter_client_quotas_response::EntityData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::alter_client_quotas_response::EntityData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { entity_type: random.string(), entity_name: random.option(|random| random.string()) }
+    }
+}
+
 impl Fill for messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -272,6 +331,62 @@ impl Fill for messages::alter_partition_response::PartitionData {
             isr: random.vec(|random| random.int() as i32),
             leader_recovery_state: random.int() as i8,
             partition_epoch: random.int() as i32,
+        }
+    }
+}
+
+impl Fill for messages::alter_user_scram_credentials_request::AlterUserScramCredentialsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            deletions: random.vec(|random| {
+                messages::alter_user_scram_credentials_request::ScramCredentialDeletion::fill(random, version)
+            }),
+            upsertions: random.vec(|random| {
+                messages::alter_user_scram_credentials_request::ScramCredentialUpsertion::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_user_scram_credentials_request::ScramCredentialDeletion {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { name: random.string(), mechanism: random.int() as i8 }
+    }
+}
+
+impl Fill for messages::alter_user_scram_credentials_request::ScramCredentialUpsertion {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            name: random.string(),
+            mechanism: random.int() as i8,
+            iterations: random.int() as i32,
+            salt: Bytes::from(random.payload()),
+            salted_password: Bytes::from(random.payload()),
+        }
+    }
+}
+
+impl Fill for messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            results: random.vec(|random| {
+                messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            user: random.string(),
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
         }
     }
 }
@@ -711,6 +826,92 @@ impl Fill for messages::controlled_shutdown_response::RemainingPartition {
     }
 }
 
+impl Fill for messages::create_acls_request::CreateAclsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            creations: random.vec(|random| messages::create_acls_request::AclCreation::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::create_acls_request::AclCreation {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            resource_type: random.int() as i8,
+            resource_name: random.string(),
+            resource_pattern_type: random.int() as i8,
+            principal: random.string(),
+            host: random.string(),
+            operation: random.int() as i8,
+            permission_type: random.int() as i8,
+        }
+    }
+}
+
+impl Fill for messages::create_acls_response::CreateAclsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            results: random
+                .vec(|random| messages::create_acls_response::AclCreationResult::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::create_acls_response::AclCreationResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::create_delegation_token_request::CreateDelegationTokenRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            owner_principal_type: if version == 3 {
+                random.option(|random| random.string())
+            } else {
+                Some(String::new())
+            },
+            owner_principal_name: if version == 3 {
+                random.option(|random| random.string())
+            } else {
+                Some(String::new())
+            },
+            renewers: random.vec(|random| {
+                messages::create_delegation_token_request::CreatableRenewers::fill(random, version)
+            }),
+            max_lifetime_ms: random.int(),
+        }
+    }
+}
+
+impl Fill for messages::create_delegation_token_request::CreatableRenewers {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { principal_type: random.string(), principal_name: random.string() }
+    }
+}
+
+impl Fill for messages::create_delegation_token_response::CreateDelegationTokenResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            principal_type: random.string(),
+            principal_name: random.string(),
+            token_requester_principal_type: if version == 3 { random.string() } else { String::new() },
+            token_requester_principal_name: if version == 3 { random.string() } else { String::new() },
+            issue_timestamp_ms: random.int(),
+            expiry_timestamp_ms: random.int(),
+            max_timestamp_ms: random.int(),
+            token_id: random.string(),
+            hmac: Bytes::from(random.payload()),
+            throttle_time_ms: random.int() as i32,
+        }
+    }
+}
+
 impl Fill for messages::create_partitions_request::CreatePartitionsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -851,6 +1052,66 @@ impl Fill for messages::create_topics_response::CreatableTopicConfigs {
     }
 }
 
+impl Fill for messages::delete_acls_request::DeleteAclsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            filters: random
+                .vec(|random| messages::delete_acls_request::DeleteAclsFilter::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::delete_acls_request::DeleteAclsFilter {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            resource_type_filter: random.int() as i8,
+            resource_name_filter: random.option(|random| random.string()),
+            pattern_type_filter: random.int() as i8,
+            principal_filter: random.option(|random| random.string()),
+            host_filter: random.option(|random| random.string()),
+            operation: random.int() as i8,
+            permission_type: random.int() as i8,
+        }
+    }
+}
+
+impl Fill for messages::delete_acls_response::DeleteAclsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            filter_results: random
+                .vec(|random| messages::delete_acls_response::DeleteAclsFilterResult::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::delete_acls_response::DeleteAclsFilterResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            matching_acls: random
+                .vec(|random| messages::delete_acls_response::DeleteAclsMatchingAcl::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::delete_acls_response::DeleteAclsMatchingAcl {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            resource_type: random.int() as i8,
+            resource_name: random.string(),
+            pattern_type: random.int() as i8,
+            principal: random.string(),
+            host: random.string(),
+            operation: random.int() as i8,
+            permission_type: random.int() as i8,
+        }
+    }
+}
+
 impl Fill for messages::delete_groups_request::DeleteGroupsRequest {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { groups_names: random.vec(|random| random.string()) }
@@ -977,6 +1238,112 @@ impl Fill for messages::delete_topics_response::DeletableTopicResult {
     }
 }
 
+impl Fill for messages::describe_acls_request::DescribeAclsRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            resource_type_filter: random.int() as i8,
+            resource_name_filter: random.option(|random| random.string()),
+            pattern_type_filter: random.int() as i8,
+            principal_filter: random.option(|random| random.string()),
+            host_filter: random.option(|random| random.string()),
+            operation: random.int() as i8,
+            permission_type: random.int() as i8,
+        }
+    }
+}
+
+impl Fill for messages::describe_acls_response::DescribeAclsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            resources: random
+                .vec(|random| messages::describe_acls_response::DescribeAclsResource::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_acls_response::DescribeAclsResource {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            resource_type: random.int() as i8,
+            resource_name: random.string(),
+            pattern_type: random.int() as i8,
+            acls: random
+                .vec(|random| messages::describe_acls_response::AclDescription::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_acls_response::AclDescription {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            principal: random.string(),
+            host: random.string(),
+            operation: random.int() as i8,
+            permission_type: random.int() as i8,
+        }
+    }
+}
+
+impl Fill for messages::describe_client_quotas_request::DescribeClientQuotasRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            components: random
+                .vec(|random| messages::describe_client_quotas_request::ComponentData::fill(random, version)),
+            strict: random.bool(),
+        }
+    }
+}
+
+impl Fill for messages::describe_client_quotas_request::ComponentData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            entity_type: random.string(),
+            match_type: random.int() as i8,
+            r#match: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::describe_client_quotas_response::DescribeClientQuotasResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            entries: random.option(|random| {
+                random
+                    .vec(|random| messages::describe_client_quotas_response::EntryData::fill(random, version))
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_client_quotas_response::EntryData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            entity: random
+                .vec(|random| messages::describe_client_quotas_response::EntityData::fill(random, version)),
+            values: random
+                .vec(|random| messages::describe_client_quotas_response::ValueData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_client_quotas_response::EntityData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { entity_type: random.string(), entity_name: random.option(|random| random.string()) }
+    }
+}
+
+impl Fill for messages::describe_client_quotas_response::ValueData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { key: random.string(), value: random.int() as f64 }
+    }
+}
+
 impl Fill for messages::describe_cluster_request::DescribeClusterRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -1091,6 +1458,65 @@ impl Fill for messages::describe_configs_response::DescribeConfigsSynonym {
             value: random.option(|random| random.string()),
             source: random.int() as i8,
         }
+    }
+}
+
+impl Fill for messages::describe_delegation_token_request::DescribeDelegationTokenRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            owners: random.option(|random| {
+                random.vec(|random| {
+                    messages::describe_delegation_token_request::DescribeDelegationTokenOwner::fill(
+                        random, version,
+                    )
+                })
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_delegation_token_request::DescribeDelegationTokenOwner {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { principal_type: random.string(), principal_name: random.string() }
+    }
+}
+
+impl Fill for messages::describe_delegation_token_response::DescribeDelegationTokenResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            tokens: random.vec(|random| {
+                messages::describe_delegation_token_response::DescribedDelegationToken::fill(random, version)
+            }),
+            throttle_time_ms: random.int() as i32,
+        }
+    }
+}
+
+impl Fill for messages::describe_delegation_token_response::DescribedDelegationToken {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            principal_type: random.string(),
+            principal_name: random.string(),
+            token_requester_principal_type: if version == 3 { random.string() } else { String::new() },
+            token_requester_principal_name: if version == 3 { random.string() } else { String::new() },
+            issue_timestamp: random.int(),
+            expiry_timestamp: random.int(),
+            max_timestamp: random.int(),
+            token_id: random.string(),
+            hmac: Bytes::from(random.payload()),
+            renewers: random.vec(|random| {
+                messages::describe_delegation_token_response::DescribedDelegationTokenRenewer::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_delegation_token_response::DescribedDelegationTokenRenewer {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { principal_type: random.string(), principal_name: random.string() }
     }
 }
 
@@ -1350,6 +1776,58 @@ impl Fill for messages::describe_topic_partitions_response::Cursor {
     }
 }
 
+impl Fill for messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            users: random.option(|random| {
+                random.vec(|random| {
+                    messages::describe_user_scram_credentials_request::UserName::fill(random, version)
+                })
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_user_scram_credentials_request::UserName {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { name: random.string() }
+    }
+}
+
+impl Fill for messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            results: random.vec(|random| {
+                messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            user: random.string(),
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            credential_infos: random.vec(|random| {
+                messages::describe_user_scram_credentials_response::CredentialInfo::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_user_scram_credentials_response::CredentialInfo {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { mechanism: random.int() as i8, iterations: random.int() as i32 }
+    }
+}
+
 impl Fill for messages::elect_leaders_request::ElectLeadersRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -1417,6 +1895,22 @@ impl Fill for messages::end_txn_response::EndTxnResponse {
             error_code: ErrorCode(random.int() as i16),
             producer_id: if version == 5 { random.int() } else { -1 },
             producer_epoch: if version == 5 { random.int() as i16 } else { -1 },
+        }
+    }
+}
+
+impl Fill for messages::expire_delegation_token_request::ExpireDelegationTokenRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { hmac: Bytes::from(random.payload()), expiry_time_period_ms: random.int() }
+    }
+}
+
+impl Fill for messages::expire_delegation_token_response::ExpireDelegationTokenResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            expiry_timestamp_ms: random.int(),
+            throttle_time_ms: random.int() as i32,
         }
     }
 }
@@ -2693,6 +3187,22 @@ impl Fill for messages::produce_response::NodeEndpoint {
             host: random.string(),
             port: random.int() as i32,
             rack: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::renew_delegation_token_request::RenewDelegationTokenRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { hmac: Bytes::from(random.payload()), renew_period_ms: random.int() }
+    }
+}
+
+impl Fill for messages::renew_delegation_token_response::RenewDelegationTokenResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            expiry_timestamp_ms: random.int(),
+            throttle_time_ms: random.int() as i32,
         }
     }
 }
