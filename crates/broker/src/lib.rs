@@ -50,6 +50,7 @@ mod kafka_apis;
 pub mod metadata_cache;
 mod network;
 mod node;
+mod principal;
 mod replica_manager;
 #[cfg(feature = "simulation")]
 #[doc(hidden)]

@@ -340,7 +340,12 @@ impl RequestEntry {
         listener: &Arc<str>,
         frame: Bytes,
     ) -> Result<Answering, String> {
-        let session = Arc::new(ConnectionSession { address: client, listener: listener.clone() });
+        // The streams of the simulation count as logged in.
+        let is_broker = !self.apis.node.config.is_for_clients(listener);
+        let session = Arc::new(ConnectionSession {
+            is_broker,
+            ..ConnectionSession::anonymous(client, listener.clone())
+        });
         match self.apis.handle(session, frame).await {
             Ok(Reply::Now(frame)) => Ok(Answering::Now(frame)),
             Ok(Reply::Later(later)) => {

@@ -11,13 +11,13 @@ use crate::tasks::blocking;
 impl RequestContext {
     /// Rejects a request between brokers that did not arrive on the inter-broker listener. A single broker has no such listener.
     pub(super) fn check_inter_broker(&self) -> Result<(), ErrorCode> {
-        let listener = self.node.config.inter_broker_listener_name.as_deref();
-        if listener == Some(&*self.session.listener) {
+        if self.session.is_broker {
             return Ok(());
         }
         tracing::warn!(
             peer = %self.session.address,
             listener = %self.session.listener,
+            user = self.session.principal.name(),
             api = self.api.name(),
             "rejected an inter-broker request that arrived on a client listener"
         );

@@ -142,7 +142,7 @@ pub(crate) fn is_served(api: ApiKey) -> bool {
 
 /// Handles the requests of one broker's clients (Kafka: `KafkaApis`).
 pub(crate) struct KafkaApis {
-    node: Arc<BrokerContext>,
+    pub(crate) node: Arc<BrokerContext>,
     large_requests: LargeRequests,
 }
 
@@ -205,7 +205,7 @@ impl RequestHandler for KafkaApis {
             return Box::pin(ready(api_versions::unsupported(&context)));
         }
         // Requests of other brokers never wait for clients' requests.
-        let is_large = self.node.config.is_for_clients(&context.session.listener)
+        let is_large = !context.session.is_broker
             && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
         let client_id = context.head.client_id.as_deref();
         let intercepted = self.node.faults.intercepts.intercept(self.node.config.node_id, row.api, client_id);

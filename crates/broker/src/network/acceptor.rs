@@ -110,7 +110,8 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
         tokio::select! {
             accepted = listener.socket.accept() => match accepted {
                 Ok((stream, address)) => {
-                    let session = Arc::new(ConnectionSession { address, listener: name.clone() });
+                    let anonymous = ConnectionSession::anonymous(address, name.clone());
+                    let session = Arc::new(ConnectionSession { is_broker: !listener.is_for_clients, ..anonymous });
                     admit(&shared, &mut connections, stream, session);
                 }
                 Err(error) => {

@@ -106,7 +106,7 @@ struct RequestMemory {
 
 impl Connection<'_> {
     fn log_end(&self, end: &Result<(), ConnectionEnd>) {
-        let ConnectionSession { address, listener } = &**self.session;
+        let ConnectionSession { address, listener, .. } = &**self.session;
         match end {
             Ok(()) | Err(ConnectionEnd::Gone) => tracing::debug!(peer = %address, "the connection has ended"),
             Err(ConnectionEnd::Fault(reason) | ConnectionEnd::Overdue(reason)) => {

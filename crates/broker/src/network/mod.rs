@@ -13,10 +13,10 @@ mod connection_quotas;
 mod inter_broker;
 mod peer_log;
 mod response_timeout;
+mod session;
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -31,6 +31,7 @@ use connection_quotas::ConnectionQuotas;
 pub(crate) use inter_broker::InterBrokerConnection;
 pub(crate) use peer_log::PeerLog;
 pub(crate) use response_timeout::ResponseTimeout;
+pub(crate) use session::ConnectionSession;
 
 /// The response to a request. `None` for a produce request with acks=0.
 pub(crate) type Answer = Result<Option<Frame>, CloseReason>;
@@ -69,21 +70,12 @@ pub(crate) trait RequestHandler: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<Reply, CloseReason>>;
 }
 
-/// The client of a connection.
-#[derive(Debug)]
-pub(crate) struct ConnectionSession {
-    /// The client's address.
-    pub(crate) address: SocketAddr,
-    /// The listener that the client connected to.
-    pub(crate) listener: Arc<str>,
-}
-
-/// ListenerContext by all connections of a listener.
+/// Shared by all connections of a listener.
 pub(crate) struct ListenerContext {
     handler: Arc<dyn RequestHandler>,
     config: SocketConfig,
     log: PeerLog,
-    /// ListenerContext by all listeners for clients.
+    /// Shared by all listeners for clients.
     request_memory: Arc<ClientMemory>,
     quotas: Arc<ConnectionQuotas>,
     gate: TaskGate,

@@ -87,7 +87,7 @@ impl Requests {
     async fn call<R: Request>(&self, version: i16, request: &R) -> R::Response {
         let frame = encode_request(request, version, 0, Some("test")).unwrap().to_bytes();
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let session = Arc::new(ConnectionSession { address, listener: DEFAULT_LISTENER.into() });
+        let session = Arc::new(ConnectionSession::anonymous(address, DEFAULT_LISTENER.into()));
         // The handler takes a frame without its length prefix, and returns one with the prefix.
         let answer = match self.0.handle(session, frame.slice(4..)).await.unwrap() {
             Reply::Now(answer) => answer,
