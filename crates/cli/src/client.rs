@@ -1,12 +1,14 @@
-//! The clients that the commands use, with their settings from the command line.
+//! The clients that the commands use. Their settings are the command's defaults, then those of `-F`, then those of `-X`.
 
 use std::time::Duration;
 
-use milena::{Admin, Consumer, ErrorKind, Producer};
+use milena::{Admin, Consumer, ErrorKind, Producer, properties::ClientKind};
 
 use crate::{
-    args::{Properties, Property},
+    Outcome,
+    args::{Global, Properties, Property},
     cluster::Cluster,
+    signals::Stop,
     silence::{self, Limit},
     usage_error,
 };
@@ -16,48 +18,63 @@ const API_TIMEOUT: &str = "default.api.timeout.ms";
 /// The default of max.block.ms and default.api.timeout.ms.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_BLOCK: &str = "max.block.ms";
+/// The refresh interval of watched metadata. Short, to show leader changes soon.
+const WATCHED_AGE: (&str, &str) = ("metadata.max.age.ms", "1000");
 /// How long a topic may be missing while it is read to its end, in milliseconds. This is longer than the restart of a
 /// broker.
-const MISSING_TOPIC_TIMEOUT: (&str, &str) = ("milena.missing.topic.timeout.ms", "10000");
+pub(crate) const MISSING_TOPIC_TIMEOUT: (&str, &str) = ("milena.missing.topic.timeout.ms", "10000");
+
+/// All settings of one client. Later ones override earlier ones.
+struct ClientSettings<'a>(Vec<(&'a str, &'a str)>);
+
+impl<'a> ClientSettings<'a> {
+    fn new(
+        cluster: &'a Cluster,
+        kind: ClientKind,
+        defaults: &[(&'a str, &'a str)],
+        overrides: &'a [Property],
+    ) -> Self {
+        let given = cluster.settings().of(kind).chain(overrides);
+        let mut all = vec![("bootstrap.servers", cluster.bootstrap())];
+        all.extend(defaults);
+        all.extend(given.map(|setting| (setting.key.as_str(), setting.value.as_str())));
+        Self(all)
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().copied()
+    }
+
+    fn limit(&self, setting: &'static str) -> Limit {
+        let millis =
+            self.0.iter().rfind(|(key, _)| *key == setting).and_then(|(_, value)| value.parse().ok());
+        Limit { time: millis.map_or(DEFAULT_TIMEOUT, Duration::from_millis), setting }
+    }
+}
 
 /// # Errors
 /// A setting is invalid.
-pub(crate) fn producer(cluster: &Cluster, settings: &[Property]) -> anyhow::Result<Producer> {
-    let mut builder = Producer::builder(cluster.bootstrap());
-    let mut limit = Limit { time: DEFAULT_TIMEOUT, setting: MAX_BLOCK };
-    for property in settings {
-        builder = builder.set(&property.key, &property.value);
-        if let (MAX_BLOCK, Ok(millis)) = (property.key.as_str(), property.value.parse()) {
-            limit.time = Duration::from_millis(millis);
-        }
-    }
-    let producer = builder.build().map_err(usage)?;
-    silence::report_silence(cluster, producer.metadata(), Some(limit));
+pub(crate) fn producer(
+    cluster: &Cluster,
+    defaults: &[(&str, &str)],
+    overrides: &[Property],
+) -> anyhow::Result<Producer> {
+    let settings = ClientSettings::new(cluster, ClientKind::Producer, defaults, overrides);
+    let producer = Producer::from_properties(settings.pairs()).build().map_err(usage)?;
+    silence::report_silence(cluster, producer.metadata(), Some(settings.limit(MAX_BLOCK)));
     Ok(producer)
 }
 
-/// Creates a consumer. If its topic is deleted, it waits until the topic is created again, unless
-/// `exits_at_end`.
-///
 /// # Errors
 /// A setting is invalid.
 pub(crate) fn consumer(
     cluster: &Cluster,
-    Properties { properties }: &Properties,
-    exits_at_end: bool,
+    defaults: &[(&str, &str)],
+    overrides: &[Property],
 ) -> anyhow::Result<Consumer> {
-    let mut builder = Consumer::builder(cluster.bootstrap());
-    if exits_at_end {
-        let (key, value) = MISSING_TOPIC_TIMEOUT;
-        builder = builder.set(key, value);
-    }
-    let mut limit = Limit { time: DEFAULT_TIMEOUT, setting: API_TIMEOUT };
-    for property in properties {
-        limit.time = timeout(property)?.unwrap_or(limit.time);
-        builder = builder.set(&property.key, &property.value);
-    }
-    let consumer = builder.build().map_err(usage)?;
-    silence::report_silence(cluster, consumer.metadata(), Some(limit));
+    let settings = ClientSettings::new(cluster, ClientKind::Consumer, defaults, overrides);
+    let consumer = Consumer::from_properties(settings.pairs()).build().map_err(usage)?;
+    silence::report_silence(cluster, consumer.metadata(), Some(settings.limit(API_TIMEOUT)));
     Ok(consumer)
 }
 
@@ -74,37 +91,44 @@ pub(crate) enum Scope {
 
 /// # Errors
 /// A setting is invalid.
-pub(crate) fn admin(
-    cluster: &Cluster,
-    Properties { properties }: &Properties,
-    scope: Scope,
-) -> anyhow::Result<Admin> {
-    let mut builder = Admin::builder(cluster.bootstrap());
+pub(crate) fn admin(cluster: &Cluster, overrides: &[Property], scope: Scope) -> anyhow::Result<Admin> {
+    let defaults = (scope == Scope::Watched).then_some(WATCHED_AGE);
+    let settings = ClientSettings::new(cluster, ClientKind::Admin, defaults.as_slice(), overrides);
+    let mut builder = Admin::from_properties(settings.pairs());
     if scope != Scope::Requests {
         builder = builder.all_topics();
     }
-    let mut limit = Limit { time: DEFAULT_TIMEOUT, setting: API_TIMEOUT };
-    for property in properties {
-        limit.time = timeout(property)?.unwrap_or(limit.time);
-        builder = builder.set(&property.key, &property.value);
-    }
     let admin = builder.build().map_err(usage)?;
-    silence::report_silence(cluster, admin.metadata(), (scope != Scope::Watched).then_some(limit));
+    let limit = (scope != Scope::Watched).then(|| settings.limit(API_TIMEOUT));
+    silence::report_silence(cluster, admin.metadata(), limit);
     Ok(admin)
 }
 
-/// Returns the timeout of a call, if the property sets it.
+/// Returns the timeout of a call of an admin client.
+pub(crate) fn api_timeout(cluster: &Cluster, overrides: &[Property]) -> Duration {
+    ClientSettings::new(cluster, ClientKind::Admin, &[], overrides).limit(API_TIMEOUT).time
+}
+
+/// Runs a command with an admin client, until it ends or the user stops it.
 ///
 /// # Errors
-/// The value is not a number of milliseconds.
-pub(crate) fn timeout(property: &Property) -> anyhow::Result<Option<Duration>> {
-    let Property { key, value } = property;
-    if key != API_TIMEOUT {
-        return Ok(None);
-    }
-    let millis = value.parse().ok().filter(|millis: &u64| *millis > 0 && *millis <= 86_400_000);
-    let expected = || usage_error(format!("`{key}={value}`: expected a number of milliseconds, up to a day"));
-    Ok(Some(Duration::from_millis(millis.ok_or_else(expected)?)))
+/// The error of the command, of a setting or of the embedded broker.
+pub(crate) async fn with_admin(
+    global: &Global,
+    Properties { properties }: &Properties,
+    command: impl AsyncFnOnce(&Admin) -> anyhow::Result<Outcome>,
+) -> anyhow::Result<Outcome> {
+    let stop = Stop::listen()?;
+    Cluster::with(global, async |cluster| {
+        let admin = admin(cluster, properties, Scope::Requests)?;
+        let outcome = tokio::select! {
+            outcome = command(&admin) => outcome,
+            () = stop.asked(1) => Ok(Outcome::Interrupted),
+        };
+        admin.close().await;
+        outcome
+    })
+    .await
 }
 
 fn usage(error: milena::Error) -> anyhow::Error {

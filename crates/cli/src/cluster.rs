@@ -14,7 +14,7 @@ use milena_broker::{
 };
 use tokio::{sync::Mutex, task::JoinHandle, time::sleep};
 
-use crate::args::Global;
+use crate::{args::Global, settings::SettingsFile};
 
 /// How often to check whether the command that runs the embedded broker still runs.
 const LOOK: Duration = Duration::from_millis(100);
@@ -25,6 +25,7 @@ const LENT_FILE: &str = "milena-command";
 #[derive(Debug)]
 pub(crate) struct Cluster {
     bootstrap: String,
+    settings: SettingsFile,
     origin: Origin,
     /// The embedded broker, if this process runs it. This may change when the process that ran it has ended.
     own: Own,
@@ -47,15 +48,31 @@ impl Cluster {
     /// # Errors
     /// The data directory cannot be used, or its broker does not start.
     pub(crate) async fn connect(global: &Global) -> anyhow::Result<Self> {
+        let settings = global.settings.clone();
         match global.bootstrap() {
             Some(list) => Ok(Self {
                 bootstrap: list.to_owned(),
+                settings,
                 origin: Origin::Remote,
                 own: Own::default(),
                 successor: None,
             }),
-            None => Self::embedded(&global.data).await,
+            None => Self::embedded(&global.data, settings).await,
         }
+    }
+
+    /// Connects, runs a command, and closes the cluster also if the command has failed.
+    ///
+    /// # Errors
+    /// The first error of these steps.
+    pub(crate) async fn with<T>(
+        global: &Global,
+        command: impl AsyncFnOnce(&Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let cluster = Self::connect(global).await?;
+        let outcome = Box::pin(command(&cluster)).await;
+        let closed = cluster.close().await;
+        outcome.and_then(|outcome| closed.map(|()| outcome))
     }
 
     /// The message of a command that only reads, if there is nothing to read because the data directory is missing or empty. Such a command
@@ -71,12 +88,13 @@ impl Cluster {
         })
     }
 
-    async fn embedded(dir: &Path) -> anyhow::Result<Self> {
+    async fn embedded(dir: &Path, settings: SettingsFile) -> anyhow::Result<Self> {
         let found = start_or_join(dir).await?;
         let bootstrap = found.bootstrap();
         Ok(match found {
             StartedOrJoined::Started(broker) => Self {
                 bootstrap,
+                settings,
                 origin: Origin::Started { dir: dir.to_owned() },
                 own: Arc::new(Mutex::new(Some(broker))),
                 successor: None,
@@ -85,7 +103,7 @@ impl Cluster {
                 let own = Own::default();
                 let succeed = succeed(dir.to_owned(), bootstrap.clone(), Arc::clone(&own));
                 let origin = Origin::Joined { dir: dir.to_owned(), pid };
-                Self { bootstrap, origin, own, successor: Some(tokio::spawn(succeed)) }
+                Self { bootstrap, settings, origin, own, successor: Some(tokio::spawn(succeed)) }
             }
         })
     }
@@ -98,6 +116,11 @@ impl Cluster {
     /// The bootstrap list.
     pub(crate) fn bootstrap(&self) -> &str {
         &self.bootstrap
+    }
+
+    /// The settings of `-F`.
+    pub(crate) fn settings(&self) -> &SettingsFile {
+        &self.settings
     }
 
     /// Shuts the embedded broker down, if this process runs it. Close all clients first.

@@ -15,6 +15,7 @@ mod input;
 mod metadata_cmd;
 mod output;
 mod produce;
+mod settings;
 mod signals;
 mod silence;
 mod topics;
@@ -74,7 +75,8 @@ fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> anyhow::Result<Outcome> {
-    let Cli { global, command } = cli;
+    let Cli { mut global, command } = cli;
+    global.read_settings()?;
     match command {
         Command::Produce(args) => produce::run(&global, &args).await,
         Command::Consume(args) => consume::run(&global, &args).await,

@@ -11,49 +11,30 @@ use serde_json::{Value, json};
 
 use crate::{
     Outcome,
-    args::{Global, MetadataArgs, Property},
+    args::{Global, MetadataArgs},
     client::{self, Scope},
     cluster::Cluster,
     output::{Align, Sink, table},
     signals::Stop,
 };
 
-/// How long to wait for the first metadata response.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// The refresh interval for --watch. Short, to show leader changes soon.
-const WATCHED_AGE: (&str, &str) = ("metadata.max.age.ms", "1000");
 /// How often --watch checks for failed refreshes, which do not change the version.
 const LOOK: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
-    let mut patience = PATIENCE;
-    for property in &args.properties.properties {
-        patience = client::timeout(property)?.unwrap_or(patience);
-    }
-    let cluster = Cluster::connect(global).await?;
-    let mut settings = args.properties.clone();
-    if args.watch {
-        // Insert it first, so that the user's setting overrides it.
-        let (key, value) = WATCHED_AGE;
-        settings.properties.insert(0, Property { key: key.to_owned(), value: value.to_owned() });
-    }
-    let outcome =
-        match client::admin(&cluster, &settings, if args.watch { Scope::Watched } else { Scope::Shown }) {
-            Ok(admin) => {
-                let shown = tokio::select! {
-                    shown = show(&admin, args, patience) => shown,
-                    () = stop.asked(1) => Ok(()),
-                };
-                admin.close().await;
-                shown
-            }
-            Err(error) => Err(error),
+    let overrides = &args.properties.properties;
+    Cluster::with(global, async |cluster| {
+        let admin =
+            client::admin(cluster, overrides, if args.watch { Scope::Watched } else { Scope::Shown })?;
+        let shown = tokio::select! {
+            shown = show(&admin, args, client::api_timeout(cluster, overrides)) => shown,
+            () = stop.asked(1) => Ok(()),
         };
-    let closed = cluster.close().await;
-    outcome?;
-    closed?;
-    Ok(Outcome::Done)
+        admin.close().await;
+        shown.map(|()| Outcome::Done)
+    })
+    .await
 }
 
 async fn show(admin: &Admin, args: &MetadataArgs, patience: Duration) -> anyhow::Result<()> {

@@ -1,7 +1,5 @@
 //! `milena topics`: lists, creates, describes and deletes topics.
 
-use std::io::Write as _;
-
 use anyhow::Context as _;
 use milena::{Admin, ConfigEntry, NewTopic, PartitionDescription, TopicDescription};
 use serde_json::{Value, json};
@@ -9,12 +7,11 @@ use serde_json::{Value, json};
 use crate::{
     Outcome,
     args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand},
-    client::{self, Scope},
+    client,
     cluster::Cluster,
     in_one_line,
-    output::{Align, Sink, table},
+    output::{Align, print, print_lines, table},
     say,
-    signals::Stop,
 };
 
 pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Result<Outcome> {
@@ -22,28 +19,13 @@ pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Res
         say(&format!("there are no topics: {reason}"));
         return Ok(Outcome::Done);
     }
-    let stop = Stop::listen()?;
-    let cluster = Cluster::connect(global).await?;
     let properties = match command {
         TopicsCommand::List(args) => &args.properties,
         TopicsCommand::Create(args) => &args.properties,
         TopicsCommand::Describe(args) => &args.properties,
         TopicsCommand::Delete(args) => &args.properties,
     };
-    let outcome = match client::admin(&cluster, properties, Scope::Requests) {
-        Ok(admin) => tokio::select! {
-            outcome = carry_out(&admin, command) => {
-                admin.close().await;
-                outcome
-            }
-            () = stop.asked(1) => Ok(Outcome::Interrupted),
-        },
-        Err(error) => Err(error),
-    };
-    let closed = cluster.close().await;
-    let outcome = outcome?;
-    closed?;
-    Ok(outcome)
+    client::with_admin(global, properties, async |admin| carry_out(admin, command).await).await
 }
 
 async fn carry_out(admin: &Admin, command: &TopicsCommand) -> anyhow::Result<Outcome> {
@@ -209,18 +191,6 @@ fn description_as_json(topic: &TopicDescription, configs: &[ConfigEntry]) -> Val
 /// Formats ids as `1,2,3`.
 fn ids(nodes: &[i32]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
-}
-
-fn print(text: &str) -> anyhow::Result<Outcome> {
-    let mut out = Sink::stdout();
-    out.print(|out| out.write_all(text.as_bytes()))?;
-    out.flush()?;
-    Ok(Outcome::Done)
-}
-
-fn print_lines(objects: impl IntoIterator<Item = Value>) -> anyhow::Result<Outcome> {
-    let lines: Vec<String> = objects.into_iter().map(|object| format!("{object}\n")).collect();
-    print(&lines.concat())
 }
 
 #[cfg(test)]

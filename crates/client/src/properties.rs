@@ -2,7 +2,64 @@
 
 use std::{fs, path::Path};
 
+use milena_core::{
+    admin::AdminConfig,
+    config::{ConfigError, ProducerConfig},
+    consumer::{ConsumerConfig, group::GroupConfig},
+};
+
 use crate::error::{Error, ErrorKind, Fault, Result};
+
+/// A kind of client. Each kind has its own settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientKind {
+    /// [`Producer`](crate::Producer).
+    Producer,
+    /// [`Consumer`](crate::Consumer).
+    Consumer,
+    /// [`GroupConsumer`](crate::GroupConsumer).
+    GroupConsumer,
+    /// [`Admin`](crate::Admin).
+    Admin,
+}
+
+/// Returns the kinds of clients that have a setting. A builder refuses the settings of other kinds, so use this to split a shared file.
+///
+/// ```
+/// use milena::properties::{ClientKind, clients_of};
+///
+/// assert_eq!(clients_of("linger.ms")?, [ClientKind::Producer]);
+/// # Ok::<_, milena::Error>(())
+/// ```
+///
+/// # Errors
+/// No client has the setting. The text suggests a similar one, if there is one.
+pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
+    let (mut clients, mut errors) = (Vec::new(), Vec::new());
+    for (kind, outcome) in [
+        (ClientKind::Producer, ProducerConfig::default().set(key, "")),
+        (ClientKind::Consumer, ConsumerConfig::default().set(key, "")),
+        (ClientKind::GroupConsumer, GroupConfig::default().set(key, "")),
+        (ClientKind::Admin, AdminConfig::default().set(key, "")),
+    ] {
+        match outcome {
+            Err(
+                error @ (ConfigError::Unknown { .. }
+                | ConfigError::Unsupported { .. }
+                | ConfigError::Renamed { .. }
+                | ConfigError::OnlyLibrdkafka { .. }),
+            ) => errors.push(error),
+            _ => clients.push(kind),
+        }
+    }
+    let has_suggestion =
+        |error: &ConfigError| matches!(error, ConfigError::Unknown { suggestion: Some(_), .. });
+    match errors.into_iter().max_by_key(has_suggestion) {
+        Some(error) if clients.is_empty() => Err(error.into()),
+        _ => Ok(clients),
+    }
+}
 
 /// Reads a file such as `producer.properties`: the names and values of settings, in order.
 ///

@@ -16,6 +16,7 @@ use clap::{
 };
 
 pub(crate) use crate::incident::IncidentArgs;
+use crate::{in_one_line, settings::SettingsFile, usage_error};
 pub(crate) use broker::BrokerArgs;
 pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
 pub(crate) use consume::{ConsumeArgs, StartOffset};
@@ -29,6 +30,7 @@ Examples:
   milena produce -t quakes --json-key net earthquakes.jsonl     to the embedded broker in ./.milena
   milena consume -t quakes -e                                   reads the records again
   milena -b kafka1:9092,kafka2:9092 produce -t quakes FILE      to an existing cluster
+  milena -F client.properties topics list                       with the brokers and the login of a Java client
   milena broker --data /tmp/kafka --port 9092                   a broker for other programs
   milena broker --brokers 3                                     a cluster of three brokers; `milena cluster` can break and heal it
 
@@ -57,9 +59,16 @@ impl Cli {
     /// # Errors
     /// The command does not support one of the options.
     fn from_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let cli = Self::from_arg_matches(matches)?;
+        let mut cli = Self::from_arg_matches(matches)?;
         // A bootstrap list from the environment is ignored: it may be meant for other commands.
         let is_said = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
+        cli.global.is_bootstrap_explicit = is_said;
+        if cli.global.config_file.is_some()
+            && matches!(cli.command, Command::Broker(_) | Command::Cluster(_) | Command::Incident(_))
+        {
+            let message = "this command does not use the settings of a client: leave -F out\n";
+            return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
+        }
         let own = match cli.command {
             Command::Broker(_) => "`milena broker` starts brokers on a data directory (--data)",
             Command::Cluster(_) => "`milena cluster` controls the cluster on a data directory (--data)",
@@ -80,6 +89,16 @@ pub(crate) struct Global {
     /// The bootstrap list: some brokers of an existing cluster
     #[arg(short, long, global = true, env = "MILENA_BOOTSTRAP", value_name = "HOST:PORT,…")]
     bootstrap: Option<String>,
+    /// Whether `bootstrap` is from the command line. Only then it overrides bootstrap.servers of the file.
+    #[arg(skip)]
+    is_bootstrap_explicit: bool,
+    /// The properties file of a Java client, with brokers, TLS, login and other settings. -b and -X override it. Settings of other kinds of
+    /// clients are skipped. A value can refer to a secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
+    #[arg(short = 'F', long, alias = "command-config", global = true, value_name = "FILE")]
+    config_file: Option<PathBuf>,
+    /// The content of `config_file`.
+    #[arg(skip)]
+    pub(crate) settings: SettingsFile,
     /// The data directory of the embedded broker. Not used with a bootstrap list
     #[arg(long, global = true, env = "MILENA_DATA", default_value = "./.milena", value_name = "DIR")]
     pub(crate) data: PathBuf,
@@ -91,7 +110,19 @@ pub(crate) struct Global {
 impl Global {
     /// The bootstrap list. `None` if it is empty, for example because the environment variable is.
     pub(crate) fn bootstrap(&self) -> Option<&str> {
-        self.bootstrap.as_deref().filter(|list| !list.trim().is_empty())
+        let of_file = self.settings.bootstrap.as_deref().filter(|_| !self.is_bootstrap_explicit);
+        of_file.or(self.bootstrap.as_deref()).filter(|list| !list.trim().is_empty())
+    }
+
+    /// Reads the file of `-F`.
+    ///
+    /// # Errors
+    /// Like [`SettingsFile::read`].
+    pub(crate) fn read_settings(&mut self) -> anyhow::Result<()> {
+        if let Some(path) = &self.config_file {
+            self.settings = SettingsFile::read(path).map_err(|error| usage_error(in_one_line(&error)))?;
+        }
+        Ok(())
     }
 }
 

@@ -120,8 +120,7 @@ impl ProduceArgs {
     /// The producer's settings. Later ones override earlier ones.
     pub(crate) fn settings(&self) -> Vec<Property> {
         let codec = self.compression.and_then(|codec| codec.to_possible_value());
-        let compression = codec
-            .map(|codec| Property { key: "compression.type".to_owned(), value: codec.get_name().to_owned() });
+        let compression = codec.map(|codec| Property::new("compression.type", codec.get_name()));
         compression.into_iter().chain(self.properties.properties.iter().cloned()).collect()
     }
 }

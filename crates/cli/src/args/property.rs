@@ -1,14 +1,29 @@
 //! `-X key=value`.
 
-use std::str::FromStr;
+use std::{ffi::OsStr, fmt, str::FromStr};
 
-use clap::Args;
+use clap::{Arg, Args, Command, builder::TypedValueParser, error::ErrorKind};
+
+use crate::{in_one_line, settings::resolve};
 
 /// A setting with its Kafka name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Property {
     pub(crate) key: String,
     pub(crate) value: String,
+}
+
+impl Property {
+    pub(crate) fn new(key: &str, value: &str) -> Self {
+        Self { key: key.to_owned(), value: value.to_owned() }
+    }
+}
+
+impl fmt::Debug for Property {
+    /// The value may be a secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}=[hidden]", self.key)
+    }
 }
 
 impl FromStr for Property {
@@ -16,9 +31,7 @@ impl FromStr for Property {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
-            Some((key, value)) if !key.trim().is_empty() => {
-                Ok(Self { key: key.trim().to_owned(), value: value.trim().to_owned() })
-            }
+            Some((key, value)) if !key.trim().is_empty() => Ok(Self::new(key.trim(), value.trim())),
             _ => Err("expected key=value".to_owned()),
         }
     }
@@ -27,9 +40,24 @@ impl FromStr for Property {
 /// The option `-X`, which may be repeated.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Properties {
-    /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated, the last one counts
-    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = client_setting)]
+    /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated, the last one counts. Other users can see arguments,
+    /// so refer to a secret: -X 'sasl.password=${env:NAME}', or ${file:PATH}
+    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = ClientSettingParser)]
     pub(crate) properties: Vec<Property>,
+}
+
+/// Unlike clap's own parsers, this one does not repeat the argument in its errors. It may be a secret.
+#[derive(Clone)]
+struct ClientSettingParser;
+
+impl TypedValueParser for ClientSettingParser {
+    type Value = Property;
+
+    fn parse_ref(&self, command: &Command, _: Option<&Arg>, text: &OsStr) -> Result<Property, clap::Error> {
+        client_setting(&text.to_string_lossy()).map_err(|reason| {
+            clap::Error::raw(ErrorKind::InvalidValue, format!("invalid -X: {reason}\n")).with_cmd(command)
+        })
+    }
 }
 
 /// Parses a client setting. Brokers must be given with `-b`, because messages refer to it, and the command would start a broker without it.
@@ -38,7 +66,7 @@ fn client_setting(text: &str) -> Result<Property, String> {
     if property.key == "bootstrap.servers" {
         return Err(format!("name the brokers with -b: `-b {}`", property.value));
     }
-    Ok(property)
+    Ok(Property { value: resolve(&property.value).map_err(|error| in_one_line(&error))?, ..property })
 }
 
 #[cfg(test)]

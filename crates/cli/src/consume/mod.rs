@@ -25,19 +25,16 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         bail!("there is no topic {}: {reason}", args.topic);
     }
     let stop = Stop::listen()?;
-    let cluster = Cluster::connect(global).await?;
-    let outcome = match client::consumer(&cluster, &args.properties, args.exit_at_end) {
-        Ok(consumer) => tokio::select! {
+    Cluster::with(global, async |cluster| {
+        let defaults = args.exit_at_end.then_some(client::MISSING_TOPIC_TIMEOUT);
+        let consumer = client::consumer(cluster, defaults.as_slice(), &args.properties.properties)?;
+        tokio::select! {
             outcome = consume(consumer, args, format.as_ref()) => outcome,
             // A consumer that follows a topic usually ends with Ctrl-C.
             () = stop.asked(1) => Ok(Outcome::Done),
-        },
-        Err(error) => Err(error),
-    };
-    let closed = cluster.close().await;
-    let outcome = outcome?;
-    closed?;
-    Ok(outcome)
+        }
+    })
+    .await
 }
 
 async fn consume(

@@ -9,5 +9,5 @@ mod table;
 pub(crate) use escape::unescape;
 pub(crate) use format::Format;
 pub(crate) use json::write_record as write_json;
-pub(crate) use sink::Sink;
+pub(crate) use sink::{Sink, print, print_lines};
 pub(crate) use table::{Align, count, size, table};

@@ -2,6 +2,10 @@
 
 use std::io::{self, BufWriter, Stdout, Write};
 
+use serde_json::Value;
+
+use crate::Outcome;
+
 /// The size of the buffer.
 const BUFFER: usize = 256 << 10;
 
@@ -41,6 +45,20 @@ impl<W: Write> Sink<W> {
     pub(crate) fn flush(&mut self) -> anyhow::Result<bool> {
         still_read(self.out.flush())
     }
+}
+
+/// Prints the result of a command.
+pub(crate) fn print(text: &str) -> anyhow::Result<Outcome> {
+    let mut out = Sink::stdout();
+    out.print(|out| out.write_all(text.as_bytes()))?;
+    out.flush()?;
+    Ok(Outcome::Done)
+}
+
+/// Prints the result of a command, one JSON object per line.
+pub(crate) fn print_lines(objects: impl IntoIterator<Item = Value>) -> anyhow::Result<Outcome> {
+    let lines: Vec<String> = objects.into_iter().map(|object| format!("{object}\n")).collect();
+    print(&lines.concat())
 }
 
 fn still_read(outcome: io::Result<()>) -> anyhow::Result<bool> {

@@ -28,7 +28,7 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
         say("one record per line; Ctrl-D ends the input");
     }
     let started = Instant::now();
-    let outcome = match client::producer(&cluster, &args.settings()) {
+    let outcome = match client::producer(&cluster, &[], &args.settings()) {
         Ok(producer) => Pipeline::new(producer, args, Progress::new(&source), stop).run(source).await,
         Err(error) => Err(error),
     };

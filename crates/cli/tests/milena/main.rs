@@ -10,5 +10,6 @@ mod copy;
 mod incident;
 mod kcat;
 mod produce;
+mod settings;
 mod support;
 mod topics;

@@ -1,0 +1,158 @@
+//! The settings of the command's clients: a properties file (`-F`), and references to secrets in values.
+
+use std::{env, fs, path::Path};
+
+use anyhow::{Context as _, anyhow, bail};
+use milena::properties::{self, ClientKind};
+
+use crate::{args::Property, say};
+
+/// Ignoring a setting with such a prefix could make a connection less secure than the file asks for.
+const SECURITY_PREFIXES: [&str; 3] = ["security.", "ssl.", "sasl."];
+
+/// The properties file of a Java client. It may have settings of several kinds of clients.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SettingsFile {
+    /// bootstrap.servers.
+    pub(crate) bootstrap: Option<String>,
+    settings: Vec<(Property, Vec<ClientKind>)>,
+}
+
+impl SettingsFile {
+    /// Reads a file. Prints a warning for each setting that no client has, like Kafka's clients.
+    ///
+    /// # Errors
+    /// The file or a secret cannot be read, or a security setting is not supported.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let warn = |warning: String| say(&format!("{}: {warning}", path.display()));
+        Self::new(properties::read(path)?, warn).with_context(|| path.display().to_string())
+    }
+
+    fn new(pairs: Vec<(String, String)>, mut warn: impl FnMut(String)) -> anyhow::Result<Self> {
+        let mut file = Self::default();
+        for (number, (key, value)) in (1..).zip(pairs) {
+            // The command reads and writes bytes, and its config providers need no declaration.
+            if key.ends_with("serializer") || key.starts_with("config.providers") {
+                continue;
+            }
+            match properties::clients_of(&key) {
+                Ok(clients) => {
+                    let value = resolve(value.trim()).with_context(|| format!("`{key}`"))?;
+                    if key == "bootstrap.servers" {
+                        file.bootstrap = Some(value);
+                    } else {
+                        file.settings.push((Property { key, value }, clients));
+                    }
+                }
+                // The text may be a line of a private key or a password, so the warning must not repeat it.
+                Err(_) if !is_setting_name(&key) => {
+                    warn(format!(
+                        "ignored entry {number}: it is no setting; does the line before it lack a `\\`?"
+                    ));
+                }
+                Err(error) if SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) => bail!(error),
+                Err(error) => warn(format!("ignored: {error}")),
+            }
+        }
+        Ok(file)
+    }
+
+    /// Returns the settings that this kind of client has, in the order of the file.
+    pub(crate) fn of(&self, kind: ClientKind) -> impl Iterator<Item = &Property> {
+        self.settings.iter().filter(move |(_, clients)| clients.contains(&kind)).map(|(setting, _)| setting)
+    }
+}
+
+fn is_setting_name(key: &str) -> bool {
+    key.contains('.') && key.bytes().all(|byte| byte.is_ascii_lowercase() || b"._-".contains(&byte))
+}
+
+/// Replaces `${env:NAME}`, `${file:PATH}`, `${file:PATH:KEY}` and `${directory:DIR:FILE}` with the text that they refer to. Other text
+/// stays as it is. Kafka: `ConfigTransformer` (KIP-297), which lacks `${file:PATH}`.
+///
+/// # Errors
+/// The variable, the file or the key does not exist. The error has the reference, but no other part of the value.
+pub(crate) fn resolve(value: &str) -> anyhow::Result<String> {
+    let (mut resolved, mut rest) = (String::new(), value);
+    while let Some((before, start)) = rest.split_once("${")
+        && let Some((reference, after)) = start.split_once('}')
+    {
+        resolved.push_str(before);
+        match look_up(reference).with_context(|| format!("cannot resolve ${{{reference}}}"))? {
+            Some(text) => resolved.push_str(&text),
+            None => resolved.extend(["${", reference, "}"]),
+        }
+        rest = after;
+    }
+    resolved.push_str(rest);
+    Ok(resolved)
+}
+
+/// Returns `None` if the reference names no provider.
+fn look_up(reference: &str) -> anyhow::Result<Option<String>> {
+    let content =
+        |path: &Path| fs::read_to_string(path).map(|text| text.trim_end_matches(['\r', '\n']).to_owned());
+    let Some((provider, name)) = reference.split_once(':') else { return Ok(None) };
+    Ok(Some(match (provider, name.rsplit_once(':')) {
+        // The error of `env::var` can contain the value.
+        ("env", _) => env::var(name).map_err(|_| anyhow!("the variable is not set, or not UTF-8"))?,
+        ("file", Some((path, key))) => {
+            let entry = properties::read(path)?.into_iter().rfind(|(name, _)| name == key);
+            entry.context("the file has no such key")?.1
+        }
+        ("file", None) => content(Path::new(name))?,
+        ("directory", Some((dir, file))) => content(&Path::new(dir).join(file))?,
+        _ => return Ok(None),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> (anyhow::Result<SettingsFile>, Vec<String>) {
+        let mut warnings = Vec::new();
+        (SettingsFile::new(properties::parse(text), |warning| warnings.push(warning)), warnings)
+    }
+
+    #[test]
+    fn each_client_gets_only_its_settings() {
+        let (file, warnings) =
+            parse("client.id=c\nacks=all\nfetch.min.bytes=1\ngroup.id=g\nvalue.serializer=Avro");
+        let file = file.unwrap();
+        let keys = |kind| file.of(kind).map(|setting| setting.key.as_str()).collect::<Vec<_>>();
+        assert_eq!(keys(ClientKind::Producer), ["client.id", "acks"]);
+        assert_eq!(keys(ClientKind::Consumer), ["client.id", "fetch.min.bytes"]);
+        assert_eq!(keys(ClientKind::GroupConsumer), ["client.id", "fetch.min.bytes", "group.id"]);
+        assert_eq!(keys(ClientKind::Admin), ["client.id"]);
+        assert_eq!(warnings, [""; 0]);
+    }
+
+    #[test]
+    fn unknown_setting_is_an_error_only_for_security() {
+        assert_eq!(parse("schema.registry.url=x").1, ["ignored: unknown setting `schema.registry.url`"]);
+        assert!(parse("security.protocl=SSL").0.is_err());
+    }
+
+    #[test]
+    fn stray_line_of_a_secret_is_not_printed() {
+        let (file, warnings) = parse("client.id=MARKER\nMIIEvMARKER==");
+        assert_eq!(warnings.len(), 1);
+        assert!(!format!("{file:?}{warnings:?}").contains("MARKER"));
+    }
+
+    #[test]
+    fn values_come_from_files_and_the_environment() {
+        let temporary = tempfile::tempdir().unwrap();
+        fs::write(temporary.path().join("f"), "k=v\n").unwrap();
+        let dir = temporary.path().display();
+        let value = format!("${{file:{dir}/f}} ${{file:{dir}/f:k}} ${{directory:{dir}:f}} ${{a:b}} ${{");
+        assert_eq!(resolve(&value).unwrap(), "k=v v k=v ${a:b} ${");
+        assert_eq!(resolve("${env:PATH}").unwrap(), env::var("PATH").unwrap());
+        let error = resolve("MARKER${env:MILENA_UNSET}").unwrap_err();
+        assert_eq!(
+            format!("{error:#}"),
+            "cannot resolve ${env:MILENA_UNSET}: the variable is not set, or not UTF-8"
+        );
+    }
+}
