@@ -7,8 +7,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena_bench::contest::{Column, Contestant, in_turns, ratios, spreads};
+use milena_bench::wire::{self, Placement};
 use milena_bench::{Client, Does, Figures, Program};
-use milena_interop::{RealKafka, tools};
+use milena_interop::RealKafka;
 
 #[derive(Parser)]
 #[command(about = "Compares produce programs, in turns, against one real Kafka broker")]
@@ -17,6 +18,9 @@ struct Args {
     /// supported, because it prints other values
     #[arg(long, value_delimiter = ',', default_value = "milena,franz-go")]
     clients: Vec<Client>,
+    /// Another build of `ml`, for example from before a change
+    #[arg(long)]
+    against: Option<PathBuf>,
     /// The number of measured rounds
     #[arg(long, default_value_t = 5)]
     rounds: usize,
@@ -34,7 +38,7 @@ struct Args {
     rate: u64,
     /// The number of partitions of each topic
     #[arg(long, default_value_t = 6)]
-    topic_partitions: u32,
+    topic_partitions: i32,
     /// The number of records of a first run per client that is not measured. It warms up the broker's JVM
     #[arg(long, default_value_t = 1_000_000)]
     warm_up: u64,
@@ -68,6 +72,10 @@ fn main() -> Result<()> {
         let extra = if *client == Client::Milena { args.milena.clone() } else { Vec::new() };
         let program = client.program(Does::Produce, &args.peers)?;
         contestants.push(Contestant::new(name, Sends { program, extra }));
+    }
+    if let Some(against) = &args.against {
+        let sends = Sends { program: Program::new(against.clone()), extra: args.milena.clone() };
+        contestants.push(Contestant::new("milena, other build".to_owned(), sends));
     }
     let kafka = match args.bootstrap {
         Some(_) => None,
@@ -104,7 +112,7 @@ fn run(
     topic: &str,
     records: u64,
 ) -> Result<Figures> {
-    tools::create_topic(bootstrap, topic, args.topic_partitions, 1)?;
+    wire::create_topic(bootstrap, topic, &Placement::Any(args.topic_partitions, 1))?;
     let (count, size) = (records.to_string(), args.size.to_string());
     let (linger, rate) = (args.linger.to_string(), args.rate.to_string());
     let mut arguments =
@@ -117,7 +125,7 @@ fn run(
     let line = line.with_context(|| format!("{} printed no figures: {said}\n{errors}", contestant.name))?;
     let figures: Figures = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
     ensure!(figures.ok == records && figures.err == 0, "{} lost records: {line}\n{errors}", contestant.name);
-    tools::topics(bootstrap, &["--delete", "--topic", topic])?;
+    wire::delete_topic(bootstrap, topic)?;
     Ok(figures)
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena_bench::contest::{Column, Contestant, in_turns, ratios, spreads};
-use milena_bench::{Client, Does};
+use milena_bench::{Client, Does, Program};
 use milena_interop::{RealKafka, tools};
 use serde::Deserialize;
 
@@ -17,6 +17,9 @@ struct Args {
     /// The clients to run in turns. The ratios compare the first one with each other one
     #[arg(long, value_delimiter = ',', default_value = "milena,franz-go")]
     clients: Vec<Client>,
+    /// Another build of `consume`, for example from before a change
+    #[arg(long)]
+    against: Option<PathBuf>,
     /// The number of measured rounds
     #[arg(long, default_value_t = 5)]
     rounds: usize,
@@ -56,6 +59,9 @@ fn main() -> Result<()> {
         Ok(Contestant::new(client.name().to_owned(), client.program(Does::Consume, &args.peers)?))
     };
     let mut contestants = args.clients.iter().map(contestant).collect::<Result<Vec<_>>>()?;
+    if let Some(against) = &args.against {
+        contestants.push(Contestant::new("milena, other build".to_owned(), Program::new(against.clone())));
+    }
     let kafka = RealKafka::builder().jvm(&["-Xmx512m"]).start()?;
     let bootstrap = kafka.bootstrap();
     let (records, size) = (args.records.to_string(), args.size.to_string());
@@ -66,7 +72,7 @@ fn main() -> Result<()> {
 
     in_turns(&mut contestants, args.rounds, |contestant, _, _| {
         let mut arguments = vec!["--bootstrap", &bootstrap, "--topic", TOPIC, "--records", &records];
-        if contestant.name == Client::Milena.name() {
+        if contestant.name.starts_with(Client::Milena.name()) {
             arguments.extend(["--partitions", &partitions]);
         }
         let ended = contestant.program.run(&arguments, PATIENCE)?;
