@@ -9,12 +9,13 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 7] = [
+const LAYERS: [(&str, &[&str]); 8] = [
     ("milena-protocol", &[]),
+    ("milena-security", &[]),
     ("milena-core", &["milena-protocol"]),
-    ("milena", &["milena-core", "milena-protocol"]),
+    ("milena", &["milena-core", "milena-protocol", "milena-security"]),
     ("milena-storage", &["milena-protocol"]),
-    ("milena-broker", &["milena-protocol", "milena-storage"]),
+    ("milena-broker", &["milena-protocol", "milena-security", "milena-storage"]),
     ("milena-old-producer", &["milena-protocol"]),
     ("milena-cli", &["milena", "milena-broker", "milena-old-producer", "milena-protocol"]),
 ];

@@ -1,0 +1,42 @@
+//! [`SecurityError`]: the error type of this crate.
+
+use std::fmt::Display;
+
+pub(crate) type Result<T> = std::result::Result<T, SecurityError>;
+
+/// A setting, a key or a message is invalid, or a login has failed. The text never contains a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct SecurityError {
+    text: String,
+    is_retriable: bool,
+}
+
+impl SecurityError {
+    /// An error that a retry would repeat.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self { text: text.into(), is_retriable: false }
+    }
+
+    /// An error that may go away, such as a timeout.
+    pub fn retriable(text: impl Into<String>) -> Self {
+        Self { text: text.into(), is_retriable: true }
+    }
+
+    /// Whether a retry may succeed.
+    pub fn is_retriable(&self) -> bool {
+        self.is_retriable
+    }
+
+    /// Puts the name of the setting, file or step before the text.
+    #[must_use]
+    pub fn context(self, context: impl Display) -> Self {
+        Self { text: format!("{context}: {}", self.text), ..self }
+    }
+}
+
+/// Returns a [`SecurityError`] with a formatted text.
+macro_rules! bail {
+    ($($text:tt)*) => { return Err($crate::error::SecurityError::new(format!($($text)*))) };
+}
+pub(crate) use bail;

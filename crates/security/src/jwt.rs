@@ -1,0 +1,82 @@
+//! JSON Web Tokens (RFC 7519).
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use serde_json::{Map, Value, json};
+
+use crate::error::{Result, SecurityError, bail};
+use crate::secret::Secret;
+
+/// The parts of a token. Its signature is not checked.
+pub struct Jwt<'a> {
+    /// The header, with `alg` and `kid`.
+    pub header: Map<String, Value>,
+    /// The claims, such as `sub` and `exp`.
+    pub claims: Map<String, Value>,
+    /// The text that the signature covers.
+    pub signed: &'a str,
+    /// Empty in an unsecured token.
+    pub signature: Vec<u8>,
+}
+
+impl<'a> Jwt<'a> {
+    /// Parses `header.claims.signature`.
+    ///
+    /// # Errors
+    /// The text is not a JWT.
+    pub fn parse(text: &'a str) -> Result<Self> {
+        let (signed, signature) = text.rsplit_once('.').unwrap_or_default();
+        let Some((header, claims)) = signed.split_once('.') else {
+            bail!("the token is not a JWT: it does not have three parts");
+        };
+        let invalid = |part| SecurityError::new(format!("the token is not a JWT: cannot decode its {part}"));
+        let decode = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part.trim_end_matches('=')).ok();
+        let object = |part| serde_json::from_slice(&decode(part)?).ok();
+        Ok(Self {
+            header: object(header).ok_or_else(|| invalid("header"))?,
+            claims: object(claims).ok_or_else(|| invalid("claims"))?,
+            signed,
+            signature: decode(signature).ok_or_else(|| invalid("signature"))?,
+        })
+    }
+}
+
+/// Returns a token without a signature (`alg: none`). It proves nothing, so it is only for tests.
+pub fn unsecured(claims: &Value) -> Secret {
+    Secret::new(signing_input(&json!({ "alg": "none" }), claims) + ".")
+}
+
+/// Returns a token that is signed with the `alg` of its header: RS256 or ES256.
+///
+/// # Errors
+/// The key does not fit the algorithm.
+pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) -> Result<Secret> {
+    let (scheme, needed) = match header["alg"].as_str() {
+        Some("RS256") => (rustls::SignatureScheme::RSA_PKCS1_SHA256, "RS256 needs an RSA key"),
+        Some("ES256") => (rustls::SignatureScheme::ECDSA_NISTP256_SHA256, "ES256 needs a P-256 key"),
+        _ => bail!("cannot sign the JWT: use the algorithm RS256 or ES256"),
+    };
+    let input = signing_input(header, claims);
+    let mut signature = key.choose_scheme(&[scheme]).and_then(|signer| signer.sign(input.as_bytes()).ok());
+    if header["alg"] == "ES256" {
+        signature = signature.as_deref().and_then(fixed_size_signature);
+    }
+    let Some(signature) = signature else { bail!("cannot sign the JWT: {needed}") };
+    let signature = Secret::new(BASE64_URL_SAFE_NO_PAD.encode(Secret::new(signature)));
+    Ok(Secret::new([&input, ".", signature.expose()].concat()))
+}
+
+fn signing_input(header: &Value, claims: &Value) -> String {
+    [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".")
+}
+
+/// TLS writes the two numbers of an ECDSA signature in DER. A JWT has them in 32 bytes each (RFC 7518).
+fn fixed_size_signature(der: &[u8]) -> Option<Vec<u8>> {
+    use x509_cert::der::{Decode, asn1::UintRef};
+
+    let mut signature = Vec::with_capacity(64);
+    for number in Vec::<UintRef<'_>>::from_der(der).ok()? {
+        signature.resize(signature.len() + 32_usize.checked_sub(number.as_bytes().len())?, 0);
+        signature.extend(number.as_bytes());
+    }
+    Some(signature)
+}
