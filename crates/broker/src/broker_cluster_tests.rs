@@ -248,7 +248,7 @@ impl TestController {
         // Add the topic only to the stored cluster state. The real controller does not know it.
         let mut state = ClusterState::clone(&cluster.registry.cluster_state());
         let (id, partitions) = (Self::TOPIC, vec![PartitionRegistration::new(vec![1], |_| true)]);
-        state.topics.insert("t".to_owned(), TopicState { id, configs: BTreeMap::new(), partitions });
+        state.topics.insert("t".to_owned(), TopicState { id, configs: BTreeMap::new(), partitions }.into());
         let controller_epoch = state.controller_epoch;
         cluster.registry.write(Arc::new(state)).unwrap();
         let broker_epoch = cluster.brokers[&1].node().control_requests.broker_epoch();
@@ -437,7 +437,7 @@ async fn topic_settings_change_through_any_broker() {
         "deleting an unset setting succeeds"
     );
     for broker in cluster.brokers.values() {
-        assert_eq!(broker.node().topic_configs.get("t")["min.insync.replicas"], "2");
+        assert_eq!(broker.node().configs.load().topic_settings("t")["min.insync.replicas"], "2");
     }
     for id in [1, 2] {
         let partition = cluster.brokers[&id].node().replica_manager.partition("t", 0).unwrap();

@@ -1,6 +1,7 @@
 //! [`ClusterState`]: the stored state of a cluster: topics, replicas, leaders.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milena_protocol::Uuid;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::metadata_cache::NO_LEADER;
 
 /// The state of a cluster as written to disk.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ClusterState {
     /// The cluster's id.
     pub cluster_id: String,
@@ -19,28 +20,27 @@ pub struct ClusterState {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub broker_epochs: BTreeMap<i32, i64>,
     /// The topics by name.
-    pub topics: BTreeMap<String, TopicState>,
+    pub topics: BTreeMap<String, Arc<TopicState>>,
     /// Topics that are being deleted. Clients do not see them, but some live brokers still have to delete their logs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub deleting: BTreeMap<String, TopicState>,
+    pub deleting: BTreeMap<String, Arc<TopicState>>,
 }
 
 impl ClusterState {
     /// Creates the state of a new cluster.
     #[must_use]
     pub fn new(cluster_id: String) -> Self {
-        Self {
-            cluster_id,
-            controller_epoch: 0,
-            broker_epochs: BTreeMap::new(),
-            topics: BTreeMap::new(),
-            deleting: BTreeMap::new(),
-        }
+        Self { cluster_id, ..Self::default() }
     }
 
     /// Finds a topic by its id.
-    pub fn topic_by_id(&self, id: Uuid) -> Option<(&String, &TopicState)> {
+    pub fn topic_by_id(&self, id: Uuid) -> Option<(&String, &Arc<TopicState>)> {
         self.topics.iter().find(|(_, topic)| topic.id == id)
+    }
+
+    /// Finds a topic to change it. Copies it if an earlier state shares it.
+    pub(crate) fn topic_mut(&mut self, name: &str) -> Option<&mut TopicState> {
+        self.topics.get_mut(name).map(Arc::make_mut)
     }
 
     /// Finds a partition by topic name and number.
@@ -57,7 +57,7 @@ impl ClusterState {
 }
 
 /// A topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TopicState {
     /// Its id.
     #[serde(with = "uuid_text")]
@@ -143,6 +143,28 @@ impl PartitionRegistration {
         let was = |id: &i32| !self.adding_replicas.contains(id);
         self.replicas.iter().copied().filter(was).collect()
     }
+}
+
+/// Returns the keys whose values differ, with the value in `new`. Comparing a shared `Arc` costs only its pointer.
+pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
+    old: &'a BTreeMap<K, V>,
+    new: &'a BTreeMap<K, V>,
+) -> Vec<(&'a K, Option<&'a V>)> {
+    let mut changed = Vec::new();
+    if std::ptr::eq(old, new) {
+        return changed;
+    }
+    let mut old = old.iter().peekable();
+    for (key, value) in new {
+        while let Some((removed, _)) = old.next_if(|(old_key, _)| *old_key < key) {
+            changed.push((removed, None));
+        }
+        if old.next_if(|(old_key, _)| *old_key == key).is_none_or(|(_, old_value)| old_value != value) {
+            changed.push((key, Some(value)));
+        }
+    }
+    changed.extend(old.map(|(removed, _)| (removed, None)));
+    changed
 }
 
 mod uuid_text {

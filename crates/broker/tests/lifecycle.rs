@@ -110,14 +110,21 @@ async fn log_of_a_deleted_topic_is_removed_at_the_next_start() {
     edit_state(dir.path(), |state| {
         state["deleting"] = state["topics"].take();
         state["topics"] = serde_json::json!({});
-    });
+    })
+    .await;
 
     let broker = start(dir.path()).await;
     assert!(logs_of(dir.path(), "t").is_empty());
     Client::to(&broker).await.create_topic("t", 1, &[]).await;
 }
 
-fn edit_state(dir: &Path, edit: impl Fn(&mut serde_json::Value)) {
+/// Edits the saved state of a stopped broker.
+async fn edit_state(dir: &Path, edit: impl Fn(&mut serde_json::Value)) {
+    // After a torn line, a start writes the whole state into the snapshot.
+    let log = dir.join("controller.log");
+    std::fs::write(&log, std::fs::read_to_string(&log).unwrap() + "torn").unwrap();
+    start(dir).await.shutdown().await.unwrap();
+    std::fs::write(&log, "").unwrap();
     let path = dir.join("controller.json");
     let mut file: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     edit(&mut file["state"]);
@@ -145,7 +152,7 @@ async fn log_of_an_unknown_topic_is_kept_as_a_stray() {
         client.create_topic("lost", 1, &[]).await;
         client.produce("lost", 0, batch(&["precious"])).await;
         broker.shutdown().await.unwrap();
-        edit_state(dir.path(), |state| state["topics"] = serde_json::json!({}));
+        edit_state(dir.path(), |state| state["topics"] = serde_json::json!({})).await;
         drop(start(dir.path()).await);
         let kept = logs_of(dir.path(), "lost");
         assert_eq!(kept.len(), strays, "{kept:?}");

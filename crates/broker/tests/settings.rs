@@ -8,10 +8,14 @@ use std::path::Path;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
+use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use milena_protocol::messages::{JoinGroupRequest, JoinGroupRequestProtocol, OffsetCommitRequest};
+use milena_protocol::messages::{
+    DescribeConfigsRequest, DescribeConfigsResource, IncrementalAlterConfigsRequest, JoinGroupRequest,
+    JoinGroupRequestProtocol, OffsetCommitRequest,
+};
 use support::{Client, SOON, idempotent};
 
 async fn start(dir: &Path, settings: &[(&str, &str)]) -> Broker {
@@ -89,4 +93,57 @@ async fn idle_producer_state_expires() {
         tokio::time::timeout(SOON, forgotten).await.expect("the producer state did not expire"),
         ErrorCode::NONE
     );
+}
+
+const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
+
+/// Sets a setting of group `g`, or deletes it.
+async fn alter_group(broker: &Broker, name: &str, value: Option<&str>, validate_only: bool) -> ErrorCode {
+    let config = AlterableConfig {
+        name: name.to_owned(),
+        config_operation: value.is_none().into(),
+        value: value.map(str::to_owned),
+    };
+    let group =
+        AlterConfigsResource { resource_type: 32, resource_name: "g".to_owned(), configs: vec![config] };
+    let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only };
+    Client::to(broker).await.call(1, &request).await.responses[0].error_code
+}
+
+/// The session timeout of group `g`, and its source.
+async fn session_timeout(broker: &Broker) -> (i32, i8) {
+    let configuration_keys = Some(vec![SESSION_TIMEOUT.to_owned()]);
+    let group =
+        DescribeConfigsResource { resource_type: 32, resource_name: "g".to_owned(), configuration_keys };
+    let request = DescribeConfigsRequest { resources: vec![group], ..Default::default() };
+    let config = Client::to(broker).await.call(4, &request).await.results.remove(0).configs.remove(0);
+    (config.value.unwrap().parse().unwrap(), config.config_source)
+}
+
+#[tokio::test]
+async fn registry_06_group_setting_survives_a_kill() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path(), &[]).await;
+    assert_eq!(alter_group(&broker, SESSION_TIMEOUT, Some("50000"), false).await, ErrorCode::NONE);
+    drop(broker);
+    let broker = start(dir.path(), &[]).await;
+    assert_eq!(session_timeout(&broker).await, (50_000, 8));
+    assert_eq!(alter_group(&broker, SESSION_TIMEOUT, None, false).await, ErrorCode::NONE);
+    assert_eq!(session_timeout(&broker).await, (45_000, 5));
+}
+
+#[tokio::test]
+async fn registry_06_rejected_group_setting_changes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path(), &[("group.consumer.min.session.timeout.ms", "100")]).await;
+    // The second one is shorter than the heartbeat interval.
+    for (name, value) in [(SESSION_TIMEOUT, "60001"), (SESSION_TIMEOUT, "4000"), ("no.such", "1")] {
+        assert_eq!(
+            alter_group(&broker, name, Some(value), false).await,
+            ErrorCode::INVALID_CONFIG,
+            "{value}"
+        );
+    }
+    assert_eq!(alter_group(&broker, SESSION_TIMEOUT, Some("50000"), true).await, ErrorCode::NONE);
+    assert_eq!(session_timeout(&broker).await, (45_000, 5));
 }

@@ -1,13 +1,10 @@
 //! The settings of groups: [`GroupConfig`], those of the broker, and [`GroupConfigs`], with the overrides of individual
 //! groups (Kafka: `GroupCoordinatorConfig`, `GroupConfigManager`).
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use foldhash::HashMap;
-use parking_lot::RwLock;
-
+use super::dynamic_settings::SettingValues;
+use super::snapshot::SharedConfigs;
 use crate::BrokerError;
 
 /// Limits for consumer groups.
@@ -246,17 +243,27 @@ impl GroupSetting {
         (self.broker_value)(&config.consumer).value.as_millis().to_string()
     }
 
-    /// Checks a value for a group.
+    /// Checks the overrides of a group.
     ///
     /// # Errors
-    /// [`BrokerError::InvalidConfig`] if it is not a number, or not within the broker's limits.
-    pub(crate) fn validate(&self, value: &str, config: &GroupConfig) -> Result<(), BrokerError> {
-        let limits = (self.broker_value)(&config.consumer);
-        if parse(value).is_some_and(|time| (limits.min..=limits.max).contains(&time)) {
-            return Ok(());
+    /// The message for an unknown name, for a value that is not within the broker's limits, or for heartbeats that cannot keep a session.
+    pub(crate) fn validate(overrides: &SettingValues, config: &GroupConfig) -> Result<(), String> {
+        for (name, value) in overrides {
+            let Some(setting) = Self::all().iter().find(|setting| setting.name == name) else {
+                let known = GROUP_SETTINGS.each_ref().map(|setting| setting.name).join(", ");
+                return Err(format!("Unknown group config name: {name}. Use one of {known}."));
+            };
+            let limits = (setting.broker_value)(&config.consumer);
+            if !parse(value).is_some_and(|time| (limits.min..=limits.max).contains(&time)) {
+                let (min, max) = (limits.min.as_millis(), limits.max.as_millis());
+                return Err(format!("`{name}={value}`: expected a number from {min} to {max}"));
+            }
         }
-        let (name, min, max) = (self.name, limits.min.as_millis(), limits.max.as_millis());
-        Err(BrokerError::InvalidConfig(format!("`{name}={value}`: expected a number from {min} to {max}")))
+        let times = ConsumerGroupTimes::new(&config.consumer, overrides);
+        if times.session_timeout <= times.heartbeat_interval {
+            return Err(format!("{SESSION_TIMEOUT} must be greater than {HEARTBEAT_INTERVAL}"));
+        }
+        Ok(())
     }
 }
 
@@ -268,15 +275,7 @@ fn parse(value: &str) -> Option<Duration> {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GroupConfigs {
     pub(crate) broker: GroupConfig,
-    overrides: Arc<RwLock<HashMap<String, GroupOverrides>>>,
-}
-
-/// The settings of one group; `None` where it uses the broker's.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct GroupOverrides {
-    session_timeout: Option<Duration>,
-    heartbeat_interval: Option<Duration>,
-    assignment_interval: Option<Duration>,
+    pub(crate) overrides: SharedConfigs,
 }
 
 /// The times that hold for one group of the consumer protocol.
@@ -288,40 +287,38 @@ pub(crate) struct ConsumerGroupTimes {
 }
 
 impl GroupConfigs {
+    #[cfg(test)]
     pub(crate) fn new(broker: GroupConfig) -> Self {
-        Self { broker, overrides: Arc::default() }
+        Self { broker, overrides: SharedConfigs::default() }
     }
 
-    /// Replaces the overrides of a group, by setting name. Unknown names and invalid values are ignored.
-    pub(crate) fn set(&self, group_id: &str, configs: &BTreeMap<String, String>) {
-        let time = |name| configs.get(name).and_then(|value| parse(value));
-        let overrides = GroupOverrides {
-            session_timeout: time(SESSION_TIMEOUT),
-            heartbeat_interval: time(HEARTBEAT_INTERVAL),
-            assignment_interval: time(ASSIGNMENT_INTERVAL),
-        };
-        let mut groups = self.overrides.write();
-        if overrides == GroupOverrides::default() {
-            groups.remove(group_id);
-        } else {
-            groups.insert(group_id.to_owned(), overrides);
-        }
+    /// Replaces the overrides of a group without a registry.
+    #[cfg(test)]
+    pub(crate) fn set(&self, group_id: &str, configs: &SettingValues) {
+        self.overrides.set(&super::SettingResource::Group(group_id.to_owned()), configs);
     }
 
     /// The times for a group. An override outside of the broker's limits is moved to the nearest one.
     pub(crate) fn consumer_times(&self, group_id: &str) -> ConsumerGroupTimes {
-        let overrides = self.overrides.read().get(group_id).copied().unwrap_or_default();
-        let broker = &self.broker.consumer;
-        ConsumerGroupTimes {
-            session_timeout: broker.session_timeout.of(overrides.session_timeout),
-            heartbeat_interval: broker.heartbeat_interval.of(overrides.heartbeat_interval),
-            assignment_interval: broker.assignment_interval.of(overrides.assignment_interval),
+        ConsumerGroupTimes::new(&self.broker.consumer, self.overrides.load().group_settings(group_id))
+    }
+}
+
+impl ConsumerGroupTimes {
+    fn new(broker: &ConsumerGroupConfig, overrides: &SettingValues) -> Self {
+        let time = |name| overrides.get(name).and_then(|value| parse(value));
+        Self {
+            session_timeout: broker.session_timeout.of(time(SESSION_TIMEOUT)),
+            heartbeat_interval: broker.heartbeat_interval.of(time(HEARTBEAT_INTERVAL)),
+            assignment_interval: broker.assignment_interval.of(time(ASSIGNMENT_INTERVAL)),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     #[test]
@@ -344,9 +341,15 @@ mod tests {
     #[test]
     fn error_of_a_group_setting_names_the_limits() {
         let setting = GroupSetting::all().iter().find(|setting| setting.name == SESSION_TIMEOUT).unwrap();
-        setting.validate("50000", &GroupConfig::default()).unwrap();
+        let validate = |value: &str| {
+            GroupSetting::validate(
+                &[(SESSION_TIMEOUT.to_owned(), value.to_owned())].into(),
+                &GroupConfig::default(),
+            )
+        };
+        validate("50000").unwrap();
         for invalid in ["1", "x"] {
-            let error = setting.validate(invalid, &GroupConfig::default()).unwrap_err().to_string();
+            let error = validate(invalid).unwrap_err();
             assert!(error.ends_with("expected a number from 45000 to 60000"), "{error}");
         }
         assert_eq!(setting.default_value(&GroupConfig::default()), "45000");

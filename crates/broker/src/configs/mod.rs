@@ -3,18 +3,21 @@
 //! - `broker_config`: [`BrokerConfig`], the configuration of a broker.
 //! - `group_configs`: the settings of groups, and their overrides for individual groups.
 //! - `settings`: the table of broker settings for `server.properties` and DescribeConfigs.
-//! - `topic_configs`: the settings of individual topics.
+//! - `dynamic_settings`: the table of the settings that clients change. The registry saves it.
+//! - `snapshot`: what requests read of that table, and of the settings of topics.
 
 mod broker_config;
+mod dynamic_settings;
 #[allow(dead_code, reason = "the coordinator and IncrementalAlterConfigs do not read all of it yet")]
 mod group_configs;
 mod settings;
-mod topic_configs;
+mod snapshot;
 
 pub use broker_config::*;
-pub(crate) use group_configs::GroupConfigs;
+pub(crate) use dynamic_settings::{DynamicSettings, SettingResource, SettingValues};
 pub use group_configs::{
     BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy, GroupConfig,
 };
+pub(crate) use group_configs::{GroupConfigs, GroupSetting};
 pub(crate) use settings::BrokerSetting;
-pub(crate) use topic_configs::TopicConfigs;
+pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};

@@ -8,7 +8,6 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::controller::{ControlBody, ControlFence, ControlRequest, ControlStamp, LocalBroker};
 use crate::cluster_state::ClusterState;
-use crate::configs::TopicConfigs;
 use crate::control_plane::registry::{ClusterRegistry, ClusterRegistryError, Registration};
 use crate::metadata_cache::{BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, TopicUpdate};
 use crate::replica_manager::{
@@ -30,7 +29,6 @@ pub(crate) struct ControlRequestHandler {
     registry: Arc<ClusterRegistry>,
     replica_manager: Arc<ReplicaManager>,
     metadata_cache: Arc<MetadataCache>,
-    topic_configs: Arc<TopicConfigs>,
 }
 
 impl ControlRequestHandler {
@@ -39,12 +37,11 @@ impl ControlRequestHandler {
         registry: Arc<ClusterRegistry>,
         replica_manager: Arc<ReplicaManager>,
         metadata_cache: Arc<MetadataCache>,
-        topic_configs: Arc<TopicConfigs>,
     ) -> Self {
         replica_manager.set_broker_epoch(registration.broker_epoch);
         let node_id = replica_manager.node_id();
         let fence = Mutex::new(ControlFence::new(registration));
-        Self { fence, node_id, registry, replica_manager, metadata_cache, topic_configs }
+        Self { fence, node_id, registry, replica_manager, metadata_cache }
     }
 
     /// The broker epoch. Does not block, so that heartbeats continue during a long request.
@@ -108,10 +105,6 @@ impl ControlRequestHandler {
         topic: &LeaderAndIsrTopic,
         durable: &ClusterState,
     ) -> (LeaderAndIsrTopic, TopicOutcomes) {
-        // A new log needs the settings of its topic.
-        if let Some(known) = durable.topics.get(&*topic.name).filter(|known| known.id == topic.id) {
-            self.topic_configs.set(&topic.name, &known.configs);
-        }
         let name = topic.name.clone();
         let mut news = LeaderAndIsrTopic { name: name.clone(), id: topic.id, partitions: Vec::new() };
         let mut outcomes = TopicOutcomes { topic: name, partitions: Vec::new() };

@@ -1,9 +1,7 @@
 //! DescribeConfigs (key 32), versions 1 to 4.
 //!
-//! Supported resources: topics, with all settings, their sources and synonyms; brokers, with the settings that this broker uses, all
-//! read-only. Not supported: broker loggers, client metrics and groups.
-
-use std::collections::BTreeMap;
+//! Supported resources: topics and groups, with all settings, their sources and synonyms; brokers, with the settings that this broker uses, all
+//! read-only. Not supported: broker loggers and client metrics.
 
 use milena_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -13,19 +11,21 @@ use milena_protocol::{ErrorCode, VersionRange};
 use milena_storage::{ConfigKey, ConfigType, LogConfig};
 
 use super::{RequestContext, distinct, each};
-use crate::configs::{BrokerConfig, BrokerSetting, broker_name};
+use crate::configs::{BrokerConfig, BrokerSetting, GroupConfig, GroupSetting, SettingValues, broker_name};
 use crate::control_plane::controller::validate_topic_name;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 4);
 
 /// `ConfigResource.Type`.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub(super) const TOPIC: i8 = 2;
+pub(super) const BROKER: i8 = 4;
+pub(super) const GROUP: i8 = 32;
 
 /// `DescribeConfigsResponse.ConfigSource`.
 const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 const STATIC_BROKER_CONFIG: i8 = 4;
 const DEFAULT_CONFIG: i8 = 5;
+const DYNAMIC_GROUP_CONFIG: i8 = 8;
 
 pub(super) fn handle(context: &RequestContext, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let (synonyms, documentation) = (request.include_synonyms, request.include_documentation);
@@ -33,9 +33,12 @@ pub(super) fn handle(context: &RequestContext, request: DescribeConfigsRequest) 
         let described = match resource.resource_type {
             TOPIC => describe_topic(context, &resource.resource_name),
             BROKER => describe_broker(&context.node.config, &resource.resource_name),
+            GROUP => describe_group(context, &resource.resource_name),
             other => Err((
                 ErrorCode::INVALID_REQUEST,
-                format!("Unsupported resource type {other}: use 2 for a topic or 4 for a broker."),
+                format!(
+                    "Unsupported resource type {other}: use 2 for a topic, 4 for a broker or 32 for a group."
+                ),
             )),
         };
         let mut result = DescribeConfigsResult {
@@ -79,6 +82,16 @@ pub(super) struct Config {
 }
 
 impl Config {
+    /// Turns a setting of the broker into the setting `name` of a topic or a group, which `own` may override.
+    fn inherited_as(self, name: &'static str, own: &SettingValues, source: i8) -> Self {
+        let mut config = Self { name, read_only: false, ..self };
+        if let Some(value) = own.get(name) {
+            config.synonyms.insert(0, synonym(name, value, source));
+            (config.value, config.source) = (value.clone(), source);
+        }
+        config
+    }
+
     fn into_response(self, synonyms: bool, documentation: bool) -> DescribeConfigsResourceResult {
         DescribeConfigsResourceResult {
             name: self.name.to_owned(),
@@ -101,28 +114,37 @@ fn describe_topic(context: &RequestContext, name: &str) -> Result<Vec<Config>, (
         let message = "This server does not host this topic-partition.".to_owned();
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
     }
-    Ok(topic_configs(&context.node.config.log, &context.node.topic_configs.get(name)))
+    Ok(topic_configs(&context.node.config.log, context.node.configs.load().topic_settings(name)))
 }
 
 /// All settings of a topic. `own` contains those that override the broker's defaults.
-pub(super) fn topic_configs(broker: &LogConfig, own: &BTreeMap<String, String>) -> Vec<Config> {
-    let describe = |key: &'static ConfigKey| {
-        let default = broker.get(key.name).unwrap_or_default();
-        let broker_source =
-            if default == key.default_value() { DEFAULT_CONFIG } else { STATIC_BROKER_CONFIG };
-        let mut synonyms = Vec::new();
-        if let Some(value) = own.get(key.name) {
-            synonyms.push(synonym(key.name, value, DYNAMIC_TOPIC_CONFIG));
-        }
-        synonyms.push(synonym(broker_name(key.name), &default, broker_source));
-        let (value, source) = match own.get(key.name) {
-            Some(value) => (value.clone(), DYNAMIC_TOPIC_CONFIG),
-            None => (default, broker_source),
-        };
-        let (config_type, doc) = (key.config_type, key.doc);
-        Config { name: key.name, value, source, config_type, doc, read_only: false, synonyms }
-    };
+pub(super) fn topic_configs(broker: &LogConfig, own: &SettingValues) -> Vec<Config> {
+    let describe =
+        |key: &'static ConfigKey| log_default(broker, key).inherited_as(key.name, own, DYNAMIC_TOPIC_CONFIG);
     ConfigKey::all().iter().map(describe).collect()
+}
+
+fn log_default(broker: &LogConfig, key: &'static ConfigKey) -> Config {
+    let value = broker.get(key.name).unwrap_or_default();
+    let source = if value == key.default_value() { DEFAULT_CONFIG } else { STATIC_BROKER_CONFIG };
+    broker_config(broker_name(key.name), value, source, key.config_type, key.doc)
+}
+
+fn describe_group(context: &RequestContext, id: &str) -> Result<Vec<Config>, (ErrorCode, String)> {
+    if id.is_empty() {
+        return Err((ErrorCode::INVALID_REQUEST, "Group name must not be empty".to_owned()));
+    }
+    let (configs, defaults) = (context.node.configs.load(), GroupConfig::default());
+    let describe = |setting: &GroupSetting| {
+        let value = setting.default_value(&context.node.config.groups);
+        let source =
+            if value == setting.default_value(&defaults) { DEFAULT_CONFIG } else { STATIC_BROKER_CONFIG };
+        let synonyms = vec![synonym(&format!("group.{}", setting.name), &value, source)];
+        let default =
+            Config { synonyms, ..broker_config(setting.name, value, source, ConfigType::Int, setting.doc) };
+        default.inherited_as(setting.name, configs.group_settings(id), DYNAMIC_GROUP_CONFIG)
+    };
+    Ok(GroupSetting::all().iter().map(describe).collect())
 }
 
 fn describe_broker(config: &BrokerConfig, name: &str) -> Result<Vec<Config>, (ErrorCode, String)> {
@@ -135,11 +157,7 @@ fn describe_broker(config: &BrokerConfig, name: &str) -> Result<Vec<Config>, (Er
         let message = format!("Unexpected broker id, expected {id} or empty string, but received {name}");
         return Err((ErrorCode::INVALID_REQUEST, message));
     }
-    let log = ConfigKey::all().iter().map(|key| {
-        let value = config.log.get(key.name).unwrap_or_default();
-        let source = if value == key.default_value() { DEFAULT_CONFIG } else { STATIC_BROKER_CONFIG };
-        broker_config(broker_name(key.name), value, source, key.config_type, key.doc)
-    });
+    let log = ConfigKey::all().iter().map(|key| log_default(&config.log, key));
     let mut configs: Vec<Config> = own_configs(config).chain(log).collect();
     configs.sort_by_key(|config| config.name);
     Ok(configs)

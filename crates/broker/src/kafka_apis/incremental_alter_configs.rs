@@ -1,86 +1,113 @@
-//! IncrementalAlterConfigs (key 44), versions 0 and 1. Handled by the controller; other brokers forward the request.
+//! IncrementalAlterConfigs (key 44), versions 0 and 1. The controller changes topics; other brokers forward that part of the request.
 //!
-//! Supported: settings of topics. The settings of a broker cannot change while it runs. To delete one that was never set succeeds, because
+//! Supported: topics and groups. The settings of a broker cannot change while it runs. To delete one that was never set succeeds, because
 //! `kafka-reassign-partitions --verify` does so with replication throttles. To set one is rejected with INVALID_REQUEST, and so are other
 //! resource types.
-
-use std::collections::BTreeMap;
 
 use milena_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use milena_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use milena_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
 
-use super::{RequestContext, each};
-use crate::control_plane::controller::{ConfigChange, ConfigOp, ControllerError};
+use super::describe_configs::{BROKER, GROUP, TOPIC};
+use super::{RequestContext, each, repeated};
+use crate::configs::{DynamicSettings, GroupSetting, SettingResource};
+use crate::control_plane::controller::{ConfigChange, ConfigOp, ControllerError, apply_config_changes};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
 
-/// `ConfigResource.Type`.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-
 /// `AlterConfigOp.OpType`.
 const DELETE: i8 = 1;
+
+type AlterResult = Result<(), ControllerError>;
 
 pub(super) async fn handle(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    if context.node.controller.is_active() {
-        return alter(context, request).await;
-    }
-    match context.node.send_to_controller(VERSIONS.max, &request).await {
-        Ok(response) => response,
-        Err(error) => {
-            let refusal = ControllerError {
-                code: ErrorCode::NOT_CONTROLLER,
-                message: format!("Cannot reach the controller: {error}"),
-            };
-            let answers =
-                request.resources.iter().map(|resource| to_response(resource, Err(refusal.clone())));
-            IncrementalAlterConfigsResponse { responses: answers.collect(), ..Default::default() }
-        }
-    }
-}
-
-async fn alter(
-    context: &RequestContext,
-    request: IncrementalAlterConfigsRequest,
-) -> IncrementalAlterConfigsResponse {
-    let mut times: BTreeMap<(i8, &str), usize> = BTreeMap::new();
-    for resource in &request.resources {
-        *times.entry((resource.resource_type, &resource.resource_name)).or_default() += 1;
-    }
-    let changes = |resource: &AlterConfigsResource| {
-        let is_repeated = times
-            .get(&(resource.resource_type, resource.resource_name.as_str()))
-            .is_some_and(|times| *times > 1);
-        if is_repeated {
+    let repeated =
+        repeated(request.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)));
+    let check = |resource: &AlterConfigsResource| {
+        if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
             let message = format!("The request names {} more than once.", resource.resource_name);
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
         }
         changes(resource)
     };
-    let wanted: Vec<_> = request.resources.iter().map(changes).collect();
-    let valid = wanted.iter().filter_map(|wanted| wanted.as_ref().ok()?.clone()).collect();
-    let mut altered = match context.node.controller.alter_configs(valid, request.validate_only).await {
-        Ok(answers) => answers.into_iter(),
-        Err(error) => vec![Err(error); request.resources.len()].into_iter(),
+    let checked = each(&request.resources, check);
+    let valid = |resource_type| {
+        let all = request.resources.iter().zip(&checked);
+        let of_type = all.filter(|(resource, _)| resource.resource_type == resource_type);
+        of_type.filter_map(|(resource, changes)| Some((resource.clone(), changes.clone().ok()?))).collect()
     };
-    let answers = request.resources.iter().zip(wanted).map(|(resource, wanted)| match wanted {
-        Err(error) => to_response(resource, Err(error)),
-        Ok(None) => to_response(resource, Ok(())),
-        Ok(Some(_)) => to_response(resource, altered.next().unwrap_or(Ok(()))),
+    let mut topics = alter_topics(context, valid(TOPIC), request.validate_only).await.map(Vec::into_iter);
+    let mut groups = alter_groups(context, valid(GROUP), request.validate_only).await.map(Vec::into_iter);
+    let answers = request.resources.iter().zip(checked).map(|(resource, checked)| {
+        let results = match (checked, resource.resource_type) {
+            (Ok(_), TOPIC) => &mut topics,
+            (Ok(_), GROUP) => &mut groups,
+            (checked, _) => return to_response(resource, checked.map(drop)),
+        };
+        match results {
+            Ok(results) => to_response(resource, results.next().unwrap_or(Ok(()))),
+            Err(error) => to_response(resource, Err(error.clone())),
+        }
     });
     IncrementalAlterConfigsResponse { responses: answers.collect(), ..Default::default() }
 }
 
-/// A topic name with the changes to its settings.
-type TopicChanges = (String, Vec<ConfigChange>);
+async fn alter_topics(
+    context: &RequestContext,
+    topics: Vec<(AlterConfigsResource, Vec<ConfigChange>)>,
+    validate_only: bool,
+) -> Result<Vec<AlterResult>, ControllerError> {
+    if topics.is_empty() {
+        return Ok(Vec::new());
+    }
+    if context.node.controller.is_active() {
+        let topics = topics.into_iter().map(|(topic, changes)| (topic.resource_name, changes));
+        return context.node.controller.alter_configs(topics.collect(), validate_only).await;
+    }
+    let resources = topics.into_iter().map(|(topic, _)| topic).collect();
+    let request = IncrementalAlterConfigsRequest { resources, validate_only };
+    let response = context.node.send_to_controller(VERSIONS.max, &request).await.map_err(|error| {
+        let message = format!("Cannot reach the controller: {error}");
+        ControllerError { code: ErrorCode::NOT_CONTROLLER, message }
+    })?;
+    Ok(each(&response.responses, |topic| match topic.error_code {
+        ErrorCode::NONE => Ok(()),
+        code => Err(ControllerError { code, message: topic.error_message.clone().unwrap_or_default() }),
+    }))
+}
 
-/// The changes to a topic; `None` if the request changes nothing.
-fn changes(resource: &AlterConfigsResource) -> Result<Option<TopicChanges>, ControllerError> {
+async fn alter_groups(
+    context: &RequestContext,
+    groups: Vec<(AlterConfigsResource, Vec<ConfigChange>)>,
+    validate_only: bool,
+) -> Result<Vec<AlterResult>, ControllerError> {
+    if groups.is_empty() {
+        return Ok(Vec::new());
+    }
+    let limits = context.node.config.groups.clone();
+    let alter = move |settings: &mut DynamicSettings| {
+        let alter_group = |(group, changes): (AlterConfigsResource, _)| {
+            let resource = SettingResource::Group(group.resource_name);
+            let mut next = apply_config_changes(settings.of(&resource).clone(), changes)?;
+            GroupSetting::validate(&next, &limits)
+                .map_err(|message| ControllerError { code: ErrorCode::INVALID_CONFIG, message })?;
+            if !validate_only {
+                for setting in GroupSetting::all() {
+                    settings.set(&resource, setting.name, next.remove(setting.name));
+                }
+            }
+            Ok(())
+        };
+        groups.into_iter().map(alter_group).collect()
+    };
+    context.node.controller.alter_settings(alter).await
+}
+
+fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, ControllerError> {
     let refuse = |message: String| Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
     let mut set = resource.configs.iter().filter(|config| config.config_operation != DELETE);
     if let Some(throttle) = set.clone().find(|config| config.name.contains(".replication.throttled.")) {
@@ -89,16 +116,19 @@ fn changes(resource: &AlterConfigsResource) -> Result<Option<TopicChanges>, Cont
     }
     if resource.resource_type == BROKER {
         return match set.next() {
-            None => Ok(None),
+            None => Ok(Vec::new()),
             Some(config) => refuse(format!(
                 "{} cannot be set: the settings of an embedded broker cannot change while it runs.",
                 config.name
             )),
         };
     }
-    if resource.resource_type != TOPIC {
+    if resource.resource_type == GROUP && resource.resource_name.is_empty() {
+        return refuse("Default group resources are not allowed.".to_owned());
+    }
+    if ![TOPIC, GROUP].contains(&resource.resource_type) {
         return refuse(format!(
-            "Unsupported resource type {}: only the settings of topics (type 2) can be changed.",
+            "Unsupported resource type {}: only the settings of topics (type 2) and groups (type 32) can be changed.",
             resource.resource_type
         ));
     }
@@ -118,13 +148,10 @@ fn changes(resource: &AlterConfigsResource) -> Result<Option<TopicChanges>, Cont
         };
         changes.push(ConfigChange { name: config.name.clone(), op, value: config.value.clone() });
     }
-    Ok(Some((resource.resource_name.clone(), changes)))
+    Ok(changes)
 }
 
-fn to_response(
-    resource: &AlterConfigsResource,
-    result: Result<(), ControllerError>,
-) -> AlterConfigsResourceResponse {
+fn to_response(resource: &AlterConfigsResource, result: AlterResult) -> AlterConfigsResourceResponse {
     let (error_code, error_message) = match result {
         Ok(()) => (ErrorCode::NONE, None),
         Err(error) => (error.code, Some(error.message)),

@@ -277,6 +277,12 @@ fn distinct<T, K: Ord>(asked: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<It
     asked.into_iter().filter(move |asked| seen.insert(key(asked)))
 }
 
+/// Returns the keys that occur more than once.
+fn repeated<K: Ord + Copy>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
+    let mut seen = BTreeSet::new();
+    keys.filter(|key| !seen.insert(*key)).collect()
+}
+
 /// Converts a request's timeout. A negative one counts as 0.
 fn timeout(timeout_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))

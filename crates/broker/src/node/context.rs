@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::data_dir::DataDir;
-use crate::configs::{BrokerConfig, TopicConfigs};
+use crate::configs::{BrokerConfig, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::Controller;
 use crate::control_plane::registry::ClusterRegistry;
@@ -40,7 +40,7 @@ pub(crate) struct BrokerContext {
     pub(crate) gate: TaskGate,
     pub(crate) faults: BrokerFaults,
     pub(crate) metadata_cache: Arc<MetadataCache>,
-    pub(crate) topic_configs: Arc<TopicConfigs>,
+    pub(crate) configs: SharedConfigs,
     pub(crate) replica_manager: Arc<ReplicaManager>,
     pub(crate) registry: Arc<ClusterRegistry>,
     pub(crate) controller: Arc<Controller>,

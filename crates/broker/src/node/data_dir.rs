@@ -4,6 +4,7 @@
 //! .lock             locked by the operating system while a broker runs
 //! milena.json       the broker's address; written when it is ready, removed when it stops
 //! controller.json   the cluster state of a single broker, see `registry::store`; controller.json.copy is a copy
+//! controller.log    the changes since controller.json was written
 //! logs/             one directory TOPIC-PARTITION for each log, in Kafka's format
 //! ```
 

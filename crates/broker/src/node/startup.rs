@@ -12,12 +12,9 @@ use tokio::sync::Semaphore;
 use super::context::{BrokerContext, LARGE_READS};
 use super::data_dir::{DataDir, LOGS};
 use crate::BrokerError;
-use crate::cluster_state::ClusterState;
-use crate::configs::{BrokerConfig, GroupConfigs, TopicConfigs};
+use crate::configs::{BrokerConfig, ConfigSnapshot, GroupConfigs};
 use crate::control_plane::ControlRequestHandler;
-use crate::control_plane::controller::{
-    ControlTransport, Controller, ControllerConfig, LeaderRebalance, config_listener,
-};
+use crate::control_plane::controller::{ControlTransport, Controller, ControllerConfig, LeaderRebalance};
 use crate::control_plane::registry::{
     CLUSTER_REGISTRY_FILE, ClusterRegistry, ClusterRegistryError, RegistryConfig, RegistryStore,
     SINGLE_BROKER_REGISTRY_FILE,
@@ -70,27 +67,31 @@ pub(crate) fn create_context(
             Arc::new(ClusterRegistry::open(store, RegistryConfig::default())?)
         }
     };
-    let topic_configs = Arc::new(TopicConfigs::default());
-    let state = registry.cluster_state();
-    for (name, topic) in &state.topics {
-        topic_configs.set(name, &topic.configs);
-    }
-    let logs = open_logs(&config, &data_dir, &state, &topic_configs, &clock)?;
-    rename_stray_logs(&logs, &state, config.node_id);
+    let configs = registry.configs();
+    let snapshot = configs.load();
+    let state = &snapshot.cluster;
+    let logs = open_logs(&config, &data_dir, &snapshot, &clock)?;
+    rename_stray_logs(&logs, state, config.node_id);
     let metadata_cache = Arc::new(MetadataCache::new(state.cluster_id.clone()));
     let replica_manager =
-        ReplicaManager::new(config.node_id, logs, config.log.clone(), topic_configs.clone(), clock.clone())
+        ReplicaManager::new(config.node_id, logs, config.log.clone(), configs.clone(), clock.clone())
             .with_lag_time_max(config.replica_lag_time_max)
             .with_disk_faults(faults.machine.disk.clone());
     let replica_manager = Arc::new(replica_manager);
-    registry.listen_to_configs(config.node_id, config_listener(&topic_configs, &replica_manager));
+    // A weak reference, so that the registry does not keep a killed broker in memory.
+    let replicas = Arc::downgrade(&replica_manager);
+    let update_logs = move |topic: &str| {
+        if let Some(replicas) = replicas.upgrade() {
+            replicas.topic_configs_changed(topic);
+        }
+    };
+    registry.listen_to_configs(config.node_id, Arc::new(update_logs));
     let registration = registry.register(info.clone()).map_err(to_broker_error)?;
     let control_requests = Arc::new(ControlRequestHandler::new(
         registration,
         registry.clone(),
         replica_manager.clone(),
         metadata_cache.clone(),
-        topic_configs.clone(),
     ));
     let delivery = match cluster {
         RegistryOwner::Alone => ControlTransport::Local(control_requests.clone()),
@@ -110,7 +111,7 @@ pub(crate) fn create_context(
         registry: registry.clone(),
         clock: clock.clone(),
         gate: gate.clone(),
-        config: Arc::new(GroupConfigs::new(config.groups.clone())),
+        config: Arc::new(GroupConfigs { broker: config.groups.clone(), overrides: configs.clone() }),
         write_timeout: config.groups.offsets_commit_timeout.min(MAX_TIMEOUT),
     });
     if let Err(error) = disk_reserve.allocate() {
@@ -126,7 +127,7 @@ pub(crate) fn create_context(
         gate,
         faults,
         metadata_cache,
-        topic_configs,
+        configs,
         replica_manager,
         registry,
         controller,
@@ -191,12 +192,11 @@ fn reject_orphaned_logs(data_dir: &DataDir) -> Result<(), BrokerError> {
 fn open_logs(
     config: &BrokerConfig,
     data_dir: &DataDir,
-    state: &ClusterState,
-    topic_configs: &TopicConfigs,
+    configs: &ConfigSnapshot,
     clock: &Clock,
 ) -> Result<LogManager, BrokerError> {
     let meta_properties = MetaProperties {
-        cluster_id: state.cluster_id.clone(),
+        cluster_id: configs.cluster.cluster_id.clone(),
         node_id: config.node_id,
         directory_id: random_uuid(),
     };
@@ -206,7 +206,7 @@ fn open_logs(
         recovery_threads: config.num_recovery_threads,
         ..LogManagerOptions::new(meta_properties)
     };
-    let config_of = |topic: &str| topic_configs.log_config(&config.log, topic);
+    let config_of = |topic: &str| configs.log_config(&config.log, topic);
     let dir = data_dir.path().join(LOGS);
     LogManager::open(data_dir.file_system().clone(), &dir, options, config_of, clock.now_ms())
         .map_err(|error| BrokerError::Log(error.to_string()))

@@ -51,7 +51,7 @@ impl ReplicaManager {
     /// Recovers the logs of the failed directory, and deletes logs that are no longer assigned to this broker. Does not serve them yet.
     /// Blocking.
     pub(crate) fn recover_logs(&self, state: &ClusterState) -> Result<(), StorageError> {
-        let config_of = |topic: &str| self.topic_configs.log_config(&self.log_defaults, topic);
+        let config_of = |topic: &str| self.log_config(topic);
         self.logs.recover(config_of, self.clock.now_ms())?;
         remove_stray_logs(&self.logs, state, self.node_id);
         Ok(())

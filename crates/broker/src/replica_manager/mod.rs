@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::configs::{DEFAULT_REPLICA_LAG_TIME_MAX, TopicConfigs};
+use crate::configs::{DEFAULT_REPLICA_LAG_TIME_MAX, SharedConfigs};
 use crate::tasks::Clock;
 
 use disk_write_monitor::DiskWriteMonitor;
@@ -58,7 +58,7 @@ pub(crate) struct ReplicaManager {
     node_id: i32,
     logs: LogManager,
     log_defaults: LogConfig,
-    topic_configs: Arc<TopicConfigs>,
+    configs: SharedConfigs,
     clock: Clock,
     /// `replica.lag.time.max.ms`.
     lag_time_max: Duration,
@@ -112,7 +112,7 @@ impl ReplicaManager {
         node_id: i32,
         logs: LogManager,
         log_defaults: LogConfig,
-        topic_configs: Arc<TopicConfigs>,
+        configs: SharedConfigs,
         clock: Clock,
     ) -> Self {
         let topics = ArcSwap::from_pointee(HashMap::new());
@@ -125,7 +125,7 @@ impl ReplicaManager {
             node_id,
             logs,
             log_defaults,
-            topic_configs,
+            configs,
             clock,
             lag_time_max: DEFAULT_REPLICA_LAG_TIME_MAX,
             topics,
@@ -171,13 +171,18 @@ impl ReplicaManager {
         self.node_id
     }
 
+    fn log_config(&self, topic: &str) -> LogConfig {
+        self.configs.load().log_config(&self.log_defaults, topic)
+    }
+
     /// Applies the changed settings of a topic to its logs.
     pub(crate) fn topic_configs_changed(&self, topic: &str) {
-        let config = self.topic_configs.log_config(&self.log_defaults, topic);
         let hosted = self.topics.load().get(topic).cloned();
         for hosted in hosted.iter().flat_map(|hosted| hosted.partitions.values()) {
             if let HostedPartition::Online(partition) = hosted {
-                partition.log().log().lock().set_config(config.clone());
+                // The settings are read with the lock, so that older ones never replace newer ones.
+                let mut log = partition.log().log().lock();
+                log.set_config(self.log_config(topic));
             }
         }
     }
@@ -259,6 +264,7 @@ impl ReplicaManager {
         let mut next = HostedTopics::clone(&self.topics.load());
         // Skip topics without partitions: their name may belong to a newer topic here.
         let to_change = || topics.iter().filter(|topic| !topic.partitions.is_empty());
+        let configs = self.configs.load();
         let mut logs = self.open_logs(topics, &next);
         for topic in to_change() {
             let hosted = match next.get(&topic.name) {
@@ -273,7 +279,13 @@ impl ReplicaManager {
             next.insert(topic.name.clone(), Arc::new(self.apply_roles(hosted, topic, &mut logs)));
         }
         self.topics.store(Arc::new(next));
-        to_change().for_each(|topic| self.notify_role_watch(&topic.name));
+        for LeaderAndIsrTopic { name, .. } in to_change() {
+            // A change in the meantime did not find the new partitions.
+            if configs.topic_settings(name) != self.configs.load().topic_settings(name) {
+                self.topic_configs_changed(name);
+            }
+            self.notify_role_watch(name);
+        }
     }
 
     /// Opens or creates the logs of all partitions that are not served yet. One call for all: a sync takes longer than creating many logs.
@@ -283,7 +295,7 @@ impl ReplicaManager {
         }
         let mut wanted = BTreeMap::new();
         for topic in topics {
-            let config = self.topic_configs.log_config(&self.log_defaults, &topic.name);
+            let config = self.log_config(&topic.name);
             let served = served.get(&topic.name).filter(|served| served.id == topic.id);
             for (number, _) in &topic.partitions {
                 let served = served.and_then(|served| served.partitions.get(number));
@@ -304,7 +316,7 @@ impl ReplicaManager {
         topic: &LeaderAndIsrTopic,
         logs: &mut OpenedLogs,
     ) -> HostedTopic {
-        let config = self.topic_configs.log_config(&self.log_defaults, &topic.name);
+        let config = self.log_config(&topic.name);
         for (number, state) in &topic.partitions {
             if let Some(HostedPartition::Online(partition)) = hosted.partitions.get(number) {
                 partition.update_roles(state, self.now());

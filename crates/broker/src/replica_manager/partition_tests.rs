@@ -72,7 +72,7 @@ fn replication_28_replaced_records_are_dirty_after_a_kill() {
         let config =
             [("cleanup.policy", "compact"), ("segment.bytes", "1048576"), ("min.cleanable.dirty.ratio", "0")];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        manager.topic_configs.set("t", &config.into());
+        manager.configs.set_topic("t", &config.into());
     };
     let keyed = |offset: i64| {
         let mut batch = BatchBuilder::new(Vec::new());

@@ -1,7 +1,6 @@
 //! A topic that is deleted and created again with the same name.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use milena_storage::{AppendOrigin, LogConfig, LogManager, LogManagerOptions, Top
 use super::local_logs::LocalLogs;
 use super::{LeaderAppend, ReplicaManager};
 use crate::cluster_state::{ClusterState, PartitionRegistration};
-use crate::configs::TopicConfigs;
+use crate::configs::SharedConfigs;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerLogs};
 use crate::replica_manager::{LeaderAndIsrTopic, StopReplica, StopReplicaPartition, StopReplicaTopic};
 use crate::tasks::Clock;
@@ -29,7 +28,7 @@ pub(super) fn manager(fs: &SharedFileSystem) -> ReplicaManager {
         MetaProperties { cluster_id: "c".to_owned(), node_id: OWN, directory_id: Uuid([9; 16]) };
     let options = LogManagerOptions::new(meta_properties);
     let logs = LogManager::open(fs.clone(), Path::new("logs"), options, |_| LogConfig::default(), 0).unwrap();
-    ReplicaManager::new(OWN, logs, LogConfig::default(), Arc::new(TopicConfigs::default()), Clock::default())
+    ReplicaManager::new(OWN, logs, LogConfig::default(), SharedConfigs::default(), Clock::default())
 }
 
 /// LeaderAndIsr for partition 0 of topic `t`.

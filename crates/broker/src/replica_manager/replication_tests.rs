@@ -58,7 +58,7 @@ impl Trio {
     fn set_min_isr(&self, min: &str) {
         let configs = BTreeMap::from([("min.insync.replicas".to_owned(), min.to_owned())]);
         for broker in self.brokers.values() {
-            broker.node().topic_configs.set("t", &configs);
+            broker.node().configs.set_topic("t", &configs);
         }
     }
 

@@ -138,7 +138,7 @@ impl SwitchedFileSystem {
 
 impl FileSystem for SwitchedFileSystem {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
-        if matches!(mode, OpenMode::Create | OpenMode::CreateEmpty) && !self.inner.exists(path) {
+        if mode.creates() && !self.inner.exists(path) {
             self.faults.delay_operation();
         }
         Ok(Arc::new(SwitchedFile { inner: self.inner.open(path, mode)?, faults: self.faults.clone() }))

@@ -223,12 +223,12 @@ impl FileSystem for FaultyFileSystem {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         self.before(FsOperation::Open, path)?;
         self.check_open_files()?;
-        let creates = matches!(mode, OpenMode::Create | OpenMode::CreateEmpty);
+        let creates = mode.creates();
         let exists = self.inner.exists(path);
         if exists {
             self.track_existing(path)?;
         }
-        if creates && (!exists || mode == OpenMode::CreateEmpty) {
+        if creates && (!exists || mode.truncates()) {
             self.before_change(FsOperation::ChangeEntry, path)?;
         }
         let inner = self.inner.open(path, mode)?;

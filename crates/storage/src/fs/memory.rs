@@ -82,12 +82,12 @@ impl FileSystem for MemoryFileSystem {
         let (dir, name) = names.parent_mut(path)?;
         match dir.get(name) {
             Some(MemoryNode::File(file)) => {
-                if mode == OpenMode::CreateEmpty {
+                if mode.truncates() {
                     file.truncate(0)?;
                 }
                 Ok(Arc::<MemoryFile>::clone(file))
             }
-            None if matches!(mode, OpenMode::Create | OpenMode::CreateEmpty) => {
+            None if mode.creates() => {
                 let file = Arc::new(MemoryFile::default());
                 dir.insert(name.to_owned(), MemoryNode::File(Arc::clone(&file)));
                 Ok(file)

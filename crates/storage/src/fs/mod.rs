@@ -45,6 +45,18 @@ pub enum OpenMode {
     Create,
     /// Read and write an empty file. Create it, or delete its content.
     CreateEmpty,
+    /// Like `CreateEmpty`, for secrets: on Unix, only the owner can read a new file.
+    CreatePrivate,
+}
+
+impl OpenMode {
+    fn creates(self) -> bool {
+        self == Self::Create || self.truncates()
+    }
+
+    fn truncates(self) -> bool {
+        matches!(self, Self::CreateEmpty | Self::CreatePrivate)
+    }
 }
 
 /// An entry of a directory.
@@ -244,21 +256,26 @@ pub fn read_file(fs: &dyn FileSystem, path: &Path, limit: usize) -> io::Result<B
 /// # Errors
 /// An error of the file system.
 pub fn write_file_atomically(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<()> {
-    write_copies_atomically(fs, &[path], content)
+    write_copies_atomically(fs, &[path], OpenMode::CreateEmpty, content)
 }
 
-/// Like [`write_file_atomically`], for several files of one directory with the same content.
+/// Like [`write_file_atomically`], for several files of one directory with the same content. `mode` must create an empty file.
 ///
 /// # Errors
 /// An error of the file system. Some of the files may have the new content then.
-pub fn write_copies_atomically(fs: &dyn FileSystem, paths: &[&Path], content: &[u8]) -> io::Result<()> {
+pub fn write_copies_atomically(
+    fs: &dyn FileSystem,
+    paths: &[&Path],
+    mode: OpenMode,
+    content: &[u8],
+) -> io::Result<()> {
     let temporary = |path: &Path| {
         let mut name = path.as_os_str().to_owned();
         name.push(".tmp");
         PathBuf::from(name)
     };
     for path in paths {
-        let file = fs.open(&temporary(path), OpenMode::CreateEmpty)?;
+        let file = fs.open(&temporary(path), mode)?;
         file.write_all_at(&mut [IoSlice::new(content)], 0)?;
         file.sync_all()?;
     }

@@ -27,8 +27,14 @@ impl FileSystem for RealFileSystem {
             OpenMode::Read => &mut options,
             OpenMode::ReadWrite => options.write(true),
             OpenMode::Create => options.write(true).create(true).truncate(false),
-            OpenMode::CreateEmpty => options.write(true).create(true).truncate(true),
+            OpenMode::CreateEmpty | OpenMode::CreatePrivate => {
+                options.write(true).create(true).truncate(true)
+            }
         };
+        #[cfg(unix)]
+        if mode == OpenMode::CreatePrivate {
+            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        }
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
 

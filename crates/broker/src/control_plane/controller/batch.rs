@@ -14,8 +14,8 @@ pub(super) struct Batch {
     pub(super) joined: BTreeSet<i32>,
     /// Whether all brokers get the list of live brokers, even without another change.
     pub(super) brokers_changed: bool,
-    /// Topics with changed settings.
-    pub(super) configs: BTreeSet<String>,
+    /// Whether settings of a topic changed. Brokers read them from the saved state.
+    pub(super) configs_changed: bool,
     /// Deleted topics.
     pub(super) deleted: BTreeSet<String>,
     /// Partitions whose changes go to their replicas and to all metadata caches.
@@ -49,7 +49,7 @@ impl Batch {
     pub(super) fn merge(&mut self, later: &Self) {
         self.joined.extend(&later.joined);
         self.brokers_changed |= later.brokers_changed;
-        self.configs.extend(later.configs.iter().cloned());
+        self.configs_changed |= later.configs_changed;
         self.deleted.extend(later.deleted.iter().cloned());
         merge_partitions(&mut self.changed, &later.changed);
         merge_partitions(&mut self.announced, &later.announced);

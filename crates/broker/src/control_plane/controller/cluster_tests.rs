@@ -103,7 +103,7 @@ impl Cluster {
         }
         let sent = |effect| match effect {
             Effect::Send(request) => Some(request),
-            Effect::Persist | Effect::TopicConfigs { .. } => None,
+            Effect::Persist => None,
         };
         effects.into_iter().filter_map(sent).collect()
     }

@@ -1,6 +1,6 @@
 //! Creates the requests for the changes of an event (Kafka: `ControllerBrokerRequestBatch`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::batch::{Batch, Partitions};
@@ -33,13 +33,6 @@ impl ControllerEngine {
             return collected.merge(batch);
         }
         self.effects.push_back(Effect::Persist);
-        let joined = !batch.joined.is_empty();
-        for (name, topic) in &self.state.topics {
-            if batch.configs.contains(name) || (joined && !topic.configs.is_empty()) {
-                let configs = topic.configs.clone();
-                self.effects.push_back(Effect::TopicConfigs { topic: name.as_str().into(), configs });
-            }
-        }
         let brokers: Vec<i32> = self.live.keys().copied().collect();
         for broker in &brokers {
             let request = self.leader_and_isr(*broker, batch);
@@ -58,10 +51,6 @@ impl ControllerEngine {
             if !request.topics.is_empty() {
                 self.send(*broker, ControlBody::StopReplica(request));
             }
-        }
-        for name in &batch.deleted {
-            let configs = BTreeMap::new();
-            self.effects.push_back(Effect::TopicConfigs { topic: name.as_str().into(), configs });
         }
     }
 
@@ -135,7 +124,7 @@ impl ControllerEngine {
         &'a self,
         some: &'a Partitions,
         all: bool,
-    ) -> impl Iterator<Item = (&'a String, &'a TopicState, Option<&'a BTreeSet<i32>>)> {
+    ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>, Option<&'a BTreeSet<i32>>)> {
         let every = self.state.topics.iter().filter(move |_| all).map(|(name, topic)| (name, topic, None));
         let some = some.iter().filter(move |_| !all).filter_map(|(name, numbers)| {
             let topic = self.state.topics.get(name)?;
@@ -148,7 +137,7 @@ impl ControllerEngine {
         &'a self,
         batch: &'a Batch,
         all: bool,
-    ) -> impl Iterator<Item = (&'a String, &'a TopicState)> {
+    ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>)> {
         self.state.deleting.iter().filter(move |(name, _)| all || batch.deleted.contains(*name))
     }
 

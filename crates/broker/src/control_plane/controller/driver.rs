@@ -1,6 +1,5 @@
 //! [`Controller`]: the interface of a broker to its controller. Contains the active controller, if this broker is elected.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +17,7 @@ use super::{
     CreatedTopic, Effect, ElectionKind, IsrChange, RequestId, TopicSelector,
 };
 use crate::cluster_state::PartitionRegistration;
+use crate::configs::DynamicSettings;
 use crate::control_plane::registry::{
     ClusterRegistry, ClusterRegistryError, ControllerInfo, RegistryError, RegistryView,
 };
@@ -329,6 +329,16 @@ impl Controller {
         done.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
 
+    /// Changes settings in one transaction. Works on all brokers, and all of them use the new settings when this returns.
+    pub(crate) async fn alter_settings<T: Send + 'static>(
+        &self,
+        alter: impl FnOnce(&mut DynamicSettings) -> T + Send + 'static,
+    ) -> Result<T, ControllerError> {
+        let registry = Arc::clone(&self.registry);
+        let done = blocking(move || registry.alter_settings(alter)).await;
+        done.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+    }
+
     /// Changes the ISR of partitions that `broker` leads (AlterPartition).
     pub(crate) async fn alter_partition(
         self: &Arc<Self>,
@@ -451,7 +461,6 @@ impl Controller {
                         return Err(self.resign(info, &error));
                     }
                 },
-                Effect::TopicConfigs { topic, configs } => self.registry.publish_configs(&topic, &configs),
                 Effect::Send(request) => {
                     nothing_done = false;
                     match (&self.delivery, &*channels) {
@@ -558,20 +567,6 @@ impl ControllerEvents for Controller {
     fn later_controller_found(self: Arc<Self>, controller_epoch: i32) -> BoxFuture<'static, ()> {
         Box::pin(self.resign_from(controller_epoch))
     }
-}
-
-/// Creates the listener that applies changed topic settings to a broker.
-pub(crate) fn config_listener(
-    topic_configs: &Arc<crate::configs::TopicConfigs>,
-    replica_manager: &Arc<crate::replica_manager::ReplicaManager>,
-) -> crate::control_plane::registry::ConfigListener {
-    // Weak references, so that the registry does not keep a killed broker in memory.
-    let (configs, replicas) = (Arc::downgrade(topic_configs), Arc::downgrade(replica_manager));
-    Box::new(move |topic: &str, changed: &BTreeMap<String, String>| {
-        let (Some(configs), Some(replicas)) = (configs.upgrade(), replicas.upgrade()) else { return };
-        configs.set(topic, changed);
-        replicas.topic_configs_changed(topic);
-    })
 }
 
 fn not_controller() -> ControllerError {

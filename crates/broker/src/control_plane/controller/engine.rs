@@ -263,7 +263,7 @@ impl ControllerEngine {
     }
 
     pub(super) fn set_partition(&mut self, topic: &str, number: i32, next: PartitionRegistration) {
-        let topic = Arc::make_mut(&mut self.state).topics.get_mut(topic);
+        let topic = Arc::make_mut(&mut self.state).topic_mut(topic);
         let index = usize::try_from(number).unwrap_or(usize::MAX);
         if let Some(partition) = topic.and_then(|topic| topic.partitions.get_mut(index)) {
             *partition = next;

@@ -33,7 +33,7 @@ mod topic_name;
 mod topics;
 pub(crate) mod wire;
 
-pub(crate) use driver::{ControlTransport, Controller, CreatePartitions, LocalBroker, config_listener};
+pub(crate) use driver::{ControlTransport, Controller, CreatePartitions, LocalBroker};
 pub use election::{Election, ElectionKind, elect};
 pub use engine::{ControllerConfig, ControllerEngine, LeaderRebalance};
 pub use fence::{ControlFence, ControlStamp};
@@ -42,3 +42,4 @@ pub use requests::{
     IsrChange, RequestId, TopicSelector,
 };
 pub(crate) use topic_name::{collide, validate_topic_name};
+pub(crate) use topics::apply_config_changes;

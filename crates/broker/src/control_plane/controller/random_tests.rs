@@ -275,7 +275,6 @@ impl World {
                     }
                     self.check_saved_state();
                 }
-                Effect::TopicConfigs { .. } => {}
                 Effect::Send(request) => {
                     self.check_is_saved(&request);
                     self.controllers[at].channels.entry(request.broker).or_default().push_back(request);

@@ -1,7 +1,6 @@
 //! The operations of the controller, and its requests to brokers.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -28,13 +27,6 @@ pub(super) fn refuse<T>(code: ErrorCode, message: impl Into<String>) -> Result<T
 pub enum Effect {
     /// Saves the state. Must be complete before the following effects run.
     Persist,
-    /// Sets the settings of a topic. Empty if the topic was deleted.
-    TopicConfigs {
-        /// The topic.
-        topic: Arc<str>,
-        /// All settings of the topic.
-        configs: BTreeMap<String, String>,
-    },
     /// Sends a request to a broker, after all earlier ones. Pass the response to
     /// [`ControllerEngine::handle_response`](super::ControllerEngine::handle_response).
     Send(ControlRequest),

@@ -219,9 +219,7 @@ fn deleted_topic_leaves_the_metadata_before_its_logs() {
     let id = Uuid([1; 16]);
     assert_eq!(engine.handle_delete_topic(&TopicSelector::Id(id)).unwrap(), ("t".to_owned(), id));
     let effects = effects(&mut engine);
-    let [Effect::Persist, update, Effect::Send(stop), Effect::TopicConfigs { .. }, Effect::Persist] =
-        &effects[..]
-    else {
+    let [Effect::Persist, update, Effect::Send(stop), Effect::Persist] = &effects[..] else {
         panic!("{effects:?}")
     };
     let (Some(update), ControlBody::StopReplica(stop)) = (update_of(update), &stop.body) else {
@@ -242,12 +240,17 @@ fn deleted_topic_leaves_the_metadata_before_its_logs() {
 #[test]
 fn saved_state_is_loaded_and_epochs_increase() {
     let dir = tempfile::tempdir().unwrap();
-    let store =
+    let mut store =
         RegistryStore::new(milena_storage::fs::RealFileSystem::shared(), dir.path(), "controller.json");
     assert_eq!(store.load().unwrap(), None);
     let mut engine = elected(ClusterState::new("c".to_owned()), [1]);
     engine.handle_create_topic(create("t"), false).unwrap();
-    let saved = RegistryState { next_broker_epoch: 7, next_producer_id: 9, cluster: engine.state().clone() };
+    let saved = RegistryState {
+        next_broker_epoch: 7,
+        next_producer_id: 9,
+        cluster: engine.state().clone(),
+        ..RegistryState::new(String::new())
+    };
     store.save(&saved).unwrap();
 
     let state = store.load().unwrap().unwrap();
@@ -264,9 +267,9 @@ fn saved_state_is_loaded_and_epochs_increase() {
 #[test]
 fn state_of_another_version_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let store =
+    let mut store =
         RegistryStore::new(milena_storage::fs::RealFileSystem::shared(), dir.path(), "controller.json");
-    for content in ["{\"version\":2,\"state\":{}}", "{\"version\":1,\"state\":{}}", "garbage"] {
+    for content in ["{\"version\":3,\"state\":{}}", "{\"version\":1,\"state\":{}}", "garbage"] {
         std::fs::write(dir.path().join("controller.json"), content).unwrap();
         let error = store.load().unwrap_err().to_string();
         assert!(error.contains("controller.json"), "{error}");
@@ -276,7 +279,7 @@ fn state_of_another_version_is_rejected() {
 #[test]
 fn state_without_broker_epochs_is_loaded() {
     let dir = tempfile::tempdir().unwrap();
-    let store =
+    let mut store =
         RegistryStore::new(milena_storage::fs::RealFileSystem::shared(), dir.path(), "controller.json");
     let partition = r#"{"replicas":[1],"isr":[1],"leader":1,"leader_epoch":4}"#;
     let topic = format!(r#"{{"id":"{}","partitions":[{partition}]}}"#, Uuid([1; 16]));
@@ -309,7 +312,7 @@ fn one_invalid_setting_rejects_all_changes() {
     let configs = engine.state().topics["t"].configs.clone();
     assert_eq!((&*configs["retention.ms"], &*configs["cleanup.policy"]), ("1000", "delete,compact"));
     let after_change = effects(&mut engine);
-    assert!(matches!(&after_change[..], [Effect::Persist, Effect::TopicConfigs { .. }]), "{after_change:?}");
+    assert!(matches!(&after_change[..], [Effect::Persist]), "{after_change:?}");
 
     let bad = [
         ("t", vec![set("retention.ms", "5"), set("no.such", "1")], ErrorCode::INVALID_CONFIG),

@@ -110,7 +110,7 @@ impl ControllerEngine {
             }
         };
         if !validate_only {
-            let mut topic = topic.clone();
+            let mut topic = TopicState::clone(topic);
             let usable = |id| self.is_usable(id);
             topic
                 .partitions
@@ -196,14 +196,16 @@ impl ControllerEngine {
             );
         };
         let configs = apply_config_changes(topic.configs.clone(), changes)?;
+        let configs =
+            validate_configs(configs.into_iter().map(|(name, value)| (name, Some(value))).collect())?;
         if validate_only {
             return Ok(());
         }
         let was_clean = !self.allows_unclean_election(topic);
-        if let Some(topic) = Arc::make_mut(&mut self.state).topics.get_mut(name) {
+        if let Some(topic) = Arc::make_mut(&mut self.state).topic_mut(name) {
             topic.configs = configs;
         }
-        self.commit(&Batch { configs: BTreeSet::from([name.to_owned()]), ..Batch::default() });
+        self.commit(&Batch { configs_changed: true, ..Batch::default() });
         let is_unclean = self.state.topics.get(name).is_some_and(|topic| self.allows_unclean_election(topic));
         if was_clean && is_unclean {
             self.elect_missing_leaders(name);
@@ -216,10 +218,7 @@ impl ControllerEngine {
         for (number, _) in (0i32..).zip(&topic.partitions).skip(first_new) {
             batch.change(name, number);
         }
-        if first_new == 0 && !topic.configs.is_empty() {
-            batch.configs.insert(name.to_owned());
-        }
-        Arc::make_mut(&mut self.state).topics.insert(name.to_owned(), topic);
+        Arc::make_mut(&mut self.state).topics.insert(name.to_owned(), Arc::new(topic));
         self.commit(&batch);
     }
 
@@ -370,8 +369,8 @@ fn validate_configs(
     Ok(checked)
 }
 
-/// Applies changes to `configs`, in order.
-fn apply_config_changes(
+/// Applies changes to `configs`, in order. Does not check the new values.
+pub(crate) fn apply_config_changes(
     mut configs: BTreeMap<String, String>,
     changes: Vec<ConfigChange>,
 ) -> Result<BTreeMap<String, String>, ControllerError> {
@@ -389,10 +388,7 @@ fn apply_config_changes(
                 continue;
             }
             (_, None) => {
-                return refuse(
-                    ErrorCode::INVALID_CONFIG,
-                    format!("Null value not supported for topic configs: {name}"),
-                );
+                return refuse(ErrorCode::INVALID_CONFIG, format!("Null value not supported for: {name}"));
             }
             (ConfigOp::Set, Some(value)) => value,
             (ConfigOp::Append | ConfigOp::Subtract, Some(value)) => {
@@ -401,8 +397,7 @@ fn apply_config_changes(
         };
         configs.insert(name, value);
     }
-    let unchecked = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
-    validate_configs(unchecked)
+    Ok(configs)
 }
 
 /// Adds items to a list, or removes them. `cleanup.policy` is the only topic setting with a list.

@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -16,7 +15,8 @@ use super::{
     ControllerInfo, Registration, RegistryConfig, RegistryEngine, RegistryError, RegistryState, RegistryView,
 };
 use crate::BrokerError;
-use crate::cluster_state::ClusterState;
+use crate::cluster_state::{ClusterState, changed_entries};
+use crate::configs::{DynamicSettings, SharedConfigs};
 use crate::metadata_cache::BrokerInfo;
 use crate::tasks::random_uuid;
 
@@ -31,8 +31,8 @@ pub(crate) enum ClusterRegistryError {
     Disk(#[from] BrokerError),
 }
 
-/// Called with a topic and all of its settings when they change.
-pub(crate) type ConfigListener = Box<dyn Fn(&str, &BTreeMap<String, String>) + Send + Sync>;
+/// Called with a topic whose settings have changed.
+type ConfigListener = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// The registry that the brokers of a process share, in place of ZooKeeper.
 ///
@@ -40,10 +40,11 @@ pub(crate) type ConfigListener = Box<dyn Fn(&str, &BTreeMap<String, String>) + S
 pub(crate) struct ClusterRegistry {
     /// Locked while the file is written.
     engine: Mutex<RegistryEngine>,
-    /// The saved state of the controller.
-    cluster_state: ArcSwap<ClusterState>,
+    /// The saved state for readers.
+    configs: SharedConfigs,
     session_timeout: Duration,
-    store: RegistryStore,
+    /// Locked after `engine`.
+    store: Mutex<RegistryStore>,
     started: Instant,
     /// The time of the last registration or heartbeat of any broker, since `started`.
     last_heartbeat_at: Mutex<Duration>,
@@ -53,13 +54,15 @@ pub(crate) struct ClusterRegistry {
 
 impl fmt::Debug for ClusterRegistry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClusterRegistry").field("store", &self.store).finish_non_exhaustive()
+        f.debug_struct("ClusterRegistry")
+            .field("version", &self.configs.load().version)
+            .finish_non_exhaustive()
     }
 }
 
 impl ClusterRegistry {
     /// Opens the registry, or creates that of a new cluster. Blocking.
-    pub(crate) fn open(store: RegistryStore, config: RegistryConfig) -> Result<Self, BrokerError> {
+    pub(crate) fn open(mut store: RegistryStore, config: RegistryConfig) -> Result<Self, BrokerError> {
         let state = match store.load()? {
             Some(state) => state,
             None => {
@@ -71,15 +74,16 @@ impl ClusterRegistry {
             }
         };
         let session_timeout = config.session_timeout;
-        let cluster_state = ArcSwap::new(state.cluster.clone());
+        let configs = SharedConfigs::default();
+        configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
         let engine = Mutex::new(RegistryEngine::new(config, state));
         let (view, config_listeners) = (watch::Sender::default(), Mutex::default());
         let (started, last_heartbeat_at) = (Instant::now(), Mutex::default());
         Ok(Self {
             engine,
-            cluster_state,
+            configs,
             session_timeout,
-            store,
+            store: Mutex::new(store),
             started,
             last_heartbeat_at,
             view,
@@ -89,7 +93,12 @@ impl ClusterRegistry {
 
     /// The saved state of the controller. Does not block.
     pub(crate) fn cluster_state(&self) -> Arc<ClusterState> {
-        self.cluster_state.load_full()
+        Arc::clone(&self.configs.load().cluster)
+    }
+
+    /// The saved settings.
+    pub(crate) fn configs(&self) -> SharedConfigs {
+        self.configs.clone()
     }
 
     /// Watches the live brokers and the controller.
@@ -167,16 +176,29 @@ impl ClusterRegistry {
         self.config_listeners.lock().insert(broker, listener);
     }
 
-    /// Passes the settings of a topic to all listeners.
-    pub(crate) fn publish_configs(&self, topic: &str, configs: &BTreeMap<String, String>) {
-        for listener in self.config_listeners.lock().values() {
-            listener(topic, configs);
-        }
+    /// Changes settings in one transaction. All brokers use them when this returns. Blocking.
+    ///
+    /// `alter` must be quick: heartbeats wait for it.
+    pub(crate) fn alter_settings<T>(
+        &self,
+        alter: impl FnOnce(&mut DynamicSettings) -> T,
+    ) -> Result<T, ClusterRegistryError> {
+        self.transaction(|engine| Ok(engine.alter_settings(alter)))
     }
 
     /// Replaces the saved cluster state. Blocking.
     pub(crate) fn write(&self, next: Arc<ClusterState>) -> Result<(), ClusterRegistryError> {
-        self.transaction(|engine| engine.write(next))
+        let before = self.cluster_state();
+        self.transaction(|engine| engine.write(next))?;
+        let after = self.cluster_state();
+        // Without a lock: a listener waits for the locks of logs.
+        let listeners = self.config_listeners.lock().clone();
+        for (name, topic) in changed_entries(&before.topics, &after.topics) {
+            if before.topics.get(name).zip(topic).is_some_and(|(old, new)| old.configs != new.configs) {
+                listeners.values().for_each(|listener| listener(name));
+            }
+        }
+        Ok(())
     }
 
     fn transaction<T>(
@@ -186,15 +208,16 @@ impl ClusterRegistry {
         let mut engine = self.engine.lock();
         let before = engine.clone();
         let answer = work(&mut engine);
-        if engine.take_needs_persist()
-            && let Err(error) = self.store.save(engine.state())
-        {
-            tracing::error!(%error, "cannot save the state of the registry: the change is rejected");
-            *engine = before;
-            return Err(error.into());
+        if engine.take_needs_persist() {
+            let state = engine.state();
+            if let Err(error) = self.store.lock().save(state) {
+                tracing::error!(%error, "cannot save the state of the registry: the change is rejected");
+                *engine = before;
+                return Err(error.into());
+            }
+            // Set the state first, because watchers of the view read it.
+            self.configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
         }
-        // Set the state first, because watchers of the view read it.
-        self.cluster_state.store(engine.state().cluster.clone());
         let view = engine.view();
         self.view.send_if_modified(|current| {
             let is_news = *current != view;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster_state::ClusterState;
+use crate::configs::DynamicSettings;
 use crate::metadata_cache::BrokerInfo;
 
 /// Number of producer ids that a broker gets at a time (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
@@ -30,19 +31,28 @@ impl Default for RegistryConfig {
 /// The saved state of the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryState {
+    /// Increases by one with each transaction that changes the state.
+    pub version: u64,
     /// The next broker epoch. Epochs are never reused.
     pub next_broker_epoch: i64,
     /// The next producer id. Ids are never reused.
     pub next_producer_id: i64,
     /// The state of the controller, with its epoch.
     pub cluster: Arc<ClusterState>,
+    pub(crate) settings: DynamicSettings,
 }
 
 impl RegistryState {
     /// Creates the state of a new cluster.
     #[must_use]
     pub fn new(cluster_id: String) -> Self {
-        Self { next_broker_epoch: 1, next_producer_id: 0, cluster: Arc::new(ClusterState::new(cluster_id)) }
+        Self {
+            version: 0,
+            settings: DynamicSettings::default(),
+            next_broker_epoch: 1,
+            next_producer_id: 0,
+            cluster: Arc::new(ClusterState::new(cluster_id)),
+        }
     }
 }
 
@@ -144,8 +154,9 @@ impl RegistryEngine {
         &self.state
     }
 
-    /// Whether [`state`](Self::state) has changed since the last call.
+    /// Ends a transaction. Returns whether [`state`](Self::state) has changed since the last call; it has a new version then.
     pub fn take_needs_persist(&mut self) -> bool {
+        self.state.version += u64::from(self.needs_persist);
         std::mem::take(&mut self.needs_persist)
     }
 
@@ -261,9 +272,16 @@ impl RegistryEngine {
         if next.controller_epoch != current {
             return Err(RegistryError::StaleControllerEpoch { epoch: next.controller_epoch, current });
         }
+        self.needs_persist |= self.state.cluster != next;
         self.state.cluster = next;
-        self.needs_persist = true;
         Ok(())
+    }
+
+    pub(crate) fn alter_settings<T>(&mut self, alter: impl FnOnce(&mut DynamicSettings) -> T) -> T {
+        let before = self.state.settings.clone();
+        let answer = alter(&mut self.state.settings);
+        self.needs_persist |= self.state.settings != before;
+        answer
     }
 
     /// Allocates producer ids that were never used before.

@@ -1,16 +1,21 @@
-//! [`RegistryStore`]: saves the state of the registry in a JSON file and a copy of it.
+//! [`RegistryStore`]: saves the state of the registry as a snapshot in JSON, a copy of it, and a log of the later changes.
+//!
+//! A change costs one append and one sync. A new snapshot replaces the log when the log has outgrown the old one, and after any doubt about
+//! the log's end.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_storage::fs::{SharedFileSystem, read_file, write_copies_atomically};
+use milena_storage::fs::{OpenMode, SharedFileSystem, read_file, write_copies_atomically};
 use serde::{Deserialize, Serialize};
 
 use super::RegistryState;
+use super::change_log::{self, ChangeLogEnd};
 use crate::BrokerError;
 use crate::cluster_state::ClusterState;
+use crate::configs::DynamicSettings;
 use crate::tasks::{DiskReserve, is_disk_full};
 
 /// The file of a single broker, in its data directory.
@@ -21,10 +26,15 @@ pub(crate) const CLUSTER_REGISTRY_FILE: &str = "cluster.json";
 /// Suffix of the copy.
 const COPY_SUFFIX: &str = ".copy";
 
-const VERSION: u32 = 1;
+/// The format of the snapshot.
+const VERSION: u32 = 2;
+const VERSION_WITHOUT_LOG: u32 = 1;
+
+/// The log can always have this size. Otherwise a small cluster would write a snapshot for nearly each change.
+const MIN_LOG_LIMIT: usize = 256 * 1024;
 
 /// The files of the registry.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct RegistryStore {
     fs: SharedFileSystem,
     path: PathBuf,
@@ -32,6 +42,18 @@ pub(crate) struct RegistryStore {
     copy: PathBuf,
     /// Disk space for deleting topics and starting brokers when the disk is full.
     reserve: DiskReserve,
+    log: PathBuf,
+    /// `None` if the next change must be saved as a snapshot.
+    tail: Option<ChangeLogTail>,
+}
+
+/// Where the next change is appended.
+#[derive(Debug)]
+struct ChangeLogTail {
+    /// The state that the files have.
+    state: RegistryState,
+    log_bytes: usize,
+    snapshot_bytes: usize,
 }
 
 #[derive(Serialize)]
@@ -39,7 +61,9 @@ struct SavedState<'a> {
     version: u32,
     next_broker_epoch: i64,
     next_producer_id: i64,
+    state_version: u64,
     state: &'a ClusterState,
+    settings: &'a DynamicSettings,
 }
 
 #[derive(Deserialize)]
@@ -48,7 +72,11 @@ struct LoadedState {
     #[serde(default = "first_broker_epoch")]
     next_broker_epoch: i64,
     next_producer_id: Option<i64>,
+    #[serde(default)]
+    state_version: u64,
     state: serde_json::Value,
+    #[serde(default)]
+    settings: DynamicSettings,
 }
 
 /// Older files of single brokers have no broker epochs.
@@ -60,7 +88,8 @@ impl RegistryStore {
     /// Creates a store with the file `name` in `data_dir`.
     pub(crate) fn new(fs: SharedFileSystem, data_dir: &Path, name: &str) -> Self {
         let (path, copy) = (data_dir.join(name), data_dir.join(format!("{name}{COPY_SUFFIX}")));
-        Self { reserve: DiskReserve::new(fs.clone(), data_dir), fs, path, copy }
+        let log = path.with_extension("log");
+        Self { reserve: DiskReserve::new(fs.clone(), data_dir), fs, path, copy, log, tail: None }
     }
 
     /// The disk reserve in the same directory.
@@ -69,26 +98,46 @@ impl RegistryStore {
     }
 
     /// Loads the saved state. `None` in a new directory. Uses the copy if the file is corrupt.
-    pub(crate) fn load(&self) -> Result<Option<RegistryState>, BrokerError> {
+    pub(crate) fn load(&mut self) -> Result<Option<RegistryState>, BrokerError> {
         let Some(content) = self.read(&self.path)? else { return Ok(None) };
-        let reason = match parse(&content) {
-            Ok(state) => return Ok(Some(state)),
-            Err(Unreadable::Version(version)) => {
-                format!("unsupported version {version}: use a newer version of Milena")
-            }
-            Err(Unreadable::Damaged(error)) => {
-                if let Some(Ok(state)) = self.read(&self.copy)?.as_deref().map(parse) {
-                    let (path, copy) = (self.path.display(), self.copy.display());
-                    tracing::warn!(%path, %error, "the file is corrupt: using its copy {copy}");
-                    return Ok(Some(state));
-                }
-                let dir = self.dir().display();
-                format!(
-                    "{error}. Restore a backup of the file, or move {dir} away to start with an empty directory"
-                )
+        let parsed = parse(&content);
+        let is_intact = parsed.is_ok();
+        let (mut state, format) = parsed.or_else(|unreadable| self.load_copy(unreadable))?;
+        if format == VERSION_WITHOUT_LOG {
+            return Ok(Some(state));
+        }
+        let log = self.read(&self.log)?.ok_or_else(|| self.corrupt(&self.log, "the file is missing"))?;
+        let end = change_log::replay(&mut state, &log).map_err(|line| {
+            self.corrupt(&self.log, &format!("line {line} is damaged, or an earlier change is missing"))
+        })?;
+        let tail =
+            ChangeLogTail { state: state.clone(), log_bytes: log.len(), snapshot_bytes: content.len() };
+        self.tail = (is_intact && end == ChangeLogEnd::Complete).then_some(tail);
+        Ok(Some(state))
+    }
+
+    fn load_copy(&self, unreadable: Unreadable) -> Result<(RegistryState, u32), BrokerError> {
+        let error = match unreadable {
+            Unreadable::Damaged(error) => error,
+            Unreadable::Version(version) => {
+                let reason = format!("unsupported version {version}: use a newer version of Milena");
+                return Err(BrokerError::CorruptState { path: self.path.clone(), reason });
             }
         };
-        Err(BrokerError::CorruptState { path: self.path.clone(), reason })
+        let Some(Ok(parsed)) = self.read(&self.copy)?.as_deref().map(parse) else {
+            return Err(self.corrupt(&self.path, &error.to_string()));
+        };
+        let (path, copy) = (self.path.display(), self.copy.display());
+        tracing::warn!(%path, %error, "the file is corrupt: using its copy {copy}");
+        Ok(parsed)
+    }
+
+    fn corrupt(&self, path: &Path, cause: &str) -> BrokerError {
+        let dir = self.dir().display();
+        let reason = format!(
+            "{cause}. Restore a backup of the file, or move {dir} away to start with an empty directory"
+        );
+        BrokerError::CorruptState { path: path.to_owned(), reason }
     }
 
     fn read(&self, path: &Path) -> Result<Option<Bytes>, BrokerError> {
@@ -109,25 +158,69 @@ impl RegistryStore {
         self.fs.create_dir_all(self.dir()).map_err(BrokerError::io(self.dir()))
     }
 
-    /// Saves `state` durably. If that fails, the old state is kept.
-    pub(crate) fn save(&self, state: &RegistryState) -> Result<(), BrokerError> {
-        let written = SavedState {
-            version: VERSION,
-            next_broker_epoch: state.next_broker_epoch,
-            next_producer_id: state.next_producer_id,
-            state: &state.cluster,
+    /// Saves the next version of the state durably. If that fails, the old state is kept.
+    pub(crate) fn save(&mut self, state: &RegistryState) -> Result<(), BrokerError> {
+        self.tail = match self.tail.take() {
+            Some(tail) if tail.log_bytes < tail.snapshot_bytes.max(MIN_LOG_LIMIT) => {
+                let appended = self.reserve.write(|| self.append(&tail, state), is_disk_full);
+                Some(appended.map_err(BrokerError::io(&self.log))?)
+            }
+            _ => {
+                let written = self.reserve.write(|| self.write_snapshot(state), is_disk_full);
+                let snapshot_bytes = written.map_err(BrokerError::io(&self.path))?;
+                self.truncate_log(0).then(|| ChangeLogTail {
+                    state: state.clone(),
+                    log_bytes: 0,
+                    snapshot_bytes,
+                })
+            }
         };
-        let corrupt = |error: serde_json::Error| BrokerError::CorruptState {
-            path: self.path.clone(),
-            reason: error.to_string(),
-        };
-        let content = serde_json::to_vec(&written).map_err(corrupt)?;
-        let write = || write_copies_atomically(&*self.fs, &[&self.path, &self.copy], &content);
-        self.reserve.write(write, is_disk_full).map_err(BrokerError::io(&self.path))?;
         if let Err(error) = self.reserve.allocate() {
             tracing::debug!(%error, "there is not enough disk space for the reserve");
         }
         Ok(())
+    }
+
+    fn append(&self, tail: &ChangeLogTail, state: &RegistryState) -> io::Result<ChangeLogTail> {
+        let line = change_log::encode(&tail.state, state)?;
+        let appended = self.fs.open(&self.log, OpenMode::ReadWrite).and_then(|log| {
+            log.write_all_at(&mut [IoSlice::new(line.as_bytes())], tail.log_bytes as u64)?;
+            log.sync_data()
+        });
+        if let Err(error) = appended {
+            // The change is rejected, so a restart must not find it.
+            self.truncate_log(tail.log_bytes as u64);
+            return Err(error);
+        }
+        Ok(ChangeLogTail { state: state.clone(), log_bytes: tail.log_bytes + line.len(), ..*tail })
+    }
+
+    /// Returns the size of the snapshot.
+    fn write_snapshot(&self, state: &RegistryState) -> io::Result<usize> {
+        let content = serde_json::to_vec(&SavedState {
+            version: VERSION,
+            next_broker_epoch: state.next_broker_epoch,
+            next_producer_id: state.next_producer_id,
+            state_version: state.version,
+            state: &state.cluster,
+            settings: &state.settings,
+        })?;
+        // The log comes first, so that a missing log is always a lost one. The snapshot syncs the directory for both.
+        if !self.fs.exists(&self.log) {
+            self.fs.open(&self.log, OpenMode::CreatePrivate)?;
+        }
+        write_copies_atomically(&*self.fs, &[&self.path, &self.copy], OpenMode::CreatePrivate, &content)?;
+        Ok(content.len())
+    }
+
+    /// Returns whether the log has this length now. If not, the next snapshot makes its lines obsolete.
+    fn truncate_log(&self, length: u64) -> bool {
+        let truncated = self.fs.open(&self.log, OpenMode::ReadWrite).and_then(|log| {
+            log.truncate(length)?;
+            log.sync_data()
+        });
+        let path = self.log.display();
+        truncated.inspect_err(|error| tracing::warn!(%path, %error, "cannot truncate the change log")).is_ok()
     }
 }
 
@@ -143,9 +236,10 @@ impl From<serde_json::Error> for Unreadable {
     }
 }
 
-fn parse(content: &[u8]) -> Result<RegistryState, Unreadable> {
+/// Returns the state in a snapshot, and the version of its format.
+fn parse(content: &[u8]) -> Result<(RegistryState, u32), Unreadable> {
     let read: LoadedState = serde_json::from_slice(content)?;
-    if read.version != VERSION {
+    if !(VERSION_WITHOUT_LOG..=VERSION).contains(&read.version) {
         return Err(Unreadable::Version(read.version));
     }
     let next_broker_epoch = read.next_broker_epoch;
@@ -153,5 +247,6 @@ fn parse(content: &[u8]) -> Result<RegistryState, Unreadable> {
     let older = read.state.get("next_producer_id").and_then(serde_json::Value::as_i64);
     let next_producer_id = read.next_producer_id.or(older).unwrap_or(0);
     let cluster: ClusterState = serde_json::from_value(read.state)?;
-    Ok(RegistryState { next_broker_epoch, next_producer_id, cluster: Arc::new(cluster) })
+    let (version, cluster, settings) = (read.state_version, Arc::new(cluster), read.settings);
+    Ok((RegistryState { version, next_broker_epoch, next_producer_id, cluster, settings }, read.version))
 }

@@ -67,7 +67,7 @@ fn session_timeout_can_be_infinite() {
 
 #[test]
 fn large_state_can_be_loaded() {
-    let store = RegistryStore::new(MemoryFileSystem::shared(), "".as_ref(), "cluster.json");
+    let mut store = RegistryStore::new(MemoryFileSystem::shared(), "".as_ref(), "cluster.json");
     let state = RegistryState::new("c".repeat(65 << 20));
     store.save(&state).unwrap();
     assert!(store.load().unwrap() == Some(state), "the loaded state differs from the saved one");

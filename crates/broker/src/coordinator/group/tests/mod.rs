@@ -35,9 +35,9 @@ struct Groups {
     members: u32,
 }
 
-fn topic(id: u8) -> TopicState {
+fn topic(id: u8) -> std::sync::Arc<TopicState> {
     let partitions = vec![PartitionRegistration::new(vec![1], |_| true); 4];
-    TopicState { id: Uuid([id; 16]), configs: BTreeMap::new(), partitions }
+    TopicState { id: Uuid([id; 16]), configs: BTreeMap::new(), partitions }.into()
 }
 
 /// The metadata that a current Java consumer joins with.

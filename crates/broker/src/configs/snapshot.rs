@@ -1,0 +1,99 @@
+//! [`ConfigSnapshot`]: all settings that can change while the cluster runs, at one version of its state.
+
+use std::sync::Arc;
+
+use arc_swap::{ArcSwap, Guard};
+use foldhash::HashMap;
+use milena_storage::LogConfig;
+
+use super::dynamic_settings::{DynamicSettings, NO_SETTINGS, SettingResource, SettingValues};
+use crate::cluster_state::ClusterState;
+
+/// The saved settings, with indexes for requests. Immutable.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ConfigSnapshot {
+    /// Increases with each change of the cluster's state.
+    pub(crate) version: u64,
+    /// The topics, with their settings.
+    pub(crate) cluster: Arc<ClusterState>,
+    pub(crate) settings: DynamicSettings,
+    groups: Arc<HashMap<Arc<str>, Arc<SettingValues>>>,
+}
+
+impl ConfigSnapshot {
+    /// Creates the snapshot of a later state. Only resources whose settings changed are indexed again.
+    fn next(&self, version: u64, cluster: Arc<ClusterState>, settings: &DynamicSettings) -> Self {
+        let mut next = Self { version, cluster, settings: settings.clone(), ..self.clone() };
+        for resource in settings.changed_since(&self.settings) {
+            next.index(resource, settings.of(resource));
+        }
+        next
+    }
+
+    fn index(&mut self, resource: &SettingResource, values: &SettingValues) {
+        match resource {
+            SettingResource::Group(id) if values.is_empty() => {
+                Arc::make_mut(&mut self.groups).remove(id.as_str());
+            }
+            SettingResource::Group(id) => {
+                Arc::make_mut(&mut self.groups).insert(id.as_str().into(), Arc::new(values.clone()));
+            }
+            SettingResource::ScramUser(_) => {}
+        }
+    }
+
+    /// The settings of a group, without the broker's defaults.
+    pub(crate) fn group_settings(&self, group_id: &str) -> &SettingValues {
+        self.groups.get(group_id).map_or(&NO_SETTINGS, |values| values)
+    }
+
+    /// The settings of a topic, without the broker's defaults.
+    pub(crate) fn topic_settings(&self, topic: &str) -> &SettingValues {
+        self.cluster.topics.get(topic).map_or(&NO_SETTINGS, |topic| &topic.configs)
+    }
+
+    /// `defaults`, overridden by the settings of the topic.
+    pub(crate) fn log_config(&self, defaults: &LogConfig, topic: &str) -> LogConfig {
+        let mut config = defaults.clone();
+        for (name, value) in self.topic_settings(topic) {
+            // The controller has validated the value, but an older version may have had settings that no longer exist.
+            if let Err(error) = config.set(name, value) {
+                tracing::warn!(topic, %error, "ignoring an invalid topic setting");
+            }
+        }
+        config
+    }
+}
+
+/// The current [`ConfigSnapshot`]. The registry and all of its brokers share it, so they all see a change at the same moment.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SharedConfigs(Arc<ArcSwap<ConfigSnapshot>>);
+
+impl SharedConfigs {
+    /// Returns the current snapshot without a lock.
+    pub(crate) fn load(&self) -> Guard<Arc<ConfigSnapshot>> {
+        self.0.load()
+    }
+
+    /// Replaces the snapshot. The registry calls this with its lock, after it has saved the state.
+    pub(crate) fn publish(&self, version: u64, cluster: Arc<ClusterState>, settings: &DynamicSettings) {
+        self.0.store(Arc::new(self.load().next(version, cluster, settings)));
+    }
+
+    /// Replaces the settings of a resource without a registry.
+    #[cfg(test)]
+    pub(crate) fn set(&self, resource: &SettingResource, values: &SettingValues) {
+        let mut next = ConfigSnapshot::clone(&self.load());
+        next.index(resource, values);
+        self.0.store(Arc::new(next));
+    }
+
+    /// Replaces the settings of a topic without a controller.
+    #[cfg(test)]
+    pub(crate) fn set_topic(&self, name: &str, values: &SettingValues) {
+        let mut next = ConfigSnapshot::clone(&self.load());
+        let topic = Arc::make_mut(&mut next.cluster).topics.entry(name.to_owned()).or_default();
+        Arc::make_mut(topic).configs = values.clone();
+        self.0.store(Arc::new(next));
+    }
+}
