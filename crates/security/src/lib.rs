@@ -8,9 +8,11 @@
 //! | [`http`] | requests to an identity provider |
 //! | [`jwt`] | JSON Web Tokens |
 //! | [`sasl`] | the messages and steps of each mechanism |
+//! | `server` | the broker's side, with the feature `server` |
 //!
 //! Passwords, keys and tokens are [`Secret`]s. No error text contains a part of one.
 
+mod client_properties;
 mod error;
 pub mod hash;
 pub mod http;
@@ -19,8 +21,11 @@ pub mod jwt;
 pub mod sasl;
 mod secret;
 mod security_protocol;
+#[cfg(feature = "server")]
+pub mod server;
 pub mod tls;
 
+pub use client_properties::ClientProperties;
 pub use error::SecurityError;
 pub use secret::{Secret, SecretBytes};
 pub use security_protocol::SecurityProtocol;

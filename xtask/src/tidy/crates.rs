@@ -11,7 +11,7 @@ use serde::Deserialize;
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
 const LAYERS: [(&str, &[&str]); 8] = [
     ("milena-protocol", &[]),
-    ("milena-security", &[]),
+    ("milena-security", &["milena-protocol"]),
     ("milena-core", &["milena-protocol"]),
     ("milena", &["milena-core", "milena-protocol", "milena-security"]),
     ("milena-storage", &["milena-protocol"]),

@@ -10,13 +10,38 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::gs2;
 use crate::error::{Result, SecurityError, bail};
-use crate::hash::Hash;
+use crate::hash::{Hash, random_bytes};
 use crate::secret::{Secret, SecretBytes};
 
 /// With fewer iterations a false broker could guess the password quickly. With more it could keep a thread busy.
 const ITERATIONS: RangeInclusive<u32> = 4096..=1_000_000;
 /// Marks the login with a delegation token (KIP-48).
 const TOKEN_EXTENSION: &str = "tokenauth=true";
+
+/// The iterations of a new credential, as in Kafka's tools.
+pub const DEFAULT_ITERATIONS: u32 = 4096;
+/// The numbers of the mechanisms in the requests for credentials (KIP-554).
+pub const MECHANISM_CODES: [(i8, Hash); 2] = [(1, Hash::Sha256), (2, Hash::Sha512)];
+
+/// Returns the salt for a new credential.
+pub fn random_salt() -> Vec<u8> {
+    salt_from(random_bytes())
+}
+
+/// Writes 130 bits in base 36, like Kafka's tools. So the form of a salt does not reveal whether its user exists.
+pub(crate) fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
+    number[0] &= 0b11;
+    let mut salt = Vec::new();
+    while number != [0; 17] {
+        let mut rest = 0;
+        for byte in &mut number {
+            let part = rest << 8 | usize::from(*byte);
+            (*byte, rest) = ((part / 36) as u8, part % 36);
+        }
+        salt.insert(0, b"0123456789abcdefghijklmnopqrstuvwxyz"[rest]);
+    }
+    salt
+}
 
 /// The keys that are derived from a password.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -25,5 +25,7 @@ mod verifier;
 
 pub use client::{explain, server_name};
 pub use pem::Pem;
+#[cfg(feature = "server")]
+pub(crate) use provider::PROVIDERS;
 pub use provider::{provider, signing_key};
 pub use settings::{SslSettings, StoreSettings};

@@ -1,0 +1,189 @@
+//! [`CertificateAuthority`]: a throw-away CA for tests.
+
+use std::ops::Range;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyIdMethod, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
+};
+use rustls::SignatureScheme;
+use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::sign::Signer;
+
+use crate::error::{Result, SecurityError, bail};
+use crate::hash::random_bytes;
+use crate::secret::Secret;
+use crate::tls::{PROVIDERS, provider};
+
+const DAY: Duration = Duration::from_hours(24);
+const VALID_DAYS: u32 = 3_650;
+
+/// A CA whose key exists only in memory. Its certificates have P-256 keys, and work for brokers and for clients.
+#[derive(Debug)]
+pub struct CertificateAuthority {
+    issuer: Issuer<'static, P256Key>,
+    certificate: String,
+}
+
+/// A certificate with its key, both in PEM.
+#[derive(Debug, Clone)]
+pub struct IssuedCertificate {
+    /// For `ssl.keystore.certificate.chain`.
+    pub certificate: String,
+    /// PKCS#8, for `ssl.keystore.key`.
+    pub key: Secret,
+}
+
+impl CertificateAuthority {
+    /// Creates a CA with a new key.
+    ///
+    /// # Errors
+    /// If this build has no TLS for this CPU.
+    pub fn new() -> Result<Self> {
+        // With equal names, a certificate of another CA would look like one with a bad signature.
+        let subject = format!("CN=Milena test CA {:08x}", u32::from_le_bytes(random_bytes()));
+        let mut params = params(&subject, &[], default_validity())?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        let key = P256Key::generate()?;
+        let certificate = pem("CERTIFICATE", params.self_signed(&key).map_err(not_created)?.der());
+        Ok(Self { issuer: Issuer::new(params, key), certificate })
+    }
+
+    /// Returns the CA's certificate in PEM, for `ssl.truststore.certificates`.
+    pub fn certificate(&self) -> &str {
+        &self.certificate
+    }
+
+    /// Issues a certificate for ten years. `subject` has its parts in the order of their encoding, such as `CN=client,O=Milena,C=CZ`.
+    /// `hosts` are names and IP addresses.
+    ///
+    /// # Errors
+    /// If the subject or a host is invalid.
+    pub fn issue(&self, subject: &str, hosts: &[&str]) -> Result<IssuedCertificate> {
+        self.issue_for(subject, hosts, default_validity())
+    }
+
+    /// Like [`issue`](Self::issue), for any period.
+    ///
+    /// # Errors
+    /// Like [`issue`](Self::issue).
+    pub fn issue_for(
+        &self,
+        subject: &str,
+        hosts: &[&str],
+        validity: Range<SystemTime>,
+    ) -> Result<IssuedCertificate> {
+        let mut params = params(subject, hosts, validity)?;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        // Python 3.13 refuses certificates without it.
+        params.use_authority_key_identifier_extension = true;
+        let key = P256Key::generate()?;
+        let certificate =
+            pem("CERTIFICATE", params.signed_by(&key, &self.issuer).map_err(not_created)?.der());
+        Ok(IssuedCertificate { certificate, key: key.pem })
+    }
+}
+
+/// Starts yesterday, for clients whose clock is behind.
+fn default_validity() -> Range<SystemTime> {
+    SystemTime::now() - DAY..SystemTime::now() + DAY * VALID_DAYS
+}
+
+fn params(subject: &str, hosts: &[&str], validity: Range<SystemTime>) -> Result<CertificateParams> {
+    let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
+    let mut params = CertificateParams::new(hosts).map_err(not_created)?;
+    params.distinguished_name = DistinguishedName::new();
+    for part in subject.split(',') {
+        let (kind, value) = match part.split_once('=') {
+            Some(("CN", value)) => (DnType::CommonName, value),
+            Some(("OU", value)) => (DnType::OrganizationalUnitName, value),
+            Some(("O", value)) => (DnType::OrganizationName, value),
+            Some(("C", value)) => (DnType::CountryName, value),
+            _ => bail!("invalid subject `{subject}`: use CN=, OU=, O= and C=, separated by commas"),
+        };
+        params.distinguished_name.push(kind, value);
+    }
+    let date = |time: SystemTime| {
+        rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(UNIX_EPOCH).unwrap_or_default()
+    };
+    (params.not_before, params.not_after) = (date(validity.start), date(validity.end));
+    params.serial_number = Some(random_bytes::<16>().to_vec().into());
+    params.key_identifier_method = KeyIdMethod::PreSpecified(random_bytes::<20>().to_vec());
+    Ok(params)
+}
+
+fn not_created(error: impl std::fmt::Display) -> SecurityError {
+    SecurityError::new(format!("cannot create a certificate: {error}"))
+}
+
+fn pem(label: &str, der: &[u8]) -> String {
+    let lines: Vec<Secret> = der.chunks(48).map(|line| BASE64_STANDARD.encode(line).into()).collect();
+    let mut parts = vec!["-----BEGIN ", label, "-----\n"];
+    parts.extend(lines.iter().flat_map(|line| [line.expose(), "\n"]));
+    parts.extend(["-----END ", label, "-----\n"]);
+    parts.concat()
+}
+
+#[derive(Debug)]
+struct P256Key {
+    signer: Box<dyn Signer>,
+    /// The uncompressed point.
+    public_key: [u8; 65],
+    pem: Secret,
+}
+
+impl P256Key {
+    /// The providers of rustls cannot generate keys. But a private key is only a random number, and they compute its public key.
+    fn generate() -> Result<Self> {
+        /// The version of PKCS#8, and the algorithm: id-ecPublicKey with prime256v1 (RFC 5915).
+        const ALGORITHM: &[u8] = b"\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
+        provider()?;
+        let mut number = zeroize::Zeroizing::new(random_bytes::<32>());
+        // It must be less than the order of the curve, which starts with 0xffffffff.
+        number[0] = number[0].min(0xfe);
+        let private =
+            Secret::new([b"\x30\x41", ALGORITHM, b"\x04\x27\x30\x25\x02\x01\x01\x04\x20", &*number].concat());
+        let key = PROVIDERS.iter().find_map(|provider| {
+            let private = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(private.expose().clone()));
+            let key = provider()?.key_provider.load_private_key(private).ok()?;
+            Some((
+                key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256])?,
+                *key.public_key()?.last_chunk::<65>()?,
+            ))
+        });
+        let (signer, public_key) =
+            key.ok_or_else(|| not_created("ring cannot create keys: use the feature `aws-lc-rs`"))?;
+        // ring reads only keys that contain their public key.
+        let both = [
+            b"\x30\x81\x87",
+            ALGORITHM,
+            b"\x04\x6d\x30\x6b\x02\x01\x01\x04\x20",
+            &*number,
+            b"\xa1\x44\x03\x42\x00",
+            &public_key,
+        ];
+        Ok(Self { signer, public_key, pem: pem("PRIVATE KEY", Secret::new(both.concat()).expose()).into() })
+    }
+}
+
+impl PublicKeyData for P256Key {
+    fn der_bytes(&self) -> &[u8] {
+        &self.public_key
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &PKCS_ECDSA_P256_SHA256
+    }
+}
+
+impl rcgen::SigningKey for P256Key {
+    fn sign(&self, message: &[u8]) -> std::result::Result<Vec<u8>, rcgen::Error> {
+        self.signer.sign(message).map_err(|_| rcgen::Error::RemoteKeyError)
+    }
+}

@@ -1,0 +1,182 @@
+//! [`JsonWebKeySet`]: the public keys of an identity provider (RFC 7517), and where they come from.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
+use rustls::SignatureScheme;
+use serde_json::Value;
+use x509_cert::der::Encode;
+use x509_cert::der::asn1::UintRef;
+
+use crate::error::SecurityError;
+use crate::http::{HttpClient, file_of};
+use crate::jwt::Jwt;
+use crate::secret::SecretBytes;
+use crate::tls::{SslSettings, provider};
+
+/// Shortest time between two reads. Any client can cause a read with an unknown key id.
+const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The algorithms of RFC 7518 and RFC 8037, each with its key type or curve. HMAC is missing on purpose: the keys are public.
+const ALGORITHMS: [(&str, &str, SignatureScheme); 10] = [
+    ("RS256", "RSA", SignatureScheme::RSA_PKCS1_SHA256),
+    ("RS384", "RSA", SignatureScheme::RSA_PKCS1_SHA384),
+    ("RS512", "RSA", SignatureScheme::RSA_PKCS1_SHA512),
+    ("PS256", "RSA", SignatureScheme::RSA_PSS_SHA256),
+    ("PS384", "RSA", SignatureScheme::RSA_PSS_SHA384),
+    ("PS512", "RSA", SignatureScheme::RSA_PSS_SHA512),
+    ("ES256", "P-256", SignatureScheme::ECDSA_NISTP256_SHA256),
+    ("ES384", "P-384", SignatureScheme::ECDSA_NISTP384_SHA384),
+    ("ES512", "P-521", SignatureScheme::ECDSA_NISTP521_SHA512),
+    ("EdDSA", "Ed25519", SignatureScheme::ED25519),
+];
+
+/// The keys that an identity provider signs its tokens with.
+#[derive(Debug)]
+pub struct JsonWebKeySet(Vec<JsonWebKey>);
+
+#[derive(Debug)]
+struct JsonWebKey {
+    id: Option<String>,
+    algorithm: Option<String>,
+    /// `RSA`, or the name of a curve.
+    kind: String,
+    /// Encoded as in a certificate.
+    public_key: Vec<u8>,
+}
+
+impl JsonWebKeySet {
+    /// Parses a JWKS. Skips keys for encryption and keys of unknown types, as RFC 7517 demands.
+    ///
+    /// # Errors
+    /// If it is not a JSON object with an array `keys`.
+    pub fn parse(json: &[u8]) -> Result<Self, SecurityError> {
+        let set: Value = serde_json::from_slice(json)
+            .map_err(|error| SecurityError::new(format!("invalid JSON: {error}")))?;
+        let keys = set["keys"].as_array().ok_or_else(|| SecurityError::new("it has no array `keys`"))?;
+        Ok(Self(keys.iter().filter_map(JsonWebKey::parse).collect()))
+    }
+
+    /// Returns the keys with the token's key id, or all keys if it has none.
+    fn keys_for(&self, token: &Jwt<'_>) -> impl Iterator<Item = &JsonWebKey> {
+        let id = token.header.get("kid").and_then(Value::as_str);
+        self.0.iter().filter(move |key| id.is_none() || key.id.as_deref() == id)
+    }
+
+    /// Checks the signature of a token.
+    ///
+    /// # Errors
+    /// If the algorithm is not supported, or no key of this set has made the signature.
+    pub fn verify(&self, token: &Jwt<'_>) -> Result<(), SecurityError> {
+        let unsupported = || {
+            SecurityError::new("the token is not signed with a supported algorithm, such as RS256 or ES256")
+        };
+        let name = token.header.get("alg").and_then(Value::as_str);
+        let (name, kind, scheme) =
+            ALGORITHMS.into_iter().find(|(known, ..)| Some(*known) == name).ok_or_else(unsupported)?;
+        let mapping = provider()?.signature_verification_algorithms.mapping;
+        let (_, verifiers) = mapping.iter().find(|(known, _)| *known == scheme).ok_or_else(unsupported)?;
+        let verifier = verifiers.first().ok_or_else(unsupported)?;
+        let signature = if name.starts_with("ES") {
+            let (r, s) = token.signature.split_at(token.signature.len() / 2);
+            der_integers([r, s])
+        } else {
+            token.signature.to_vec()
+        };
+        let has_signed = |key: &JsonWebKey| {
+            key.kind == kind
+                && key.algorithm.as_deref().is_none_or(|algorithm| algorithm == name)
+                && verifier.verify_signature(&key.public_key, token.signed.as_bytes(), &signature).is_ok()
+        };
+        if self.keys_for(token).any(has_signed) {
+            return Ok(());
+        }
+        Err(SecurityError::new("the token's signature fits no key of the JWKS"))
+    }
+}
+
+impl JsonWebKey {
+    fn parse(key: &Value) -> Option<Self> {
+        let text = |name: &str| key[name].as_str();
+        let bytes = |name| URL_SAFE_NO_PAD.decode(text(name)?.trim_end_matches('=')).ok();
+        let (kind, public_key) = match (text("use").unwrap_or("sig"), text("kty")?) {
+            ("sig", "RSA") => ("RSA", der_integers([&bytes("n")?, &bytes("e")?])),
+            // 4 marks an uncompressed point (SEC 1).
+            ("sig", "EC") => (text("crv")?, [vec![4], bytes("x")?, bytes("y")?].concat()),
+            ("sig", "OKP") => (text("crv")?, bytes("x")?),
+            _ => return None,
+        };
+        let (id, algorithm) = (text("kid").map(str::to_owned), text("alg").map(str::to_owned));
+        Some(Self { id, algorithm, kind: kind.to_owned(), public_key })
+    }
+}
+
+/// Encodes two unsigned numbers as a DER sequence: the form of an RSA key and of an ECDSA signature.
+fn der_integers(numbers: [&[u8]; 2]) -> Vec<u8> {
+    let numbers: Result<Vec<_>, _> = numbers.into_iter().map(UintRef::new).collect();
+    // An empty result verifies nothing.
+    numbers.and_then(|numbers| numbers.to_der()).unwrap_or_default()
+}
+
+/// The keys at `sasl.oauthbearer.jwks.endpoint.url`. Kafka: `RefreshingHttpsJwks`.
+#[derive(Debug)]
+pub(super) struct JwksEndpoint {
+    url: String,
+    ssl: SslSettings,
+    refresh_interval: Duration,
+    /// The keys, and the start of the last attempt to read them.
+    latest: Mutex<(Arc<JsonWebKeySet>, Instant)>,
+}
+
+impl JwksEndpoint {
+    /// Reads the keys for the first time. Blocking.
+    pub(super) fn open(
+        url: &str,
+        ssl: SslSettings,
+        refresh_interval: Duration,
+    ) -> Result<Self, SecurityError> {
+        let latest = Mutex::new((Arc::new(read(url, &ssl)?), Instant::now()));
+        Ok(Self { url: url.to_owned(), ssl, refresh_interval, latest })
+    }
+
+    pub(super) fn keys(&self) -> Arc<JsonWebKeySet> {
+        Arc::clone(&self.latest.lock().0)
+    }
+
+    /// Whether the keys are too old, or lack the token's key id.
+    pub(super) fn needs_refresh(&self, token: &Jwt<'_>, now: Instant) -> bool {
+        let (keys, read_at) = self.latest.lock().clone();
+        now.saturating_duration_since(read_at) >= self.refresh_interval
+            || keys.keys_for(token).next().is_none()
+    }
+
+    /// Reads the keys again, unless another login has done so since `needed_at`. Blocking.
+    pub(super) fn refresh(&self, needed_at: Instant) {
+        let (old_keys, read_at) = self.latest.lock().clone();
+        if read_at > needed_at {
+            return;
+        }
+        std::thread::sleep(MIN_READ_INTERVAL.min(self.refresh_interval).saturating_sub(read_at.elapsed()));
+        let started_at = Instant::now();
+        let keys = read(&self.url, &self.ssl)
+            .inspect_err(|error| tracing::warn!(%error, "the old keys stay in use"));
+        *self.latest.lock() = (keys.map_or(old_keys, Arc::new), started_at);
+    }
+}
+
+fn read(url: &str, ssl: &SslSettings) -> Result<JsonWebKeySet, SecurityError> {
+    let fetch = || match file_of(url) {
+        Some(path) => JsonWebKeySet::parse(SecretBytes::read(&path)?.expose()),
+        None => match HttpClient::new(url, ssl, HTTP_TIMEOUT, HTTP_TIMEOUT)?.get()? {
+            response if response.status == 200 => JsonWebKeySet::parse(response.body.expose()),
+            response => Err(SecurityError::new(format!("HTTP status {}", response.status))),
+        },
+    };
+    fetch().map_err(|error| {
+        SecurityError::new(format!("cannot read the keys at sasl.oauthbearer.jwks.endpoint.url: {error}"))
+    })
+}

@@ -1,0 +1,87 @@
+//! [`ServerTls`]: the TLS configuration of a listener.
+
+use std::sync::Arc;
+
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::SingleCertAndKey;
+use rustls::{RootCertStore, ServerConfig, ServerConnection};
+
+use super::principal_mapper::{SslPrincipalMapper, subject_of};
+use crate::error::{Result, SecurityError, bail};
+use crate::tls::SslSettings;
+
+/// The values of `ssl.client.auth`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum SslClientAuth {
+    #[default]
+    None,
+    Requested,
+    Required,
+}
+
+/// TLS of one listener. Kafka: `SslChannelBuilder`.
+#[derive(Debug)]
+pub struct ServerTls {
+    config: Arc<ServerConfig>,
+    mapper: SslPrincipalMapper,
+}
+
+impl ServerTls {
+    /// Reads the key store and the trust store. Blocking.
+    pub(super) fn open(
+        ssl: &SslSettings,
+        client_auth: SslClientAuth,
+        mapper: SslPrincipalMapper,
+    ) -> Result<Self> {
+        let Some(identity) = ssl.identity()? else {
+            bail!("TLS needs ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain");
+        };
+        let provider = ssl.provider()?;
+        let verifier = if client_auth == SslClientAuth::None {
+            WebPkiClientVerifier::no_client_auth()
+        } else {
+            // Java would take the system's roots, and with them any certificate that can be bought.
+            let Some(trusted) = ssl.truststore()? else {
+                bail!("ssl.client.auth needs ssl.truststore.location or ssl.truststore.certificates");
+            };
+            let mut roots = RootCertStore::empty();
+            trusted.into_iter().try_for_each(|certificate| roots.add(certificate)).map_err(invalid)?;
+            let verifier =
+                WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
+            let is_optional = client_auth == SslClientAuth::Requested;
+            if is_optional { verifier.allow_unauthenticated() } else { verifier }.build().map_err(invalid)?
+        };
+        let mut config = ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&ssl.versions())
+            .map_err(invalid)?
+            .with_client_cert_verifier(verifier)
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+        if client_auth != SslClientAuth::None {
+            // A resumed session would outlive the client's certificate.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+        }
+        Ok(Self { config: Arc::new(config), mapper })
+    }
+
+    /// Returns the configuration for a new connection.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.config)
+    }
+
+    /// Returns the user of the client's certificate after the handshake; `None` if the client has sent none.
+    ///
+    /// # Errors
+    /// If no rule of `ssl.principal.mapping.rules` matches.
+    pub fn user_of(&self, connection: &ServerConnection) -> Result<Option<String>> {
+        let Some([certificate, ..]) = connection.peer_certificates() else { return Ok(None) };
+        let subject = subject_of(certificate)?;
+        match self.mapper.user_name(&subject) {
+            None => bail!("no rule of ssl.principal.mapping.rules matches the certificate of {subject}"),
+            user => Ok(user),
+        }
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> SecurityError {
+    SecurityError::new(format!("invalid TLS settings: {error}"))
+}
