@@ -14,7 +14,8 @@ mod groups {
         OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     };
     use milena_protocol::messages::{
-        DeleteGroupsRequest, DeleteTopicsRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
+        ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
+        DeleteTopicsRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
         JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
         ListGroupsRequest, MemberIdentity, OffsetCommitRequest, OffsetDeleteRequest,
         OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetFetchRequest, SyncGroupRequest,
@@ -168,6 +169,65 @@ mod groups {
         assert_eq!(listed, [("g", "Empty")]);
         assert_eq!(client.call(2, &delete).await.results[0].error_code, ErrorCode::NONE);
         assert_eq!(committed(&mut client, 0).await.0, -1);
+    }
+
+    #[tokio::test]
+    async fn coordinator_47_consumer_with_a_pattern_survives_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = start(dir.path()).await;
+        let mut client = Client::to(&broker).await;
+        client.create_topic("t", 2, &[]).await;
+        client.coordinator("g").await;
+        let mut request = ConsumerGroupHeartbeatRequest {
+            group_id: "g".to_owned(),
+            rebalance_timeout_ms: 60_000,
+            subscribed_topic_names: Some(Vec::new()),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        assert_eq!(client.call(1, &request).await.error_code, ErrorCode::INVALID_REQUEST);
+        let mut response = client.call(0, &request).await;
+        request.member_id = response.member_id.clone().expect("in version 0 the broker creates the id");
+        request.subscribed_topic_regex = Some("t.*".to_owned());
+        let assigned = async {
+            while response.assignment.as_ref().unwrap().topic_partitions.is_empty() {
+                response = client.call(1, &request).await;
+            }
+        };
+        tokio::time::timeout(SOON, assigned).await.unwrap();
+        broker.shutdown().await.unwrap();
+
+        let broker = start(dir.path()).await;
+        let mut client = Client::to(&broker).await;
+        request.member_epoch = response.member_epoch;
+        assert_eq!(client.call(1, &request).await, response);
+        let describe = ConsumerGroupDescribeRequest { group_ids: vec!["g".to_owned()], ..Default::default() };
+        assert_eq!(client.call(1, &describe).await.groups[0].group_state, "Stable");
+        let list = ListGroupsRequest { types_filter: vec!["Consumer".to_owned()], ..Default::default() };
+        assert_eq!(client.call(5, &list).await.groups[0].group_type, "consumer");
+        let member = JoinGroupResponse {
+            member_id: request.member_id,
+            generation_id: request.member_epoch,
+            ..no_member()
+        };
+        for (version, error) in [(8, ErrorCode::UNSUPPORTED_VERSION), (9, ErrorCode::NONE)] {
+            assert_eq!(
+                client.call(version, &commit(&member, &[(0, 7)])).await.topics[0].partitions[0].error_code,
+                error
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn group_version_is_a_finalized_feature() {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = start(dir.path()).await;
+        let (client_software_name, client_software_version) = ("test".to_owned(), "1".to_owned());
+        let request =
+            ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
+        let response = Client::to(&broker).await.call(4, &request).await;
+        let feature = response.finalized_features.iter().find(|feature| feature.name == "group.version");
+        assert!(feature.unwrap().max_version_level == 1 && response.finalized_features_epoch >= 0);
     }
 
     fn leave(member_id: &str) -> LeaveGroupRequest {

@@ -8,7 +8,6 @@
 
 mod broker_config;
 mod dynamic_settings;
-#[allow(dead_code, reason = "the coordinator and IncrementalAlterConfigs do not read all of it yet")]
 mod group_configs;
 mod settings;
 mod snapshot;

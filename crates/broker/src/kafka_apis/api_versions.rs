@@ -2,19 +2,24 @@
 //!
 //! The response lists all supported APIs with their versions. Produce is listed from version 0, like in Kafka 4, because librdkafka would
 //! assume a broker without idempotence otherwise (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, like in
-//! Kafka. Not supported: features (KIP-584).
+//! Kafka. The levels of features (KIP-584) are fixed.
 
-use milena_protocol::messages::api_versions_response::ApiVersion;
+use milena_protocol::messages::api_versions_response::{
+    ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 
-use super::{APIS, RequestContext};
+use super::{APIS, RequestContext, each};
 use crate::network::{CloseReason, Reply};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
 
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
+
+/// The features with their levels. Level 1 of group.version is the consumer protocol (KIP-848).
+const FEATURES: [(&str, i16); 1] = [("group.version", 1)];
 
 /// The node id of a client that does not expect a certain broker.
 const ANY_NODE: i32 = -1;
@@ -30,6 +35,17 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
     }
     ApiVersionsResponse {
         api_keys: APIS.iter().map(|row| listed(row.api, row.versions)).collect(),
+        supported_features: each(&FEATURES, |&(name, level)| SupportedFeatureKey {
+            name: name.to_owned(),
+            min_version: level,
+            max_version: level,
+        }),
+        finalized_features_epoch: 0,
+        finalized_features: each(&FEATURES, |&(name, level)| FinalizedFeatureKey {
+            name: name.to_owned(),
+            min_version_level: level,
+            max_version_level: level,
+        }),
         ..Default::default()
     }
 }

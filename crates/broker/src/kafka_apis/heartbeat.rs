@@ -17,6 +17,7 @@ pub(super) async fn handle(request: HeartbeatRequest, context: RequestContext) -
         member_id: request.member_id,
         instance_id: request.group_instance_id,
         generation: request.generation_id,
+        supports_member_epochs: false,
     };
     let answer = context.node.groups.heartbeat(member).await;
     Ok(context.reply_later(async move {

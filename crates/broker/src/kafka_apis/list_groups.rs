@@ -1,6 +1,6 @@
 //! ListGroups (key 16), versions 0 to 5.
 //!
-//! Served: everything. Lists the groups that this broker coordinates; all of them have the type `classic`.
+//! Served: everything. Lists the groups that this broker coordinates.
 
 use milena_protocol::messages::list_groups_response::ListedGroup;
 use milena_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
@@ -10,8 +10,6 @@ use super::RequestContext;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
 
-const TYPE: &str = "classic";
-
 pub(super) async fn handle(context: &RequestContext, request: ListGroupsRequest) -> ListGroupsResponse {
     let wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
@@ -20,14 +18,14 @@ pub(super) async fn handle(context: &RequestContext, request: ListGroupsRequest)
         Ok(groups) => (ErrorCode::NONE, groups),
         Err(code) => (code, Vec::new()),
     };
-    let wanted = groups
-        .into_iter()
-        .filter(|group| wanted(&request.states_filter, group.state) && wanted(&request.types_filter, TYPE));
+    let wanted = groups.into_iter().filter(|group| {
+        wanted(&request.states_filter, group.state) && wanted(&request.types_filter, group.group_type)
+    });
     let listed = wanted.map(|group| ListedGroup {
         group_id: group.group_id,
         protocol_type: group.protocol_type,
         group_state: group.state.to_owned(),
-        group_type: TYPE.to_owned(),
+        group_type: group.group_type.to_owned(),
     });
     ListGroupsResponse { error_code, groups: listed.collect(), ..Default::default() }
 }

@@ -11,6 +11,8 @@ mod alter_partition_reassignments;
 mod api_row;
 mod api_versions;
 mod auto_create;
+mod consumer_group_describe;
+mod consumer_group_heartbeat;
 mod control;
 mod controlled_shutdown;
 mod create_partitions;
@@ -58,7 +60,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, ApiVersionsRequest, ControlledShutdownRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, ApiVersionsRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControlledShutdownRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
     DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
     DescribeLogDirsRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
@@ -99,6 +102,13 @@ static APIS: &[ApiRow] = &[
     row!(HeartbeatRequest, heartbeat, replies, error_code),
     row!(LeaveGroupRequest, leave_group, replies, error_code),
     row!(SyncGroupRequest, sync_group, replies, error_code),
+    row!(ConsumerGroupHeartbeatRequest, consumer_group_heartbeat, replies, error_code),
+    row!(
+        ConsumerGroupDescribeRequest,
+        consumer_group_describe,
+        replies,
+        consumer_group_describe::error_response
+    ),
     row!(DescribeGroupsRequest, describe_groups, replies, describe_groups::error_response),
     row!(ListGroupsRequest, list_groups, waits, error_code),
     row!(DeleteGroupsRequest, delete_groups, replies, delete_groups::error_response),
@@ -178,7 +188,10 @@ impl KafkaApis {
     /// hundreds of them at once.
     fn may_have_large_response(&self, api: ApiKey) -> bool {
         match api {
-            ApiKey::OffsetFetch | ApiKey::DescribeGroups | ApiKey::ListGroups => true,
+            ApiKey::OffsetFetch
+            | ApiKey::DescribeGroups
+            | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ListGroups => true,
             ApiKey::Metadata => {
                 let snapshot = self.node.metadata_cache.load();
                 let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());

@@ -22,8 +22,8 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 10);
 
 const TOPIC_ID_VERSION: i16 = 10;
 
-/// From this version, a commit to a group that does not exist fails with GROUP_ID_NOT_FOUND (KIP-848).
-const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
+/// From this version, a commit can have a member epoch, and an unknown group is GROUP_ID_NOT_FOUND (KIP-848).
+const MEMBER_EPOCH_VERSION: i16 = 9;
 
 pub(super) async fn handle(
     request: OffsetCommitRequest,
@@ -66,6 +66,7 @@ pub(super) async fn handle(
         member_id: request.member_id,
         instance_id: request.group_instance_id,
         generation: request.generation_id_or_member_epoch,
+        supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
     let answer = context.node.groups.commit(committer, accepted).await;
     Ok(context.reply_later(async move {
@@ -85,9 +86,7 @@ pub(super) async fn handle(
 
 fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
     match error {
-        ErrorCode::GROUP_ID_NOT_FOUND if version < GROUP_ID_NOT_FOUND_VERSION => {
-            ErrorCode::ILLEGAL_GENERATION
-        }
+        ErrorCode::GROUP_ID_NOT_FOUND if version < MEMBER_EPOCH_VERSION => ErrorCode::ILLEGAL_GENERATION,
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
             ErrorCode::INVALID_COMMIT_OFFSET_SIZE
         }

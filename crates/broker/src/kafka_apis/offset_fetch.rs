@@ -1,8 +1,7 @@
 //! OffsetFetch (key 9), versions 1 to 10.
 //!
 //! Served: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
-//! Ignored: `require_stable`, because there are no transactions; the member id and epoch of version 9, because they
-//! belong to the consumer protocol (KIP-848).
+//! Ignored: `require_stable`, because there are no transactions.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +55,13 @@ pub(super) async fn handle(
         for group in distinct(request.groups, |group| group.group_id.clone()) {
             let requested = |topic| requested_topic(&context, topic);
             let requested = group.topics.map(|topics| topics.into_iter().map(requested).collect());
-            fetches.push((group.group_id.clone(), start_fetch(&context, group.group_id, requested).await));
+            // Admin clients and classic members send neither a member id nor an epoch.
+            let member = Some((group.member_id.unwrap_or_default(), group.member_epoch))
+                .filter(|(id, epoch)| !id.is_empty() || *epoch >= 0);
+            fetches.push((
+                group.group_id.clone(),
+                start_fetch(&context, group.group_id, member, requested).await,
+            ));
         }
         return Ok(context.reply_later(async move {
             let mut groups = Vec::with_capacity(fetches.len());
@@ -79,7 +84,7 @@ pub(super) async fn handle(
         partitions: topic.partition_indexes,
     };
     let requested = request.topics.map(|topics| topics.into_iter().map(requested).collect());
-    let fetch = start_fetch(&context, request.group_id, requested).await;
+    let fetch = start_fetch(&context, request.group_id, None, requested).await;
     Ok(context.reply_later(async move {
         let (error_code, topics) = match fetch.answer.receive().await {
             Ok(offsets) => (ErrorCode::NONE, committed(&snapshot, version, fetch.requested, &offsets)),
@@ -128,6 +133,7 @@ fn requested_topic(context: &RequestContext, topic: OffsetFetchRequestTopics) ->
 async fn start_fetch(
     context: &RequestContext,
     group_id: String,
+    member: Option<(String, i32)>,
     requested: Option<Vec<RequestedTopic>>,
 ) -> GroupFetch {
     let topics = requested.as_ref().map(|requested| {
@@ -136,7 +142,7 @@ async fn start_fetch(
             .filter_map(|requested| Some((requested.topic.clone().ok()?, requested.partitions.clone())));
         known.collect()
     });
-    GroupFetch { requested, answer: context.node.groups.offsets(group_id, topics).await }
+    GroupFetch { requested, answer: context.node.groups.offsets(group_id, member, topics).await }
 }
 
 /// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are left out.

@@ -24,6 +24,8 @@ pub struct MetadataSnapshot {
     pub(super) controller_id: Option<i32>,
     pub(super) controller_epoch: i32,
     pub(super) brokers: Arc<BTreeMap<i32, Arc<BrokerInfo>>>,
+    /// The racks by broker id. Dead brokers stay, so that a failure does not look like a move to another rack.
+    pub(crate) racks: Arc<BTreeMap<i32, String>>,
     pub(super) topics: HashMap<Arc<str>, Arc<TopicMetadata>>,
     /// The names of all `topics`, by id.
     pub(super) names: HashMap<Uuid, Arc<str>>,
@@ -36,6 +38,7 @@ impl MetadataSnapshot {
             controller_id: None,
             controller_epoch: 0,
             brokers: Arc::default(),
+            racks: Arc::default(),
             topics: HashMap::new(),
             names: HashMap::new(),
         }

@@ -63,6 +63,8 @@ impl MetadataSnapshot {
         next.controller_epoch = update.controller_epoch;
         let brokers = update.live_brokers.iter().map(|broker| (broker.id, Arc::new(broker.clone())));
         next.brokers = Arc::new(brokers.collect::<BTreeMap<_, _>>());
+        let racks = update.live_brokers.iter().filter_map(|broker| Some((broker.id, broker.rack.clone()?)));
+        Arc::make_mut(&mut next.racks).extend(racks);
         for topic in &update.topics {
             next.apply(topic);
         }

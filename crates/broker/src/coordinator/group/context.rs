@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use foldhash::HashMap;
 use tokio::time::Instant;
 
 use super::classic::{ClassicGroup, GroupMemory};
+use super::consumer::ConsumerGroupSessions;
 use crate::coordinator::runtime::ShardContext;
 
 /// What an operation on groups can read and change.
@@ -20,6 +22,8 @@ pub(crate) struct GroupShard;
 pub(crate) struct GroupTransient {
     /// The classic groups that have members, or member ids that may still join.
     pub(super) classic: BTreeMap<String, ClassicGroup>,
+    /// The consumer groups that have members.
+    pub(super) consumer: HashMap<String, ConsumerGroupSessions>,
     pub(super) memory: GroupMemory,
     /// When silent members were last removed.
     pub(super) silent_removed_at: Option<Instant>,
@@ -35,8 +39,12 @@ impl GroupTransient {
 /// A deadline of the shard.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum GroupTimer {
-    /// The next deadline of a group: the end of a session or of a rebalance.
+    /// The next deadline of a classic group: the end of a session or of a rebalance.
     Group(String),
+    /// The next deadline of a member of a consumer group, by group id and member id.
+    ConsumerMember(String, String),
+    /// The end of a consumer group's assignment interval.
+    TargetAssignment(String),
     /// Removes silent members, because the memory for members is full.
     SilentMembers,
     /// Continues a cleanup with the groups after this id.

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::OffsetCommitValue;
+use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
+use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
 
 use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
+use super::consumer_membership::{self, ConsumerHeartbeat};
 use super::context::{GroupContext, GroupShard};
 use super::description::{GroupDescription, GroupListing};
 use super::offsets::{self, TopicPartitions};
@@ -71,6 +73,19 @@ impl GroupCoordinator {
         self.submit(key, move |context, to| membership::leave(context, to, &group_id, &members)).await
     }
 
+    pub(crate) async fn consumer_heartbeat(
+        &self,
+        heartbeat: ConsumerHeartbeat,
+    ) -> PendingAnswer<ConsumerGroupHeartbeatResponse> {
+        let key = OperationKey::Exclusive(heartbeat.request.group_id.clone());
+        self.submit(key, move |context, to| consumer_membership::heartbeat(context, to, &heartbeat)).await
+    }
+
+    pub(crate) async fn describe_consumer_group(&self, group_id: String) -> PendingAnswer<DescribedGroup> {
+        let key = OperationKey::Shared(group_id.clone());
+        self.submit(key, |context, to| consumer_membership::describe(context, to, group_id)).await
+    }
+
     /// Commits offsets, given by topic and partition, if `committer` is allowed to.
     pub(crate) async fn commit(
         &self,
@@ -81,14 +96,16 @@ impl GroupCoordinator {
         self.submit(key, move |context, to| offsets::commit(context, to, &committer, offsets)).await
     }
 
-    /// Fetches the committed offsets for `topics`, or all of them if that is None.
+    /// Fetches the committed offsets for `topics`, or all of them if that is None. `member` is the sender's member id and epoch.
     pub(crate) async fn offsets(
         &self,
         group_id: String,
+        member: Option<(String, i32)>,
         topics: Option<TopicPartitions>,
     ) -> PendingAnswer<GroupOffsets> {
         let key = OperationKey::Shared(group_id.clone());
-        self.submit(key, move |context, to| offsets::fetch(context, to, &group_id, topics.as_ref())).await
+        self.submit(key, move |context, to| offsets::fetch(context, to, &group_id, member, topics.as_ref()))
+            .await
     }
 
     /// Deletes offsets. The answer has a result for each topic.
@@ -107,7 +124,7 @@ impl GroupCoordinator {
         self.submit(key, move |context, to| offsets::delete_group(context, to, &group_id)).await
     }
 
-    /// Describes a group. The answer is None when the group does not exist.
+    /// Describes a classic group. The answer is None when there is none with this id.
     pub(crate) async fn describe(&self, group_id: String) -> PendingAnswer<Option<GroupDescription>> {
         let key = OperationKey::Shared(group_id.clone());
         self.submit(key, move |context, to| listing::describe(context, to, &group_id)).await

@@ -6,6 +6,8 @@ use bytes::Bytes;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupListing {
     pub(crate) group_id: String,
+    /// `classic` or `consumer`.
+    pub(crate) group_type: &'static str,
     pub(crate) state: &'static str,
     pub(crate) protocol_type: String,
 }

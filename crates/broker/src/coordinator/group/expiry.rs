@@ -10,8 +10,8 @@ use std::time::Duration;
 use milena_protocol::messages::{
     ConsumerProtocolSubscription, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
-use milena_protocol::{Decoder, Message};
 
+use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded};
 use super::context::{Cleanup, GroupContext, GroupTimer};
 use super::records::GroupRecord;
 use super::state::GroupState;
@@ -24,8 +24,6 @@ const GROUPS_AT_ONCE: usize = 1_000;
 const RECORDS_AT_ONCE: usize = 10_000;
 /// Pause before a cleanup is repeated because its records could not be written.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
-/// The protocol type of consumers, whose subscriptions the broker can read.
-pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// Starts a cleanup of the offsets of deleted topics.
 pub(super) fn look_for_deleted_topics(context: &mut GroupContext<'_>) {
@@ -74,12 +72,12 @@ fn lost_offsets(
     group_id: &str,
     group: &GroupState,
 ) -> Vec<GroupRecord> {
-    let is_live = context.transient.classic.contains_key(group_id);
+    let is_live = context.transient.classic.contains_key(group_id) || group.has_consumer_members();
     let retention_ms = i64::try_from(context.config.broker.offsets_retention.as_millis()).unwrap_or(i64::MAX);
     let expired_before = context.now_ms.saturating_sub(retention_ms);
     let retention = match cleanup {
         Cleanup::DeletedTopics => Retention::Never,
-        Cleanup::Expiry => Retention::of(group.classic.as_ref(), is_live),
+        Cleanup::Expiry => Retention::of(group, is_live),
     };
     let (mut records, mut stays) = (Vec::new(), false);
     for (topic, partitions) in &group.offsets {
@@ -104,8 +102,8 @@ fn lost_offsets(
             }
         }
     }
-    if cleanup == Cleanup::Expiry && !stays && !is_live && group.classic.is_some() {
-        records.push(GroupRecord::classic(group_id, None));
+    if cleanup == Cleanup::Expiry && !stays && !is_live {
+        records.extend(group.tombstones(group_id));
     }
     records
 }
@@ -130,8 +128,11 @@ enum Retention {
 }
 
 impl Retention {
-    fn of(group: Option<&GroupMetadataValue>, has_members: bool) -> Self {
-        match group {
+    fn of(group: &GroupState, has_members: bool) -> Self {
+        if let Some(consumer) = &group.consumer {
+            return Self::FromCommitUnless(consumer.subscribed_topics().cloned().collect());
+        }
+        match &group.classic {
             None if has_members => Self::Never,
             None => Self::FromCommit,
             Some(group) if group.members.is_empty() && has_members => Self::Never,
@@ -160,11 +161,7 @@ pub(super) fn subscribed_topics(group: &GroupMetadataValue) -> Option<BTreeSet<S
     }
     let mut topics = BTreeSet::new();
     for member in &group.members {
-        let mut subscription = Decoder::new(member.subscription.clone());
-        let version = subscription.i16("ConsumerProtocolSubscription.version").ok()?;
-        // Later versions only add fields at the end.
-        let version = version.min(ConsumerProtocolSubscription::VERSIONS.max);
-        topics.extend(ConsumerProtocolSubscription::decode(&mut subscription, version).ok()?.topics);
+        topics.extend(decode_embedded::<ConsumerProtocolSubscription>(&member.subscription)?.topics);
     }
     Some(topics)
 }

@@ -1,36 +1,45 @@
 //! ListGroups and DescribeGroups.
 
+use super::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
 use super::context::GroupContext;
 use super::description::{GroupDescription, GroupListing};
+use super::state::GroupState;
 use crate::coordinator::runtime::Responder;
+
+const EMPTY: &str = "Empty";
+/// The types of groups.
+const CLASSIC: &str = "classic";
+const CONSUMER: &str = "consumer";
 
 /// Lists all groups of this partition, those without members too.
 pub(super) fn list(context: &mut GroupContext<'_>, to: Responder<Vec<GroupListing>>) {
-    let without_members = context.state.groups.iter();
-    let without_members =
-        without_members.filter(|(id, _)| !context.transient.classic.contains_key(*id)).map(|(id, group)| {
-            GroupListing {
-                group_id: id.clone(),
-                state: EMPTY,
-                protocol_type: group
-                    .classic
-                    .as_ref()
-                    .map_or(String::new(), |group| group.protocol_type.clone()),
-            }
-        });
-    let with_members = context.transient.classic.iter().map(|(id, group)| GroupListing {
+    let stored = context.state.groups.iter().filter(|(id, _)| !context.transient.classic.contains_key(*id));
+    let stored = stored.map(|(id, group)| GroupListing {
         group_id: id.clone(),
+        group_type: if group.consumer.is_some() { CONSUMER } else { CLASSIC },
+        state: group.consumer.as_ref().map_or(EMPTY, |group| group.state_name()),
+        protocol_type: protocol_type(group),
+    });
+    let live_classic = context.transient.classic.iter().map(|(id, group)| GroupListing {
+        group_id: id.clone(),
+        group_type: CLASSIC,
         state: group.state_name(),
         protocol_type: group.protocol_type().to_owned(),
     });
-    let mut groups: Vec<GroupListing> = without_members.chain(with_members).collect();
+    let mut groups: Vec<GroupListing> = stored.chain(live_classic).collect();
     groups.sort_unstable_by(|a, b| a.group_id.cmp(&b.group_id));
     context.answer(to, Ok(groups));
 }
 
-const EMPTY: &str = "Empty";
+fn protocol_type(group: &GroupState) -> String {
+    match (&group.consumer, &group.classic) {
+        (Some(_), _) => CONSUMER_PROTOCOL_TYPE.to_owned(),
+        (None, Some(classic)) => classic.protocol_type.clone(),
+        (None, None) => String::new(),
+    }
+}
 
-/// Describes a group. The answer is None when the group does not exist.
+/// Describes a classic group. The answer is None when there is none with this id.
 pub(super) fn describe(
     context: &mut GroupContext<'_>,
     to: Responder<Option<GroupDescription>>,
@@ -38,9 +47,10 @@ pub(super) fn describe(
 ) {
     let description = match context.transient.classic.get(group_id) {
         Some(group) => Some(group.describe()),
+        None if context.state.consumer(group_id).is_some() => None,
         None => context.state.groups.get(group_id).map(|group| GroupDescription {
             state: EMPTY,
-            protocol_type: group.classic.as_ref().map_or(String::new(), |group| group.protocol_type.clone()),
+            protocol_type: protocol_type(group),
             protocol: String::new(),
             members: Vec::new(),
         }),

@@ -1,24 +1,12 @@
-//! The members of classic groups: their requests and timeouts.
-
-use std::time::Duration;
+//! Passes the requests of classic members to their group, which is a classic group or a consumer group.
 
 use milena_protocol::ErrorCode;
-use tokio::time::Instant;
 
-use super::classic::{
-    ClassicGroup, GroupAnswer, JoinAnswer, JoinGroup, LeavingMember, MAX_MEMBER_BYTES, MemberInGeneration,
-    PendingWrite, SyncAnswer, SyncGroup, held_bytes,
-};
-use super::context::{GroupContext, GroupTimer};
-use super::records::GroupRecord;
-use super::state::{GroupState, MAX_STATE_BYTES};
+use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
+use super::classic_membership;
+use super::consumer_membership::{classic_members, replace_empty_group};
+use super::context::GroupContext;
 use crate::coordinator::runtime::Responder;
-
-/// When the memory for members is full, members without a request for this time are removed. They have missed
-/// three heartbeats (`heartbeat.interval.ms`), though their session timeout may be half an hour.
-const SILENT_AFTER: Duration = Duration::from_secs(10);
-/// The shortest time between two removals of silent members.
-const SILENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Handles a JoinGroup. `new_id` is an unused member id.
 pub(super) fn join(
@@ -27,64 +15,38 @@ pub(super) fn join(
     join: JoinGroup,
     new_id: String,
 ) {
-    let (config, now) = (&context.config.broker, context.now);
-    let session_timeouts = config.min_session_timeout..=config.max_session_timeout;
-    let is_known = context.transient.classic.contains_key(&join.group_id);
-    let error = if join.group_id.is_empty() {
-        ErrorCode::INVALID_GROUP_ID
-    } else if !session_timeouts.contains(&join.session_timeout) {
-        ErrorCode::INVALID_SESSION_TIMEOUT
-    } else if !join.member_id.is_empty() && !is_known {
-        ErrorCode::UNKNOWN_MEMBER_ID
-    } else if !context.state.groups.contains_key(&join.group_id) && context.state.bytes > MAX_STATE_BYTES {
-        // The next cleanup removes groups without offsets and members, and makes room.
-        ErrorCode::GROUP_MAX_SIZE_REACHED
-    } else if held_bytes(&join) > MAX_MEMBER_BYTES {
-        let (group, bytes) = (&join.group_id, held_bytes(&join));
-        tracing::debug!(
-            group,
-            bytes,
-            limit = MAX_MEMBER_BYTES,
-            "JoinGroup refused: the member's metadata is too large"
-        );
-        ErrorCode::GROUP_MAX_SIZE_REACHED
-    } else if !context.transient.memory.has_room(held_bytes(&join)) {
-        // The client retries this error, and there may be room by then.
-        look_for_silent_members(context);
-        ErrorCode::COORDINATOR_NOT_AVAILABLE
-    } else {
-        let group_id = join.group_id.clone();
-        group_of(context, &group_id).handle_join(to, join, new_id, config, now);
-        return complete_operation(context, &group_id);
-    };
-    context.answer(to, Err(error));
-}
-
-/// Handles a SyncGroup.
-pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncAnswer>, sync: &SyncGroup) {
-    let now = context.now;
-    let bytes = sync.assignments.iter().map(|(_, assignment)| assignment.len()).sum();
-    let has_room = context.transient.memory.has_room(bytes);
-    match context.transient.classic.get_mut(&sync.group_id) {
-        None => context.answer(to, Err(ErrorCode::UNKNOWN_MEMBER_ID)),
-        // Kafka answers the same when the group's record is too large.
-        Some(_) if !has_room => {
-            look_for_silent_members(context);
-            context.answer(to, Err(ErrorCode::UNKNOWN_SERVER_ERROR));
+    if let Err(error) = classic_membership::check_join(context, &join) {
+        return context.answer(to, Err(error));
+    }
+    match context.state.consumer(&join.group_id) {
+        Some(group) if !group.members.is_empty() => {
+            let answer = classic_members::join(context, group, &join, new_id);
+            context.answer(to, answer);
         }
-        Some(group) => {
-            group.handle_sync(to, sync, now);
-            complete_operation(context, &sync.group_id);
+        Some(group) if join.member_id.is_empty() => {
+            replace_empty_group(context, &join.group_id, group);
+            classic_membership::join(context, to, join, new_id);
         }
+        _ => classic_membership::join(context, to, join, new_id),
     }
 }
 
-/// Handles a heartbeat. It renews the session, but does not move the group's timer: when that fires, it finds
-/// the new deadline.
+pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncAnswer>, sync: &SyncGroup) {
+    let Some(group) = context.state.consumer(&sync.group_id) else {
+        return classic_membership::sync(context, to, sync);
+    };
+    let answer = classic_members::sync(context, group, sync);
+    context.answer(to, answer);
+}
+
 pub(super) fn heartbeat(context: &mut GroupContext<'_>, to: Responder<()>, member: &MemberInGeneration) {
     let answer = match context.transient.classic.get_mut(&member.group_id) {
+        // The group's timer is not moved: when it fires, it finds the new deadline.
         Some(group) => group.handle_heartbeat(member, context.now),
-        None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
+        None => match context.state.consumer(&member.group_id) {
+            Some(group) => classic_members::heartbeat(context, group, member),
+            None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
+        },
     };
     context.answer(to, answer);
 }
@@ -96,149 +58,9 @@ pub(super) fn leave(
     group_id: &str,
     leaving: &[LeavingMember],
 ) {
-    let now = context.now;
-    let answers = match context.transient.classic.get_mut(group_id) {
-        Some(group) => leaving.iter().map(|leaving| group.handle_leave(leaving, now)).collect(),
-        None => leaving.iter().map(|_| Err(ErrorCode::UNKNOWN_MEMBER_ID)).collect(),
+    let answers = match context.state.consumer(group_id) {
+        Some(group) => classic_members::leave(context, group_id, group, leaving),
+        None => classic_membership::leave(context, group_id, leaving),
     };
-    complete_operation(context, group_id);
     context.answer(to, Ok(answers));
-}
-
-/// Checks that the sender may commit offsets now.
-///
-/// # Errors
-/// GROUP_ID_NOT_FOUND for a member of a group that does not exist.
-pub(super) fn check_commit(
-    context: &mut GroupContext<'_>,
-    committer: &MemberInGeneration,
-) -> Result<(), ErrorCode> {
-    match context.transient.classic.get_mut(&committer.group_id) {
-        _ if committer.group_id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
-        Some(group) => group.check_commit(committer, context.now),
-        // A consumer that assigns partitions to itself can commit before the group exists.
-        None if committer.generation < 0 => Ok(()),
-        None if context.state.groups.contains_key(&committer.group_id) => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-        None => Err(ErrorCode::GROUP_ID_NOT_FOUND),
-    }
-}
-
-/// Restores the members of all groups after the partition was loaded.
-pub(super) fn load(context: &mut GroupContext<'_>) {
-    let with_members = |(id, group): (&String, &GroupState)| {
-        group.classic.as_ref().is_some_and(|group| !group.members.is_empty()).then(|| id.clone())
-    };
-    let ids: Vec<String> = context.state.groups.iter().filter_map(with_members).collect();
-    for id in ids {
-        let (max_size, now) = (context.config.broker.max_size, context.now);
-        group_of(context, &id).shrink_to(max_size, now);
-        complete_operation(context, &id);
-    }
-}
-
-/// Handles a group's timer.
-pub(super) fn handle_timeout(context: &mut GroupContext<'_>, group_id: &str) {
-    let now = context.now;
-    if let Some(group) = context.transient.classic.get_mut(group_id) {
-        group.handle_timeout(now);
-        complete_operation(context, group_id);
-    }
-}
-
-/// Schedules the removal of silent members, because the memory for members is full. It checks all groups, so it runs
-/// at most once per [`SILENT_CHECK_INTERVAL`].
-fn look_for_silent_members(context: &mut GroupContext<'_>) {
-    let at = context.transient.silent_removed_at.map_or(context.now, |last| last + SILENT_CHECK_INTERVAL);
-    context.set_timer(GroupTimer::SilentMembers, at.max(context.now));
-}
-
-/// Removes silent members from all groups.
-pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
-    context.transient.silent_removed_at = Some(context.now);
-    context.allow_several_batches();
-    let ids: Vec<String> = context.transient.classic.keys().cloned().collect();
-    for id in ids {
-        if let Some(group) = context.transient.classic.get_mut(&id) {
-            group.remove_silent(SILENT_AFTER, context.now);
-        }
-        complete_operation(context, &id);
-    }
-}
-
-fn group_of<'a>(context: &'a mut GroupContext<'_>, group_id: &str) -> &'a mut ClassicGroup {
-    let (state, memory, now) = (context.state, &context.transient.memory, context.now);
-    context.transient.classic.entry(group_id.to_owned()).or_insert_with(|| match state.classic(group_id) {
-        Some(record) => ClassicGroup::loaded(group_id, record, memory, now),
-        None => ClassicGroup::new(group_id, memory),
-    })
-}
-
-/// Completes an operation on a group: writes the group's record if it has changed, sends the answers, and sets
-/// the timer.
-fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
-    let Some(group) = context.transient.classic.get_mut(group_id) else { return };
-    let (answers, pending_write, next) =
-        (group.take_answers(), group.take_pending_write(), group.next_timeout());
-    let is_unused = group.is_unused();
-    if let Some(pending_write) = pending_write {
-        let record = group.record(context.now_ms);
-        context.write(GroupRecord::classic(group_id, Some(record)));
-        let group_id = group_id.to_owned();
-        context
-            .after_write(move |context, outcome| complete_write(context, &group_id, pending_write, outcome));
-    } else if is_unused && !has_members_in_log(context, group_id) {
-        context.transient.classic.remove(group_id);
-    }
-    send_answers(context, answers);
-    set_timer(context, group_id, next);
-}
-
-/// Continues after the group's record was written or refused.
-fn complete_write(
-    context: &mut GroupContext<'_>,
-    group_id: &str,
-    write: PendingWrite,
-    outcome: Result<(), ErrorCode>,
-) {
-    let Some(group) = context.transient.classic.get_mut(group_id) else { return };
-    let is_static_member = matches!(write, PendingWrite::StaticMember { .. });
-    group.complete_write(write, outcome, context.now);
-    let (answers, next) = (group.take_answers(), group.next_timeout());
-    let is_unused = group.is_unused();
-    match outcome {
-        Ok(()) if is_unused => {
-            context.transient.classic.remove(group_id);
-        }
-        Ok(()) => {}
-        Err(error) => {
-            tracing::warn!(group_id, %error, "the group's record cannot be written");
-            if is_static_member {
-                // The log still has the old member id, so the group is restored from the log.
-                context.transient.classic.remove(group_id);
-                group_of(context, group_id);
-            }
-        }
-    }
-    send_answers(context, answers);
-    set_timer(context, group_id, next);
-}
-
-/// Whether the log still has members of the group: the record without members could not be written.
-fn has_members_in_log(context: &GroupContext<'_>, group_id: &str) -> bool {
-    context.state.classic(group_id).is_some_and(|record| !record.members.is_empty())
-}
-
-fn send_answers(context: &mut GroupContext<'_>, answers: Vec<GroupAnswer>) {
-    for answer in answers {
-        match answer {
-            GroupAnswer::Join(to, answer) => context.answer(to, answer),
-            GroupAnswer::Sync(to, answer) => context.answer(to, answer),
-        }
-    }
-}
-
-fn set_timer(context: &mut GroupContext<'_>, group_id: &str, at: Option<Instant>) {
-    if let Some(at) = at {
-        context.set_timer(GroupTimer::Group(group_id.to_owned()), at);
-    }
 }

@@ -7,14 +7,21 @@
 //! - `coordinator`: [`GroupCoordinator`] passes requests to the groups.
 //! - `shard`: all groups of one partition, as a shard of the coordinator runtime.
 //! - `membership`, `offsets`, `listing`, `expiry`: the operations of a shard.
+//! - `classic_membership`, `consumer_membership`: the operations on the members of each type of group.
 //! - `context`: what an operation can read and change.
 //! - `classic`: the state machine of groups of the classic protocol.
+//! - `consumer`: the state and the assignors of groups of the consumer protocol (KIP-848).
+//! - `consumer_protocol`: the subscriptions and assignments of classic consumers.
 //! - `records`, `state`: the records, and the state that they build.
 //! - `description`: groups as clients see them.
 //!
-//! Not supported yet: the consumer protocol of KIP-848, and offsets in transactions.
+//! Not supported yet: offsets in transactions.
 
 mod classic;
+mod classic_membership;
+mod consumer;
+mod consumer_membership;
+mod consumer_protocol;
 mod context;
 mod coordinator;
 mod description;
@@ -33,6 +40,7 @@ mod tests;
 pub(crate) use classic::{
     JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
 };
+pub(crate) use consumer_membership::ConsumerHeartbeat;
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use description::GroupDescription;
 pub(crate) use state::GroupOffsets;

@@ -6,11 +6,12 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
 
 use super::classic::MemberInGeneration;
+use super::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
 use super::context::GroupContext;
-use super::expiry::{CONSUMER_PROTOCOL_TYPE, is_of_existing_topic, subscribed_topics};
-use super::membership;
+use super::expiry::{is_of_existing_topic, subscribed_topics};
 use super::records::GroupRecord;
-use super::state::{GroupOffsets, MAX_STATE_BYTES, new_offset_bytes};
+use super::state::{GroupOffsets, GroupState, MAX_STATE_BYTES, new_offset_bytes};
+use super::{classic_membership, consumer_membership};
 use crate::coordinator::runtime::Responder;
 
 /// Partitions by topic.
@@ -30,7 +31,13 @@ pub(super) fn commit(
     let new_bytes: usize =
         offsets.iter().filter(is_new).map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
     let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES;
-    let checked = membership::check_commit(context, committer);
+    let checked = match context.state.consumer(group) {
+        Some(group) => {
+            let partitions = offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
+            consumer_membership::check_commit(group, committer, partitions)
+        }
+        None => classic_membership::check_commit(context, committer),
+    };
     if checked.is_ok() && is_full {
         tracing::warn!(group, limit = MAX_STATE_BYTES, "no room for more committed offsets");
         return context.answer(to, Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
@@ -50,14 +57,20 @@ pub(super) fn commit(
 }
 
 /// Fetches the committed offsets for `topics`, or all of them if that is None. The answer leaves out partitions without
-/// an offset.
+/// an offset. `member` is the id and epoch of the sender, if it is a member of a consumer group.
 pub(super) fn fetch(
     context: &mut GroupContext<'_>,
     to: Responder<GroupOffsets>,
     group_id: &str,
+    member: Option<(String, i32)>,
     topics: Option<&TopicPartitions>,
 ) {
     let (state, cluster) = (context.state, context.cluster);
+    if let (Some(group), Some((member_id, epoch))) = (state.consumer(group_id), member)
+        && let Err(error) = consumer_membership::check_fetch(group, &member_id, epoch)
+    {
+        return context.answer(to, Err(error));
+    }
     let mut found = GroupOffsets::new();
     let mut add = |topic: &String, partition: i32, offset: &OffsetCommitValue| {
         if is_of_existing_topic(cluster, topic, offset) {
@@ -98,7 +111,7 @@ pub(super) fn delete_offsets(
     };
     let members = group.classic.as_ref().filter(|_| context.transient.has_members(group_id));
     let subscribed = match members.map(|group| (group.protocol_type.as_str(), subscribed_topics(group))) {
-        None => Some(Default::default()),
+        None => Some(group.consumer.iter().flat_map(|group| group.subscribed_topics()).cloned().collect()),
         Some((CONSUMER_PROTOCOL_TYPE, subscribed)) => subscribed,
         Some(_) => return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
@@ -124,7 +137,7 @@ pub(super) fn delete_offsets(
 /// Deletes a group that has no members, with its offsets.
 pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, group_id: &str) {
     let known = context.state.groups.get(group_id);
-    if context.transient.has_members(group_id) {
+    if context.transient.has_members(group_id) || known.is_some_and(GroupState::has_consumer_members) {
         return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP));
     }
     let Some(group) = known else {
@@ -137,11 +150,8 @@ pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, gr
             context.write(GroupRecord::Offset(key, None));
         }
     }
-    if group.classic.is_some() {
-        // This record must be the last: if a crash loses some of the tombstones, the group still exists and
-        // can be deleted again.
-        context.write(GroupRecord::classic(group_id, None));
-    }
+    // These records must be the last: if a crash loses some of the tombstones, the group still exists and can be deleted again.
+    group.tombstones(group_id).for_each(|record| context.write(record));
     context.allow_several_batches();
     let deleted = group_id.to_owned();
     context.after_write(move |context, outcome| {

@@ -3,7 +3,7 @@
 use super::context::{GroupContext, GroupShard, GroupTimer, GroupTransient};
 use super::records::GroupRecord;
 use super::state::GroupShardState;
-use super::{expiry, membership};
+use super::{classic_membership, consumer_membership, expiry};
 use crate::configs::GroupConfigs;
 use crate::coordinator::runtime::CoordinatorShard;
 use crate::metadata_cache::OFFSETS_TOPIC;
@@ -22,7 +22,8 @@ impl CoordinatorShard for GroupShard {
     }
 
     fn on_loaded(context: &mut GroupContext<'_>) {
-        membership::load(context);
+        classic_membership::load(context);
+        consumer_membership::load(context);
         // Topics may have been deleted while the groups had no coordinator.
         expiry::look_for_deleted_topics(context);
         expiry::look_for_expired_offsets(context);
@@ -30,8 +31,12 @@ impl CoordinatorShard for GroupShard {
 
     fn on_timer(context: &mut GroupContext<'_>, timer: GroupTimer) {
         match timer {
-            GroupTimer::Group(group_id) => membership::handle_timeout(context, &group_id),
-            GroupTimer::SilentMembers => membership::remove_silent_members(context),
+            GroupTimer::Group(group_id) => classic_membership::handle_timeout(context, &group_id),
+            GroupTimer::ConsumerMember(group_id, member_id) => {
+                consumer_membership::expire_member(context, group_id, member_id);
+            }
+            GroupTimer::TargetAssignment(group_id) => consumer_membership::update_target(context, &group_id),
+            GroupTimer::SilentMembers => classic_membership::remove_silent_members(context),
             GroupTimer::Cleanup(cleanup, after) => expiry::clean_up(context, cleanup, after),
         }
     }

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 
 use milena_protocol::messages::{GroupMetadataValue, OffsetCommitValue};
 
+use super::consumer::ConsumerGroup;
 use super::records::GroupRecord;
 
 /// The memory limit for the groups of one partition of `__consumer_offsets`. Above it, new groups and new offsets are refused. It
@@ -27,10 +28,24 @@ pub(crate) struct GroupShardState {
 /// A group: its last record, its offsets, or both.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct GroupState {
-    /// None if the group never had members: consumers that assign partitions to themselves only commit
-    /// offsets.
+    /// None also if the group never had members: consumers that assign partitions to themselves only commit offsets.
     pub(super) classic: Option<GroupMetadataValue>,
+    /// A group is a classic group or a consumer group. One batch replaces one with the other.
+    pub(super) consumer: Option<Box<ConsumerGroup>>,
     pub(super) offsets: GroupOffsets,
+}
+
+impl GroupState {
+    pub(super) fn has_consumer_members(&self) -> bool {
+        self.consumer.as_ref().is_some_and(|group| !group.members.is_empty())
+    }
+
+    /// Returns the records that delete the group, but not its offsets.
+    pub(super) fn tombstones(&self, group_id: &str) -> impl Iterator<Item = GroupRecord> {
+        let consumer = self.consumer.iter().flat_map(|group| group.tombstones());
+        let classic = self.classic.as_ref().map(|_| GroupRecord::classic(group_id, None));
+        consumer.map(|record| GroupRecord::Consumer(group_id.to_owned(), record)).chain(classic)
+    }
 }
 
 /// The offsets of a group, by topic and partition.
@@ -39,6 +54,10 @@ pub(crate) type GroupOffsets = BTreeMap<String, BTreeMap<i32, OffsetCommitValue>
 impl GroupShardState {
     pub(super) fn classic(&self, group_id: &str) -> Option<&GroupMetadataValue> {
         self.groups.get(group_id)?.classic.as_ref()
+    }
+
+    pub(super) fn consumer(&self, group_id: &str) -> Option<&ConsumerGroup> {
+        self.groups.get(group_id)?.consumer.as_deref()
     }
 
     pub(super) fn offset(&self, group_id: &str, topic: &str, partition: i32) -> Option<&OffsetCommitValue> {
@@ -56,6 +75,18 @@ impl GroupShardState {
                 let before = self.groups.get_mut(&key.group).and_then(|group| group.classic.take());
                 self.bytes -= before.as_ref().map_or(0, classic_bytes);
                 self.remove_if_empty(&key.group);
+            }
+            GroupRecord::Consumer(group_id, record) => {
+                let slot = &mut self.group(group_id.clone()).consumer;
+                let group = slot.get_or_insert_default();
+                let before = group.bytes();
+                group.replay(record);
+                let after = group.bytes();
+                if after == 0 {
+                    *slot = None;
+                    self.remove_if_empty(&group_id);
+                }
+                self.bytes = self.bytes + after - before;
             }
             GroupRecord::Offset(key, Some(value)) => {
                 let mut bytes = offset_bytes(&value);
@@ -96,7 +127,9 @@ impl GroupShardState {
     }
 
     fn remove_if_empty(&mut self, group_id: &str) {
-        let is_empty = |group: &GroupState| group.classic.is_none() && group.offsets.is_empty();
+        let is_empty = |group: &GroupState| {
+            group.classic.is_none() && group.consumer.is_none() && group.offsets.is_empty()
+        };
         if self.groups.get(group_id).is_some_and(is_empty) {
             self.groups.remove(group_id);
             self.bytes -= MAP_BYTES + group_id.len();

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use milena_protocol::ErrorCode;
 use tokio::time::Instant;
 
+use super::operation_key::OperationKey;
 use super::shard::Answer;
-use super::turn::OperationKey;
 
 /// When `ends` has this many keys, the first removal of replicated ones takes place.
 const FIRST_PRUNE: usize = 1_024;

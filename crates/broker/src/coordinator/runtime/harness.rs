@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::deferred_answers::DeferredAnswers;
 use super::loader::Loading;
-use super::shard::Environment;
-use super::turn::{Decision, LoadedShard, Operation};
+use super::shard::{Environment, Operation};
+use super::turn::{Decision, LoadedShard};
 use super::{CoordinatorShard, OperationKey, PendingAnswer, Responder, ShardContext};
 use crate::cluster_state::ClusterState;
 
@@ -37,6 +37,9 @@ pub(in crate::coordinator) struct ShardHarness<S: CoordinatorShard> {
     pub(in crate::coordinator) now: Instant,
     pub(in crate::coordinator) now_ms: i64,
     pub(in crate::coordinator) cluster: ClusterState,
+    /// The copy of `cluster` that the shard sees. As in the registry, it is replaced only when it changes.
+    shared_cluster: Arc<ClusterState>,
+    pub(in crate::coordinator) racks: BTreeMap<i32, String>,
     pub(in crate::coordinator) config: S::Config,
     /// The error for each write, if writes are to fail.
     pub(in crate::coordinator) refuses_with: Option<ErrorCode>,
@@ -59,7 +62,9 @@ where
             log_end: 0,
             now: Instant::now(),
             now_ms: 1_767_225_600_000,
+            shared_cluster: Arc::new(cluster.clone()),
             cluster,
+            racks: BTreeMap::new(),
             config,
             refuses_with: None,
             is_stalled: false,
@@ -116,8 +121,10 @@ where
         let mut queue = VecDeque::from(operations);
         let mut turns = 0;
         while !queue.is_empty() {
-            let turn = self.shard.run(&mut queue, &self.environment());
+            let environment = self.environment();
+            let turn = self.shard.run(&mut queue, &environment);
             self.write(turn);
+            queue.extend(self.shard.blocking_work.drain(..).map(|work| work()));
             turns += 1;
         }
         self.run_timers();
@@ -159,23 +166,35 @@ where
         self.now = now;
     }
 
-    fn environment(&self) -> Environment<S> {
-        let (cluster, config) = (Arc::new(self.cluster.clone()), Arc::new(self.config.clone()));
-        Environment { now: self.now, now_ms: self.now_ms, cluster, config }
+    fn environment(&mut self) -> Environment<S> {
+        if *self.shared_cluster != self.cluster {
+            self.shared_cluster = Arc::new(self.cluster.clone());
+        }
+        let (cluster, config) = (Arc::clone(&self.shared_cluster), Arc::new(self.config.clone()));
+        Environment {
+            now: self.now,
+            now_ms: self.now_ms,
+            cluster,
+            racks: Arc::new(self.racks.clone()),
+            config,
+        }
     }
 
     fn run_alone(&mut self, key: OperationKey, run: impl FnOnce(&mut ShardContext<'_, S>)) {
-        let decision = self.shard.decide(key, run, &self.environment());
+        let environment = self.environment();
+        let decision = self.shard.decide(key, run, &environment);
         self.write(vec![decision]);
     }
 
     fn run_timers(&mut self) {
-        while let Some(decision) = self.shard.run_timer(&self.environment()) {
+        let environment = self.environment();
+        while let Some(decision) = self.shard.run_timer(&environment) {
             self.write(vec![decision]);
         }
     }
 
     fn write(&mut self, turn: Vec<Decision<S>>) {
+        let writes_before = self.log.len();
         let environment = self.environment();
         for decision in turn {
             let key = decision.key.clone();
@@ -195,9 +214,12 @@ where
             let answers = self.shard.complete(decision, outcome, &environment);
             self.answers.add(&key, self.now + WRITE_TIMEOUT, answers);
         }
-        if self.log.len() <= EACH_COMPARED || self.log.len().is_multiple_of(EACH_COMPARED) {
+        let writes = self.log.len();
+        if writes > writes_before && (writes <= EACH_COMPARED || writes.is_multiple_of(EACH_COMPARED)) {
             assert_eq!(self.shard.state, self.replayed.state);
             assert_eq!(self.shard.state, self.compacted(false));
+        } else if self.refuses_with.is_some() {
+            assert_eq!(self.shard.state, self.replayed.state);
         }
     }
 

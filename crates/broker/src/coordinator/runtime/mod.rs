@@ -12,6 +12,7 @@
 //!
 //! - `shard`: [`CoordinatorShard`], the logic of one topic, and the context of its operations. No clock, no lock, no
 //!   disk.
+//! - `operation_key`: decides which operations can share a turn.
 //! - `responder`: the two ends of an answer.
 //! - `timers`: a shard's deadlines.
 //! - `turn`: runs the operations of a shard in turns. No clock, no lock, no disk.
@@ -22,14 +23,14 @@
 //! - `running_shards`: starts and stops these tasks, and passes operations to them.
 //! - `harness`: runs a shard in tests, with a vector as the log.
 //!
-//! Not supported, because no shard needs it yet: blocking work between two turns, effects outside of the shard that wait for
-//! replication, and transaction markers.
+//! Not supported, because no shard needs it yet: effects outside of the shard that wait for replication, and transaction markers.
 
 mod deferred_answers;
 mod deps;
 #[cfg(test)]
 pub(super) mod harness;
 mod loader;
+mod operation_key;
 mod partition_task;
 mod responder;
 mod running_shards;
@@ -38,10 +39,10 @@ mod timers;
 mod turn;
 
 pub(crate) use deps::RuntimeDeps;
+pub(crate) use operation_key::OperationKey;
 pub(crate) use responder::{PendingAnswer, Responder};
 pub(crate) use running_shards::CoordinatorRuntime;
 pub(crate) use shard::{CoordinatorRecord, CoordinatorShard, EncodedRecord, ShardContext};
-pub(crate) use turn::OperationKey;
 
 /// The maximum number of operations in a turn.
 const MAX_OPERATIONS: usize = 64;

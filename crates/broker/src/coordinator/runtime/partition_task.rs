@@ -13,8 +13,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::deferred_answers::DeferredAnswers;
 use super::loader::load;
-use super::shard::Environment;
-use super::turn::{Decision, LoadedShard, Operation, OperationKey};
+use super::operation_key::OperationKey;
+use super::shard::{BlockingWork, Environment, Operation};
+use super::turn::{Decision, LoadedShard};
 use super::{CoordinatorShard, MAX_OPERATIONS, RuntimeDeps};
 use crate::replica_manager::{LeaderAppend, Partition, Waiter};
 use crate::tasks::blocking;
@@ -52,9 +53,13 @@ pub(super) struct PartitionTask<S: CoordinatorShard> {
     pub(super) led_since: i32,
     pub(super) deps: Arc<RuntimeDeps<S>>,
     pub(super) queue: mpsc::Receiver<Operation<S>>,
+    /// Puts the results of blocking work into `queue`.
+    pub(super) own_queue: mpsc::WeakSender<Operation<S>>,
     pub(super) status: watch::Sender<LoadStatus>,
     /// Limits how many partitions are loaded at the same time.
     pub(super) loading: Arc<Semaphore>,
+    /// Limits the threads for blocking work of all partitions.
+    pub(super) work_threads: Arc<Semaphore>,
     /// Woken when topics may have been deleted.
     pub(super) topics_deleted: Arc<Notify>,
 }
@@ -150,6 +155,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
             now: Instant::now(),
             now_ms: self.deps.clock.now_ms(),
             cluster: self.deps.registry.cluster_state(),
+            racks: Arc::clone(&self.deps.metadata_cache.load().racks),
             config: Arc::clone(&self.deps.config),
         }
     }
@@ -183,6 +189,22 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 loaded.answers.add(&key, deadline, answers);
             }
         }
+        if !loaded.shard.blocking_work.is_empty() {
+            self.start_blocking_work(std::mem::take(&mut loaded.shard.blocking_work));
+        }
+    }
+
+    fn start_blocking_work(&self, work: Vec<BlockingWork<S>>) {
+        let (queue, threads) = (self.own_queue.clone(), Arc::clone(&self.work_threads));
+        self.deps.gate.spawn(async move {
+            // The semaphore is never closed.
+            let _thread = threads.acquire().await;
+            for work in work {
+                // Each of these fails only when the broker has lost the partition or stops.
+                let (Ok(operation), Some(queue)) = (blocking(work).await, queue.upgrade()) else { return };
+                let _ended = queue.send(operation).await;
+            }
+        });
     }
 
     /// Appends batches. Returns the offset after the last record.

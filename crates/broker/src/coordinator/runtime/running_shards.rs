@@ -13,7 +13,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::partition_task::{LoadStatus, PartitionTask};
-use super::turn::Operation;
+use super::shard::Operation;
 use super::{CoordinatorShard, OperationKey, PendingAnswer, Responder, RuntimeDeps, ShardContext};
 use crate::replica_manager::Partition;
 
@@ -21,6 +21,8 @@ use crate::replica_manager::Partition;
 const QUEUED_OPERATIONS: usize = 1_024;
 /// How many partitions are loaded at the same time.
 const LOADED_AT_ONCE: usize = 2;
+/// How many threads run blocking work of operations at the same time.
+const WORK_THREADS: usize = 2;
 
 /// The coordinators of an internal topic on this broker.
 ///
@@ -30,6 +32,7 @@ pub(crate) struct CoordinatorRuntime<S: CoordinatorShard> {
     shards: Mutex<BTreeMap<i32, RunningShard<S>>>,
     deps: Arc<RuntimeDeps<S>>,
     loading: Arc<Semaphore>,
+    work_threads: Arc<Semaphore>,
     is_stopped: AtomicBool,
 }
 
@@ -61,6 +64,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             shards: Mutex::default(),
             deps: Arc::new(deps),
             loading: Arc::new(Semaphore::new(LOADED_AT_ONCE)),
+            work_threads: Arc::new(Semaphore::new(WORK_THREADS)),
             is_stopped: AtomicBool::new(false),
         }
     }
@@ -174,8 +178,10 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             led_since,
             deps: Arc::clone(&self.deps),
             queue: operations,
+            own_queue: queue.downgrade(),
             status: sender,
             loading: Arc::clone(&self.loading),
+            work_threads: Arc::clone(&self.work_threads),
             topics_deleted: Arc::clone(&topics_deleted),
         };
         RunningShard { led_since, queue, status, topics_deleted, task: self.deps.gate.spawn(task.run()) }

@@ -1,5 +1,6 @@
 //! [`CoordinatorShard`]: the logic of one internal topic, and [`ShardContext`]: what its operations can read and do.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -7,6 +8,7 @@ use bytes::Bytes;
 use milena_protocol::{DecodeError, EncodeError, ErrorCode};
 use tokio::time::Instant;
 
+use super::operation_key::OperationKey;
 use super::responder::Responder;
 use super::timers::Timers;
 use crate::cluster_state::ClusterState;
@@ -63,6 +65,7 @@ pub(super) struct Environment<S: CoordinatorShard> {
     pub(super) now: Instant,
     pub(super) now_ms: i64,
     pub(super) cluster: Arc<ClusterState>,
+    pub(super) racks: Arc<BTreeMap<i32, String>>,
     pub(super) config: Arc<S::Config>,
 }
 
@@ -73,11 +76,14 @@ pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
     pub(crate) now_ms: i64,
     /// The topics that exist, from the registry. The metadata cache cannot be used: it is empty after a
     /// start.
-    pub(crate) cluster: &'a ClusterState,
+    pub(crate) cluster: &'a Arc<ClusterState>,
+    /// The racks by broker id.
+    pub(crate) racks: &'a BTreeMap<i32, String>,
     pub(crate) config: &'a S::Config,
     pub(crate) state: &'a S::State,
     pub(crate) transient: &'a mut S::Transient,
     pub(super) timers: &'a mut Timers<S::Timer>,
+    pub(super) blocking_work: &'a mut Vec<BlockingWork<S>>,
     pub(super) output: &'a mut Output<S>,
 }
 
@@ -87,6 +93,14 @@ pub(super) type Answer = Box<dyn FnOnce(Result<(), ErrorCode>) + Send>;
 pub(super) type RunOperation<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>) + Send>;
 /// Runs after the operation's records were written or refused.
 pub(super) type AfterWrite<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>, Result<(), ErrorCode>) + Send>;
+/// Runs on a blocking thread, and returns the operation that handles its result.
+pub(super) type BlockingWork<S> = Box<dyn FnOnce() -> Operation<S> + Send>;
+
+/// An operation in the queue.
+pub(in crate::coordinator) struct Operation<S: CoordinatorShard> {
+    pub(super) key: OperationKey,
+    pub(super) run: RunOperation<S>,
+}
 
 /// The records, answers and follow-up work of an operation.
 pub(super) struct Output<S: CoordinatorShard> {
@@ -126,6 +140,19 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         then: impl FnOnce(&mut ShardContext<'_, S>, Result<(), ErrorCode>) + Send + 'static,
     ) {
         self.output.after_write.push(Box::new(then));
+    }
+
+    /// Runs `work` on a blocking thread after this turn, also if the write is refused. Then queues `then` as an operation with `key`.
+    pub(crate) fn run_aside<R: Send + 'static>(
+        &mut self,
+        key: OperationKey,
+        work: impl FnOnce() -> R + Send + 'static,
+        then: impl FnOnce(&mut ShardContext<'_, S>, R) + Send + 'static,
+    ) {
+        self.blocking_work.push(Box::new(move || {
+            let result = work();
+            Operation { key, run: Box::new(move |context| then(context, result)) }
+        }));
     }
 
     /// Sets a timer, or moves it.

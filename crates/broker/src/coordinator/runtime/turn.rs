@@ -6,50 +6,10 @@ use bytes::{Bytes, BytesMut};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Seal};
 
-use super::shard::{Answer, Environment, Output, RunOperation};
+use super::operation_key::OperationKey;
+use super::shard::{Answer, BlockingWork, Environment, Operation, Output};
 use super::timers::Timers;
 use super::{CoordinatorRecord, CoordinatorShard, EncodedRecord, MAX_OPERATIONS, ShardContext};
-
-/// The group id or transactional id of an operation.
-///
-/// Operations of one turn read the same state. If an earlier operation of the turn writes records for the same key, this one may
-/// have to wait for the next turn. Otherwise a commit of an old member could be written after the new generation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum OperationKey {
-    /// Changes state that other operations on the key read.
-    Exclusive(String),
-    /// Changes only state that does not affect other operations on the key, such as offsets.
-    Shared(String),
-    /// May read and change the state of all keys.
-    All,
-}
-
-impl OperationKey {
-    pub(crate) fn id(&self) -> Option<&str> {
-        match self {
-            Self::Exclusive(id) | Self::Shared(id) => Some(id),
-            Self::All => None,
-        }
-    }
-
-    /// Whether an operation must wait for the next turn because an operation with the key `written` has
-    /// records in this one.
-    fn conflicts_with(&self, written: &Self) -> bool {
-        match (self, written) {
-            (Self::Shared(_), Self::Shared(_)) => false,
-            (Self::Exclusive(own) | Self::Shared(own), Self::Exclusive(other) | Self::Shared(other)) => {
-                own == other
-            }
-            (Self::All, _) | (_, Self::All) => true,
-        }
-    }
-}
-
-/// An operation in the queue.
-pub(in crate::coordinator) struct Operation<S: CoordinatorShard> {
-    pub(super) key: OperationKey,
-    pub(super) run: RunOperation<S>,
-}
 
 /// The result of an operation, before its records are written.
 pub(super) struct Decision<S: CoordinatorShard> {
@@ -70,13 +30,21 @@ pub(super) struct LoadedShard<S: CoordinatorShard> {
     pub(super) state: S::State,
     pub(super) transient: S::Transient,
     timers: Timers<S::Timer>,
+    /// Work that operations have requested, and that has not started yet.
+    pub(super) blocking_work: Vec<BlockingWork<S>>,
     /// `max.message.bytes` of the topic.
     max_batch_bytes: usize,
 }
 
 impl<S: CoordinatorShard> LoadedShard<S> {
     pub(super) fn new(state: S::State, max_batch_bytes: usize) -> Self {
-        Self { state, transient: S::Transient::default(), timers: Timers::default(), max_batch_bytes }
+        Self {
+            state,
+            transient: S::Transient::default(),
+            timers: Timers::default(),
+            blocking_work: Vec::new(),
+            max_batch_bytes,
+        }
     }
 
     /// When the next timer is due.
@@ -152,6 +120,8 @@ impl<S: CoordinatorShard> LoadedShard<S> {
             now: environment.now,
             now_ms: environment.now_ms,
             cluster: &environment.cluster,
+            racks: &environment.racks,
+            blocking_work: &mut self.blocking_work,
             config: &environment.config,
             state: &self.state,
             transient: &mut self.transient,

@@ -156,6 +156,10 @@ impl ClassicGroup {
         }
         if !group.members.is_empty() {
             group.state = ClassicGroupState::Stable { sync_until: now };
+            if group.leader.is_none() {
+                // The record is from a downgrade, and the partitions of the member that left have no owner.
+                group.prepare_rebalance(ErrorCode::REBALANCE_IN_PROGRESS, now);
+            }
         }
         group
     }
@@ -192,6 +196,32 @@ impl ClassicGroup {
             protocol: if is_stable { protocol.to_owned() } else { String::new() },
             members: members.collect(),
         }
+    }
+
+    /// Returns each member as the JoinGroup that it sent last.
+    pub(crate) fn last_joins(&self) -> impl ExactSizeIterator<Item = JoinGroup> {
+        self.members.iter().map(|(id, member)| JoinGroup {
+            member_id: id.clone(),
+            instance_id: member.instance_id.clone(),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            session_timeout: member.session_timeout,
+            rebalance_timeout: member.rebalance_timeout,
+            protocols: member.protocols.clone(),
+            ..Default::default()
+        })
+    }
+
+    /// Ends the group. Returns `error` as the answer to each waiting request.
+    pub(crate) fn fail_requests(mut self, error: ErrorCode) -> Vec<GroupAnswer> {
+        std::mem::take(&mut self.members)
+            .into_values()
+            .for_each(|member| self.fail_requests_of(member, error));
+        self.answers
+    }
+
+    pub(crate) fn generation(&self) -> i32 {
+        self.generation
     }
 
     pub(crate) fn state_name(&self) -> &'static str {

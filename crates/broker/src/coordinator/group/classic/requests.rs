@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 /// A JoinGroup request.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct JoinGroup {
     pub(crate) group_id: String,
     /// Empty for a new member.
@@ -81,5 +81,8 @@ pub(crate) struct MemberInGeneration {
     pub(crate) group_id: String,
     pub(crate) member_id: String,
     pub(crate) instance_id: Option<String>,
+    /// In a consumer group, the member epoch.
     pub(crate) generation: i32,
+    /// Whether the version of the request is one that members of the consumer protocol may use.
+    pub(crate) supports_member_epochs: bool,
 }

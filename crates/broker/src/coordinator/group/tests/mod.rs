@@ -1,11 +1,17 @@
 //! Tests of groups in virtual time, with a vector as the log.
 
 mod classic;
+mod consumer;
+mod consumer_offsets;
+mod consumer_requests;
 mod failover;
+mod migration;
 mod offsets;
 mod random;
+mod random_mixed;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,9 +39,11 @@ struct Groups {
     shard: ShardHarness<GroupShard>,
     /// New members are called m1, m2 and so on.
     members: u32,
+    /// The topic that clients may not describe.
+    hidden_topic: &'static str,
 }
 
-fn topic(id: u8) -> std::sync::Arc<TopicState> {
+fn topic(id: u8) -> Arc<TopicState> {
     let partitions = vec![PartitionRegistration::new(vec![1], |_| true); 4];
     TopicState { id: Uuid([id; 16]), configs: BTreeMap::new(), partitions }.into()
 }
@@ -67,7 +75,17 @@ impl Groups {
     fn with_config(config: GroupConfig) -> Self {
         let mut cluster = ClusterState::new("c".to_owned());
         cluster.topics = BTreeMap::from([("t".to_owned(), topic(1)), ("u".to_owned(), topic(2))]);
-        Self { shard: ShardHarness::new(cluster, GroupConfigs::new(config)), members: 0 }
+        Self {
+            shard: ShardHarness::new(cluster, GroupConfigs::new(config)),
+            members: 0,
+            hidden_topic: "secret",
+        }
+    }
+
+    fn set_topic(&mut self, name: &str, id: u8, partitions: usize) {
+        let partitions = vec![PartitionRegistration::new(vec![1], |_| true); partitions];
+        let topic = TopicState { id: Uuid([id; 16]), configs: BTreeMap::new(), partitions };
+        self.shard.cluster.topics.insert(name.to_owned(), topic.into());
     }
 
     fn join_as(&mut self, member_id: &str, change: impl FnOnce(&mut JoinGroup)) -> PendingAnswer<JoinAnswer> {
@@ -102,6 +120,15 @@ impl Groups {
         assignments: &[(&str, &'static str)],
     ) -> PendingAnswer<SyncAnswer> {
         let assignments = assignments.iter().map(|(id, to)| ((*id).to_owned(), (*to).into())).collect();
+        self.sync_bytes(member_id, generation, assignments)
+    }
+
+    fn sync_bytes(
+        &mut self,
+        member_id: &str,
+        generation: i32,
+        assignments: Vec<(String, Bytes)>,
+    ) -> PendingAnswer<SyncAnswer> {
         let sync = SyncGroup {
             group_id: "g".to_owned(),
             member_id: member_id.to_owned(),
@@ -149,7 +176,8 @@ impl Groups {
 
     fn offsets(&mut self, group_id: &'static str) -> GroupOffsets {
         let key = OperationKey::Shared(group_id.to_owned());
-        let fetch = move |context: &mut GroupContext<'_>, to| committed::fetch(context, to, group_id, None);
+        let fetch =
+            move |context: &mut GroupContext<'_>, to| committed::fetch(context, to, group_id, None, None);
         answer(self.shard.submit(key, fetch)).unwrap()
     }
 
@@ -201,7 +229,7 @@ fn key() -> OperationKey {
 
 fn member(member_id: &str, generation: i32) -> MemberInGeneration {
     let (group_id, member_id) = ("g".to_owned(), member_id.to_owned());
-    MemberInGeneration { group_id, member_id, instance_id: None, generation }
+    MemberInGeneration { group_id, member_id, instance_id: None, generation, supports_member_epochs: true }
 }
 
 /// Returns the answer; panics if there is none yet.

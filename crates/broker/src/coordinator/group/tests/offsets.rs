@@ -42,7 +42,7 @@ fn coordinator_33_commit_and_fetch_are_answered_when_replicated() {
     let first = offset(1, 7, 0);
     let mut commit = groups.commit(member("m1", 2), "t", first.clone());
     let key = OperationKey::Shared("g".to_owned());
-    let fetch = |context: &mut GroupContext<'_>, to| committed::fetch(context, to, "g", None);
+    let fetch = |context: &mut GroupContext<'_>, to| committed::fetch(context, to, "g", None, None);
     let mut fetched = groups.shard.submit(key, fetch);
     assert!(commit.try_receive().is_none() && fetched.try_receive().is_none());
     assert_eq!(groups.offsets("quiet"), GroupOffsets::new(), "other groups do not wait");

@@ -6,14 +6,26 @@ use std::collections::BTreeMap;
 use super::*;
 
 /// Splitmix64.
-struct Random(u64);
+pub(super) struct Random(pub(super) u64);
 
 impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
+    pub(super) fn below(&mut self, limit: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let value = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (value ^ (value >> 31)) % limit
+    }
+}
+
+/// Begins a fault, ends one, or lets time pass.
+pub(super) fn inject_fault(groups: &mut Groups, random: &mut Random) {
+    match random.below(15) {
+        0 => groups.shard.change_leader(),
+        1 => groups.shard.refuses_with = Some(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+        2..=5 => groups.shard.refuses_with = None,
+        6 => groups.shard.is_stalled = true,
+        7..=10 => groups.shard.replicate(),
+        _ => groups.shard.advance(Duration::from_secs(random.below(4))),
     }
 }
 
@@ -48,17 +60,8 @@ impl Client {
                     (self.id, self.generation) = (joined.member_id, joined.generation);
                     let assignor = Bytes::from(self.id.clone());
                     let assign = |(id, ..): &(String, Option<String>, Bytes)| (id.clone(), assignor.clone());
-                    let sync = SyncGroup {
-                        group_id: "g".to_owned(),
-                        member_id: self.id.clone(),
-                        instance_id: None,
-                        generation: self.generation,
-                        protocol_type: None,
-                        protocol: None,
-                        assignments: joined.members.iter().map(assign).collect(),
-                    };
-                    let sync = move |context: &mut GroupContext<'_>, to| membership::sync(context, to, &sync);
-                    self.syncing = Some(groups.shard.submit(key(), sync));
+                    let assignments = joined.members.iter().map(assign).collect();
+                    self.syncing = Some(groups.sync_bytes(&self.id, self.generation, assignments));
                 }
                 Some(Err(ErrorCode::UNKNOWN_MEMBER_ID)) => *self = Self::default(),
                 Some(_) => self.joining = None,
@@ -116,12 +119,7 @@ fn members_agree_through_refused_writes_and_new_coordinators() {
         let mut clients: Vec<Client> = (0..4).map(|_| Client::default()).collect();
         for _ in 0..300 {
             match random.below(40) {
-                0 => groups.shard.change_leader(),
-                1 => groups.shard.refuses_with = Some(ErrorCode::COORDINATOR_NOT_AVAILABLE),
-                2..=5 => groups.shard.refuses_with = None,
-                6 => groups.shard.is_stalled = true,
-                7..=10 => groups.shard.replicate(),
-                11..=14 => groups.shard.advance(Duration::from_secs(random.below(4))),
+                0..15 => inject_fault(&mut groups, &mut random),
                 _ => {
                     let client = random.below(4) as usize;
                     clients[client].step(&mut groups, &mut assignors, &mut random);

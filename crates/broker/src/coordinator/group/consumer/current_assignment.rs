@@ -1,0 +1,142 @@
+//! [`CurrentAssignment`]: what a member holds, and its next step towards the target (Kafka: `CurrentAssignmentBuilder`).
+
+use std::collections::BTreeMap;
+use std::iter::repeat;
+
+use milena_protocol::messages::consumer_group_current_member_assignment_value::{
+    ConsumerGroupCurrentMemberAssignmentValue, TopicPartitions,
+};
+
+use super::partitions::{OwnedPartitions, PartitionSet, TopicIdPartition, by_topic, of_topic};
+
+/// Partitions, each with the member epoch in which the member got it (KIP-1251).
+type AssignmentEpochs = BTreeMap<TopicIdPartition, i32>;
+
+/// How far a member is from its target. The numbers are those of the record. Kafka: `MemberState`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReconciliationState {
+    /// The member has all partitions of its epoch.
+    Stable = 0,
+    /// The member must revoke partitions before it gets the next epoch.
+    UnrevokedPartitions = 1,
+    /// The member waits for partitions that other members still hold.
+    UnreleasedPartitions = 2,
+}
+
+/// The epoch and the partitions of a member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CurrentAssignment {
+    pub(crate) epoch: i32,
+    pub(crate) previous_epoch: i32,
+    pub(crate) state: ReconciliationState,
+    pub(crate) assigned: AssignmentEpochs,
+    /// Partitions that the member must revoke. No other member gets them before it has.
+    pub(crate) revoking: AssignmentEpochs,
+}
+
+impl CurrentAssignment {
+    /// The assignment of a new member.
+    pub(crate) const fn empty() -> Self {
+        Self {
+            epoch: 0,
+            previous_epoch: 0,
+            state: ReconciliationState::Stable,
+            assigned: BTreeMap::new(),
+            revoking: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the assigned partitions and those to revoke.
+    pub(crate) fn held(&self) -> impl Iterator<Item = &TopicIdPartition> {
+        self.assigned.keys().chain(self.revoking.keys())
+    }
+
+    /// Returns the epoch since which the member holds a partition.
+    pub(crate) fn held_since(&self, partition: &TopicIdPartition) -> Option<i32> {
+        self.assigned.get(partition).or_else(|| self.revoking.get(partition)).copied()
+    }
+
+    pub(crate) fn is_reconciled_to(&self, target_epoch: i32) -> bool {
+        self.state == ReconciliationState::Stable && self.epoch == target_epoch
+    }
+
+    /// Returns the assignment that is kept for the next process of a static member. That process has nothing to revoke.
+    pub(crate) fn for_successor(&self, epoch: i32) -> Self {
+        Self { epoch, assigned: self.assigned.keys().copied().zip(repeat(0)).collect(), ..Self::empty() }
+    }
+
+    /// Returns the next step towards `target`: first the member revokes partitions, then it gets the epoch and the free partitions.
+    pub(crate) fn next(
+        &self,
+        target_epoch: i32,
+        target: &PartitionSet,
+        owned: OwnedPartitions<'_>,
+        is_held: impl Fn(&TopicIdPartition) -> bool,
+    ) -> Self {
+        let may_own = |partitions: &AssignmentEpochs| {
+            !partitions.is_empty() && owned.may_include(|partition| partitions.contains_key(partition))
+        };
+        if may_own(&self.revoking) {
+            return self.clone();
+        }
+        let (mut assigned, revoking): (AssignmentEpochs, _) =
+            self.assigned.clone().into_iter().partition(|(partition, _)| target.contains(partition));
+        if may_own(&revoking) {
+            return Self { state: ReconciliationState::UnrevokedPartitions, assigned, revoking, ..*self };
+        }
+        let mut state = ReconciliationState::Stable;
+        for partition in target.iter().filter(|partition| !self.assigned.contains_key(partition)) {
+            // A partition that this member has just revoked can be in its target again.
+            if is_held(partition) && !self.revoking.contains_key(partition) {
+                state = ReconciliationState::UnreleasedPartitions;
+            } else {
+                assigned.insert(*partition, target_epoch);
+            }
+        }
+        let previous_epoch = if self.epoch == target_epoch { self.previous_epoch } else { self.epoch };
+        Self { epoch: target_epoch, previous_epoch, state, assigned, revoking: BTreeMap::new() }
+    }
+}
+
+impl From<&CurrentAssignment> for ConsumerGroupCurrentMemberAssignmentValue {
+    fn from(current: &CurrentAssignment) -> Self {
+        let list = |partitions: &AssignmentEpochs| {
+            let mut epochs = partitions.values().copied();
+            let topics = by_topic(partitions.keys()).map(|(topic_id, partitions)| {
+                let assignment_epochs = Some(epochs.by_ref().take(partitions.len()).collect());
+                TopicPartitions { topic_id, partitions, assignment_epochs }
+            });
+            topics.collect()
+        };
+        Self {
+            member_epoch: current.epoch,
+            previous_member_epoch: current.previous_epoch,
+            state: current.state as i8,
+            assigned_partitions: list(&current.assigned),
+            partitions_pending_revocation: list(&current.revoking),
+        }
+    }
+}
+
+impl From<ConsumerGroupCurrentMemberAssignmentValue> for CurrentAssignment {
+    fn from(value: ConsumerGroupCurrentMemberAssignmentValue) -> Self {
+        let epoch = value.member_epoch;
+        let with_epochs = |topic: TopicPartitions| {
+            // Records from before KIP-1251 have no assignment epochs.
+            let epochs = topic.assignment_epochs.into_iter().flatten().chain(repeat(epoch.max(0)));
+            of_topic(topic.topic_id, topic.partitions).zip(epochs)
+        };
+        Self {
+            epoch,
+            previous_epoch: value.previous_member_epoch,
+            state: match value.state {
+                0 => ReconciliationState::Stable,
+                1 => ReconciliationState::UnrevokedPartitions,
+                // Also for a state of a later Kafka: the next heartbeat computes the state again.
+                _ => ReconciliationState::UnreleasedPartitions,
+            },
+            assigned: value.assigned_partitions.into_iter().flat_map(with_epochs).collect(),
+            revoking: value.partitions_pending_revocation.into_iter().flat_map(with_epochs).collect(),
+        }
+    }
+}

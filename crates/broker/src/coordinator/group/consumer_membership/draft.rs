@@ -1,0 +1,232 @@
+//! [`GroupDraft`]: a consumer group while an operation changes it.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMetadataValue};
+
+use super::deadlines::start_sessions;
+use super::downgrade::try_downgrade;
+use super::requests::{GroupRefusal, JOIN_EPOCH};
+use super::topics::{is_hash_unchecked, metadata_hash, topic_sizes};
+use crate::configs::ConsumerGroupAssignor;
+use crate::coordinator::group::classic_membership;
+use crate::coordinator::group::consumer::{
+    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, OwnedPartitions, SeenCluster,
+    Subscriber, assign, pattern_of,
+};
+use crate::coordinator::group::context::{GroupContext, GroupTimer};
+use crate::coordinator::group::records::GroupRecord;
+use crate::coordinator::group::state::MAX_STATE_BYTES;
+use crate::tasks::MAX_TIMEOUT;
+
+/// The records of an operation, and the group as it will be when they are written.
+///
+/// Each step of an operation sees the result of the steps before it. A draft that is dropped has changed nothing.
+pub(super) struct GroupDraft<'a> {
+    pub(super) id: &'a str,
+    pub(super) group: Cow<'a, ConsumerGroup>,
+    records: Vec<ConsumerGroupRecord>,
+    /// Whether members or subscriptions have changed, so that the group needs a new epoch.
+    pub(super) needs_epoch: bool,
+}
+
+impl<'a> GroupDraft<'a> {
+    pub(super) fn of(id: &'a str, group: &'a ConsumerGroup) -> Self {
+        Self { id, group: Cow::Borrowed(group), records: Vec::new(), needs_epoch: false }
+    }
+
+    /// Creates a group without members. It replaces a classic group with this id.
+    pub(super) fn create(id: &'a str, epoch: i32) -> Self {
+        let mut draft = Self { id, group: Cow::default(), records: Vec::new(), needs_epoch: false };
+        draft.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue { epoch, metadata_hash: 0 })));
+        draft.set_target_epoch(0);
+        draft
+    }
+
+    pub(super) fn apply(&mut self, record: ConsumerGroupRecord) {
+        self.group.to_mut().replay(record.clone());
+        self.records.push(record);
+    }
+
+    /// Adds a member or changes it.
+    ///
+    /// # Errors
+    /// GROUP_MAX_SIZE_REACHED if the group or the coordinator's memory is full.
+    pub(super) fn set_member(
+        &mut self,
+        context: &GroupContext<'_>,
+        id: &str,
+        mut member: ConsumerMember,
+    ) -> Result<(), GroupRefusal> {
+        let full = |message| Err(GroupRefusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        member.subscribed_topic_names.sort_unstable();
+        member.subscribed_topic_names.dedup();
+        // A new pattern raises the epoch when it is resolved.
+        let is_resolved = !self.group.has_unresolved_pattern(&member);
+        let max_size = context.config.broker.consumer.max_size;
+        self.needs_epoch |= match self.group.members.get(id) {
+            Some(before) if *before == member => return Ok(()),
+            Some(before) => {
+                before.subscribed_topic_names != member.subscribed_topic_names
+                    || before.server_assignor != member.server_assignor
+                    || (is_resolved && pattern_of(before) != pattern_of(&member))
+            }
+            None if self.group.members.size() >= max_size => {
+                return full(format!("The group is full: group.consumer.max.size is {max_size}."));
+            }
+            None => is_resolved || !member.subscribed_topic_names.is_empty(),
+        };
+        let bytes_before = self.group.bytes();
+        self.apply(ConsumerGroupRecord::Member(id.to_owned(), Some(Box::new(member))));
+        if self.group.bytes() > bytes_before && context.state.bytes > MAX_STATE_BYTES {
+            return full("The coordinator's memory for groups is full. Delete unused groups.".to_owned());
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_current(&mut self, id: &str, current: CurrentAssignment) {
+        if *self.group.current(id) != current {
+            self.apply(ConsumerGroupRecord::Current(id.to_owned(), Some(current)));
+        }
+    }
+
+    pub(super) fn remove_member(&mut self, id: &str) {
+        ConsumerGroupRecord::member_tombstones(id).into_iter().for_each(|record| self.apply(record));
+        self.needs_epoch = true;
+    }
+
+    /// Gives the place of a static member to its next process, without a new group epoch.
+    pub(super) fn replace_member(&mut self, old_id: &str, new_id: &str) {
+        // The new id may be that of another member, whose partitions are free then.
+        self.needs_epoch |= old_id != new_id && self.group.members.contains_key(new_id);
+        let member = self.group.members.get(old_id).cloned().map(Box::new);
+        let target = self.group.target(old_id).clone();
+        let current = self.group.current(old_id).for_successor(JOIN_EPOCH);
+        ConsumerGroupRecord::member_tombstones(old_id).into_iter().for_each(|record| self.apply(record));
+        self.apply(ConsumerGroupRecord::Member(new_id.to_owned(), member));
+        self.apply(ConsumerGroupRecord::Target(new_id.to_owned(), Some(target)));
+        self.set_current(new_id, current);
+    }
+
+    /// Raises the group epoch if members, subscriptions or topics have changed. Computes the target assignment when it is due.
+    pub(super) fn update_target(&mut self, context: &mut GroupContext<'_>) {
+        if self.needs_epoch || is_hash_unchecked(context, self.id) {
+            self.update_epoch(context);
+        }
+        if !self.group.is_assigning() {
+            return;
+        }
+        let interval = context.config.consumer_times(self.id).assignment_interval.min(MAX_TIMEOUT);
+        // A timestamp in the future, from a coordinator with another clock, delays nothing.
+        let age = u64::try_from(context.now_ms.saturating_sub(self.group.assigned_at_ms()));
+        let wait = interval.saturating_sub(age.map_or(interval, Duration::from_millis));
+        if wait.is_zero() || self.group.targets.is_empty() {
+            self.compute_target(context);
+        } else {
+            context.set_timer(GroupTimer::TargetAssignment(self.id.to_owned()), context.now + wait);
+        }
+    }
+
+    fn update_epoch(&mut self, context: &mut GroupContext<'_>) {
+        if self.needs_epoch {
+            self.remove_unused_patterns();
+        }
+        let metadata_hash = metadata_hash(context, &self.group);
+        if std::mem::take(&mut self.needs_epoch) || metadata_hash != self.group.metadata_hash() {
+            let epoch = self.group.epoch().saturating_add(1);
+            self.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue { epoch, metadata_hash })));
+        } else if let Some(sessions) = context.transient.consumer.get_mut(self.id) {
+            // Not set together with a new hash, because the write of that hash may be refused.
+            sessions.hashed = SeenCluster::new(context.cluster);
+        }
+    }
+
+    fn remove_unused_patterns(&mut self) {
+        for pattern in self.group.patterns.clone().keys() {
+            if !self.group.subscribed_patterns().contains_key(pattern) {
+                self.apply(ConsumerGroupRecord::Pattern(pattern.clone(), None));
+            }
+        }
+    }
+
+    fn compute_target(&mut self, context: &GroupContext<'_>) {
+        let group = ConsumerGroup::clone(&self.group);
+        let subscribers = group.members.iter().map(|(member_id, member)| Subscriber {
+            member_id,
+            instance_id: member.instance_id.as_deref(),
+            topics: topic_sizes(context.cluster, &group, member),
+            target: group.target(member_id),
+        });
+        let targets = assign(choose_assignor(context, &group), &subscribers.collect::<Vec<_>>());
+        for (id, target) in group.members.keys().zip(targets) {
+            if group.targets.get(id) != Some(&target) {
+                self.apply(ConsumerGroupRecord::Target(id.clone(), Some(target)));
+            }
+        }
+        self.set_target_epoch(context.now_ms);
+    }
+
+    fn set_target_epoch(&mut self, assignment_timestamp: i64) {
+        let assignment_epoch = self.group.epoch();
+        let value = ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp };
+        self.apply(ConsumerGroupRecord::TargetEpoch(Some(value)));
+    }
+
+    /// Moves a member one step towards its target. Returns whether its assigned partitions have changed.
+    pub(super) fn reconcile(
+        &mut self,
+        context: &GroupContext<'_>,
+        id: &str,
+        owned: OwnedPartitions<'_>,
+    ) -> bool {
+        let (group, current) = (&self.group, self.group.current(id));
+        if current.is_reconciled_to(group.target_epoch()) && self.records.is_empty() {
+            return false;
+        }
+        let mut target = Cow::Borrowed(group.target(id));
+        if let Some(member) = group.members.get(id).filter(|_| group.is_assigning()) {
+            // The target may be older than the member's subscription.
+            let topics = topic_sizes(context.cluster, group, member);
+            target.to_mut().retain(|(topic_id, _)| topics.contains_key(topic_id));
+        }
+        let next = current.next(group.target_epoch(), &target, owned, |partition| group.is_held(partition));
+        let has_changed = !next.assigned.keys().eq(current.assigned.keys());
+        self.set_current(id, next);
+        has_changed
+    }
+
+    /// Updates the target assignment and writes the records. A group that has only classic members left becomes a classic group.
+    pub(super) fn write(mut self, context: &mut GroupContext<'_>) {
+        if self.needs_epoch {
+            self.update_target(context);
+        }
+        if self.records.is_empty() || try_downgrade(context, self.id, &self.group) {
+            return;
+        }
+        if context.state.classic(self.id).is_some() {
+            context.write(GroupRecord::classic(self.id, None));
+        }
+        if context.transient.classic.contains_key(self.id) {
+            let group_id = self.id.to_owned();
+            context.after_write(move |context, outcome| {
+                if outcome.is_ok() {
+                    classic_membership::dissolve(context, &group_id, ErrorCode::REBALANCE_IN_PROGRESS);
+                    start_sessions(context, &group_id);
+                }
+            });
+        }
+        for record in self.records {
+            context.write(GroupRecord::Consumer(self.id.to_owned(), record));
+        }
+    }
+}
+
+/// Returns the assignor that most members ask for. In a tie, the first one in group.consumer.assignors wins.
+pub(super) fn choose_assignor(context: &GroupContext<'_>, group: &ConsumerGroup) -> ConsumerGroupAssignor {
+    let assignors = context.config.broker.consumer.assignors.iter().copied();
+    let chosen = assignors.min_by_key(|assignor| Reverse(group.votes_for(assignor.name())));
+    chosen.unwrap_or(ConsumerGroupAssignor::Uniform)
+}

@@ -1,0 +1,49 @@
+//! ConsumerGroupHeartbeat (key 68), versions 0 and 1.
+//!
+//! Served: everything.
+
+use std::sync::Arc;
+
+use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+use crate::coordinator::group::ConsumerHeartbeat;
+use crate::network::{CloseReason, Reply};
+use crate::tasks::random_uuid;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+
+/// From this version, a member creates its own id (KIP-1082).
+const OWN_MEMBER_ID_VERSION: i16 = 1;
+
+pub(super) async fn handle(
+    mut request: ConsumerGroupHeartbeatRequest,
+    context: RequestContext,
+) -> Result<Reply, CloseReason> {
+    if context.version() < OWN_MEMBER_ID_VERSION && request.member_epoch == 0 && request.member_id.is_empty()
+    {
+        request.member_id = random_uuid().to_string();
+    }
+    let heartbeat = ConsumerHeartbeat {
+        request,
+        client_id: context.head.client_id.clone().unwrap_or_default(),
+        client_host: format!("/{}", context.session.address.ip()),
+        may_describe: Arc::new(|_topic| true),
+    };
+    let answer = context.node.groups.consumer_heartbeat(heartbeat).await;
+    Ok(context.reply_later(async move { answer.receive().await.unwrap_or_else(coordinator_error) }))
+}
+
+fn coordinator_error(error_code: ErrorCode) -> ConsumerGroupHeartbeatResponse {
+    match error_code {
+        ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => ConsumerGroupHeartbeatResponse {
+            error_code: ErrorCode::UNKNOWN_SERVER_ERROR,
+            error_message: Some(
+                "The group's records exceed max.message.bytes of __consumer_offsets.".to_owned(),
+            ),
+            ..Default::default()
+        },
+        _ => ConsumerGroupHeartbeatResponse { error_code, ..Default::default() },
+    }
+}
