@@ -168,8 +168,8 @@ mod producer;
 mod transport;
 
 pub use admin::{
-    Admin, AdminBuilder, AdminFuture, AdminRequest, ConfigEntry, CreatedTopic, NewTopic, OffsetSpec,
-    PartitionDescription, PerItem, TopicDescription,
+    Admin, AdminBuilder, AdminFuture, AdminRequest, ConfigEntry, CreatedTopic, GroupDescription,
+    GroupListing, MemberDescription, NewTopic, OffsetSpec, PartitionDescription, PerItem, TopicDescription,
 };
 pub use client_config::ClientConfig;
 pub use consumer::{
@@ -183,6 +183,7 @@ pub use group_consumer::{
 };
 pub use metadata::MetadataWatch;
 pub use milena_core::{
+    admin::OffsetAndMetadata,
     cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo, TopicPartition},
     config::{Acks, KeyPartitioner},
     consumer::{IsolationLevel, OffsetReset, StartAt},

@@ -1,5 +1,6 @@
 //! Tests of the admin client's engine: it finds the right broker and retries.
 
+mod admin_items;
 mod support;
 
 use std::{

@@ -3,15 +3,20 @@
 //! | file | what it is |
 //! |---|---|
 //! | `request.rs` | [`AdminRequest`], a request that is sent when it is awaited, and [`PerItem`] |
+//! | `groups.rs` | the calls for groups and their offsets |
 //! | `topic.rs` | [`NewTopic`], [`TopicDescription`] and their parts |
 
+mod groups;
 mod request;
 mod topic;
 
 use std::{sync::Arc, time::Duration};
 
+pub use groups::{GroupDescription, GroupListing, MemberDescription};
 use milena_core::{
-    admin::{AdminConfig, AdminEngine, AdminHandle, RetryPolicy, Target},
+    admin::{
+        AdminConfig, AdminEngine, AdminHandle, ListOffsetsHandler, RetryPolicy, Target, metadata_request,
+    },
     cluster::TopicPartition,
     metadata::MetadataTopics,
 };
@@ -20,7 +25,6 @@ use milena_protocol::{
     messages::{
         CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
         DeleteTopicState, DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsResource,
-        ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic,
         MetadataResponse,
     },
 };
@@ -113,7 +117,7 @@ impl AdminBuilder {
     }
 }
 
-/// Manages a Kafka cluster: creates, deletes and describes topics.
+/// Manages a Kafka cluster: its topics, groups and offsets.
 ///
 /// Each method returns an [`AdminRequest`]. Set its options first; awaiting it sends the request. Requests can run at the same
 /// time. The client is cheap to clone, and closes when the last clone is dropped.
@@ -228,7 +232,7 @@ impl Admin {
         partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
     ) -> AdminRequest<PerItem<TopicPartition, Option<i64>>> {
         let partitions = partitions.into_iter().collect();
-        AdminRequest::new(self, async move |call| Ok(list_offsets(&call, partitions).await))
+        AdminRequest::new(self, async move |call| list_offsets(&call, partitions).await)
     }
 
     /// Returns the metadata of the cluster that this client has, and its refreshes.
@@ -310,9 +314,7 @@ async fn delete_topics(call: &Call, names: Vec<String>) -> Result<PerItem<String
 }
 
 async fn describe_topics(call: &Call, names: Vec<String>) -> Result<PerItem<String, TopicDescription>> {
-    let wanted = names.iter().cloned();
-    let wanted = wanted.map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() }).collect();
-    let answer = topic_metadata(call, Some(wanted)).await?;
+    let answer = topic_metadata(call, Some(names.clone())).await?;
     let answered = answer.topics.into_iter().map(|topic| {
         let name = topic.name.clone().unwrap_or_default();
         let refused = Error::check_topic(&name, topic.error_code, None);
@@ -342,48 +344,15 @@ async fn describe_configs(call: &Call, topic: String) -> Result<Vec<ConfigEntry>
 
 async fn list_offsets(
     call: &Call,
-    partitions: Vec<(TopicPartition, OffsetSpec)>,
-) -> PerItem<TopicPartition, Option<i64>> {
-    // Send all requests before waiting for the first answer.
-    let sent: Vec<_> = partitions
-        .into_iter()
-        .map(|(partition, spec)| {
-            let wanted = ListOffsetsPartition {
-                partition_index: partition.partition,
-                current_leader_epoch: -1,
-                timestamp: spec.to_wire(),
-            };
-            let topic = ListOffsetsTopic { name: partition.topic.to_string(), partitions: vec![wanted] };
-            let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-            let policy = RetryPolicy::errors_of::<ListOffsetsRequest>(|response| {
-                let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-                partitions.next().map_or(ErrorCode::NONE, |partition| partition.error_code)
-            });
-            let leader =
-                Target::Leader { topic: Arc::clone(&partition.topic), partition: partition.partition };
-            (partition, call.send(leader, Versioned::new(request), policy))
-        })
-        .collect();
-    let (mut asked, mut answered) = (Vec::new(), Vec::new());
-    for (partition, answer) in sent {
-        let offset = answer.await.and_then(|answer| {
-            let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let found = found.ok_or_else(|| Error::incomplete(&partition.to_string()))?;
-            Error::check_partition(&partition, found.error_code)?;
-            Ok((found.offset >= 0).then_some(found.offset))
-        });
-        asked.push(partition.clone());
-        answered.push((partition, offset));
-    }
-    PerItem::in_order(asked, answered)
+    specs: Vec<(TopicPartition, OffsetSpec)>,
+) -> Result<PerItem<TopicPartition, Option<i64>>> {
+    let timestamps = specs.iter().map(|(partition, spec)| (partition.clone(), spec.to_wire())).collect();
+    let partitions = specs.into_iter().map(|(partition, _)| partition).collect();
+    call.send_items(ListOffsetsHandler { timestamps, timeout_ms: call.timeout_ms() }, partitions).await
 }
 
-async fn topic_metadata(call: &Call, topics: Option<Vec<MetadataRequestTopic>>) -> Result<MetadataResponse> {
-    let request =
-        Versioned::new(MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() })
-            // Before this version, the request can create topics.
-            .at_least(4);
-    call.send(Target::Any, request, RetryPolicy::lost()).await
+async fn topic_metadata(call: &Call, topics: Option<Vec<String>>) -> Result<MetadataResponse> {
+    call.send(Target::Any, metadata_request(topics), RetryPolicy::lost()).await
 }
 
 /// Returns NOT_CONTROLLER if any topic has this error. The broker has then changed nothing, and the request
@@ -399,6 +368,13 @@ mod tests {
     #[test]
     fn negative_timestamp_selects_the_first_record() {
         assert_eq!([-2, -1, 0, 1].map(|at| OffsetSpec::AtTimestamp(at).to_wire()), [0, 0, 0, 1]);
+    }
+
+    #[tokio::test]
+    async fn admin_01_duplicate_group_is_refused_before_sending() -> Result<()> {
+        let error = Admin::new("localhost:1")?.delete_groups(["a", "b", "a"]).await.expect_err("a duplicate");
+        assert_eq!(error.to_string(), "the call names `a` twice");
+        Ok(())
     }
 
     #[test]

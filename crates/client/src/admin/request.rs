@@ -1,15 +1,18 @@
 //! [`AdminRequest`]: a call that is sent when it is awaited.
 
-use std::{fmt, pin::Pin, time::Duration};
-
-use milena_core::{
-    admin::{RetryPolicy, Target},
-    network::OutboundRequest,
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    fmt,
+    pin::Pin,
+    time::Duration,
 };
-use milena_protocol::{ApiKey, EncodeError, Frame, Request, VersionRange, encode_request};
+
+pub(super) use milena_core::admin::Versioned;
+use milena_core::admin::{AdminApiHandler, AdminKey as _, RetryPolicy, Target};
+use milena_protocol::Request;
 
 use super::Admin;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// The future of an [`AdminRequest`].
 pub type AdminFuture<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
@@ -55,6 +58,27 @@ impl Call {
         }
     }
 
+    /// Starts a call whose items belong to different brokers at once, and returns the future of their results.
+    pub(super) fn send_items<H: AdminApiHandler<Key: fmt::Display>>(
+        &self,
+        handler: H,
+        keys: Vec<H::Key>,
+    ) -> impl Future<Output = Result<PerItem<H::Key, H::Value>>> + Send + use<H> {
+        let (handle, now) = (self.admin.0.handle.clone(), self.admin.0.clock.now());
+        let pending =
+            check_unique(&keys).map(|()| handle.submit_items(handler, keys.clone(), now, now + self.timeout));
+        async move {
+            let results = pending?.await;
+            let view = handle.metadata().view();
+            let results =
+                results.map_err(|error| Error::of_request(error, &view))?.into_iter().map(|(key, result)| {
+                    let result = result.map_err(|error| Error::of_item(&key.target(), error, &view));
+                    (key, result)
+                });
+            Ok(PerItem::in_order(keys, results))
+        }
+    }
+
     /// The timeout for the broker in the request. It must not be longer than the client waits for the answer: otherwise the
     /// client would repeat a request that the broker is still executing, and get an error such as TOPIC_ALREADY_EXISTS.
     pub(super) fn timeout_ms(&self) -> i32 {
@@ -62,35 +86,14 @@ impl Call {
     }
 }
 
-/// A request that needs a minimum version.
-#[derive(Debug)]
-pub(super) struct Versioned<R> {
-    request: R,
-    versions: VersionRange,
-}
-
-impl<R: Request> Versioned<R> {
-    pub(super) fn new(request: R) -> Self {
-        Self { request, versions: R::VERSIONS }
-    }
-
-    pub(super) fn at_least(mut self, min: i16) -> Self {
-        self.versions.min = self.versions.min.max(min);
-        self
-    }
-}
-
-impl<R: Request> OutboundRequest for Versioned<R> {
-    fn api_key(&self) -> ApiKey {
-        R::API_KEY
-    }
-
-    fn versions(&self) -> VersionRange {
-        self.versions
-    }
-
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
-        encode_request(&self.request, version, correlation_id, Some(client_id))
+/// Refuses a call that names an item twice.
+pub(super) fn check_unique<K: Ord + fmt::Display>(items: &[K]) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    match items.iter().find(|item| !seen.insert(*item)) {
+        Some(item) => {
+            Err(Error::new(ErrorKind::Refused, Fault::Caller, format!("the call names `{item}` twice")))
+        }
+        None => Ok(()),
     }
 }
 
@@ -130,13 +133,18 @@ impl<T> fmt::Debug for AdminRequest<T> {
 #[must_use = "each item can fail: check the results, or call `all`"]
 pub struct PerItem<K, T>(Vec<(K, Result<T>)>);
 
-impl<K: PartialEq + fmt::Display, T> PerItem<K, T> {
+impl<K: Ord + fmt::Display, T> PerItem<K, T> {
     /// Sorts the results of a broker's answer into the order of the request.
     pub(super) fn in_order(asked: Vec<K>, answered: impl IntoIterator<Item = (K, Result<T>)>) -> Self {
-        let mut answered: Vec<_> = answered.into_iter().collect();
-        let mut outcome_of = |item: &K| match answered.iter().position(|(answered, _)| answered == item) {
-            Some(place) => answered.swap_remove(place).1,
-            None => Err(Error::incomplete(&item.to_string())),
+        let mut by_item: BTreeMap<K, VecDeque<Result<T>>> = BTreeMap::new();
+        for (item, outcome) in answered {
+            by_item.entry(item).or_default().push_back(outcome);
+        }
+        let mut outcome_of = |item: &K| {
+            by_item
+                .get_mut(item)
+                .and_then(VecDeque::pop_front)
+                .unwrap_or_else(|| Err(Error::incomplete(&item.to_string())))
         };
         let outcomes = asked.into_iter().map(|item| {
             let outcome = outcome_of(&item);
@@ -153,6 +161,10 @@ impl<K, T> PerItem<K, T> {
     /// The error of the first item that has failed.
     pub fn all(self) -> Result<Vec<T>> {
         self.0.into_iter().map(|(_, outcome)| outcome).collect()
+    }
+
+    pub(super) fn map<U>(self, convert: impl Fn(T) -> U) -> PerItem<K, U> {
+        PerItem(self.0.into_iter().map(|(item, outcome)| (item, outcome.map(&convert))).collect())
     }
 
     /// Iterates over the items and their results.

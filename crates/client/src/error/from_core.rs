@@ -3,7 +3,7 @@
 use std::io;
 
 use milena_core::{
-    admin::AdminError,
+    admin::{AdminError, ItemError, Target},
     cluster::TopicPartition,
     config::ConfigError,
     consumer::{
@@ -121,6 +121,23 @@ impl Error {
             }
         }
         .into()
+    }
+
+    /// The error of one item of an admin call. `target` is the item's broker.
+    pub(crate) fn of_item(target: &Target, error: ItemError, view: &MetadataView) -> Self {
+        let text = match target {
+            Target::Coordinator(key) => format!("group `{}`: {error}", key.id),
+            Target::Leader { topic, partition } => format!("{topic}-{partition}: {error}"),
+            broker => format!("{broker}: {error}"),
+        };
+        let details = match error {
+            ItemError::Refused { code, .. } => Details::of_code(code, text),
+            ItemError::Request(failure) => Details { cause: text.into(), ..of_failure(failure, Some(view)) },
+        };
+        match target {
+            Target::Leader { topic, partition } => details.partition(topic, *partition).into(),
+            _ => details.into(),
+        }
     }
 
     /// The error of a request to a partition's leader.

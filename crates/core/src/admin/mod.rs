@@ -5,18 +5,41 @@
 //! requests can be in flight to one broker. Brokers answer the requests of a connection in order, so a long poll delays all
 //! later responses of the same broker.
 //!
+//! [`AdminHandle::submit_items`] takes a call whose items belong to different brokers:
+//!
+//! | file | content |
+//! |---|---|
+//! | `api_driver.rs` | sends one request per broker, and repeats the items that have failed |
+//! | `api_handler.rs` | [`AdminApiHandler`]: the requests and responses of one call |
+//! | `lookups.rs` | finds the brokers of the items |
+//! | `groups.rs`, `offsets.rs` | the handlers |
+//!
 //! Kafka: `KafkaAdminClient`.
 
+mod api_driver;
+mod api_handler;
 mod config;
+mod groups;
+mod lookups;
+mod offsets;
 mod pending;
 mod requests;
 mod retry;
+mod versioned;
 
+pub use api_handler::{AdminApiHandler, AdminKey, ItemError, ItemResults, RequestForm};
 pub use config::AdminConfig;
+pub use groups::{AnyDescribedGroup, DeleteGroupsHandler, DescribeGroupsHandler, ListGroupsHandler};
+pub use lookups::metadata_request;
+pub use offsets::{
+    AlterGroupOffsetsHandler, DeleteGroupOffsetsHandler, ListGroupOffsetsHandler, ListOffsetsHandler,
+    OffsetAndMetadata,
+};
 pub(crate) use pending::Slot;
 pub use pending::{Pending, PendingResponse};
 pub use requests::{AdminEngine, AdminHandle};
 pub use retry::{RetryPolicy, Verdict};
+pub use versioned::Versioned;
 
 pub use crate::client::Target;
 use crate::{engine::DRIVER_LOST, network::RequestFailure};

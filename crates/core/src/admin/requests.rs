@@ -7,8 +7,13 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{AdminError, PendingResponse, RetryPolicy, Verdict, pending::Slot};
+use super::{
+    AdminApiHandler, AdminError, ItemResults, Pending, PendingResponse, RetryPolicy, Verdict,
+    api_driver::{AdminApiDriver, AnyApiDriver},
+    pending::Slot,
+};
 use crate::{
+    backoff::ExponentialBackoff,
     client::{ClientEngine, ClientHandle, Completion, RequestManager, Target, Turn, UnsentRequest},
     config::ClientConfig,
     metadata::{MetadataHandle, MetadataTopics},
@@ -33,6 +38,7 @@ struct Submission {
 #[derive(Debug, Default)]
 struct Queue {
     submissions: VecDeque<Submission>,
+    api_drivers: Vec<Box<dyn AnyApiDriver>>,
     /// The number of requests, queued and in flight.
     requests: usize,
     /// The error for new requests, after the engine has ended.
@@ -44,6 +50,7 @@ struct Queue {
 pub struct AdminHandle {
     queue: Arc<Mutex<Queue>>,
     client: ClientHandle,
+    backoff: ExponentialBackoff,
 }
 
 impl AdminHandle {
@@ -55,6 +62,35 @@ impl AdminHandle {
         deadline: Instant,
         policy: RetryPolicy,
     ) -> PendingResponse {
+        self.enqueue(|queue, slot| {
+            let retries_lost = policy.retries_lost();
+            let request = UnsentRequest { retries_lost, ..UnsentRequest::new(request, deadline) };
+            queue.submissions.push_back(Submission { target, request, call: Call { policy, slot } });
+        })
+    }
+
+    /// Queues a call whose items belong to different brokers. The results are in no order, and lack items that a response has left out.
+    pub fn submit_items<H: AdminApiHandler>(
+        &self,
+        handler: H,
+        mut keys: Vec<H::Key>,
+        now: Instant,
+        deadline: Instant,
+    ) -> Pending<ItemResults<H::Key, H::Value>> {
+        keys.sort();
+        self.enqueue(|queue, slot| {
+            queue.api_drivers.push(Box::new(AdminApiDriver::new(
+                handler,
+                keys,
+                self.backoff,
+                now,
+                deadline,
+                slot,
+            )));
+        })
+    }
+
+    fn enqueue<T>(&self, add: impl FnOnce(&mut Queue, Slot<T>)) -> Pending<T> {
         let (slot, pending) = Slot::new();
         let mut queue = self.queue.lock();
         if let Some(refusal) = &queue.refusal {
@@ -63,9 +99,7 @@ impl AdminHandle {
             slot.complete(Err(AdminError::QueueFull(REQUESTS_MAX)));
         } else {
             queue.requests += 1;
-            let retries_lost = policy.retries_lost();
-            let request = UnsentRequest { retries_lost, ..UnsentRequest::new(request, deadline) };
-            queue.submissions.push_back(Submission { target, request, call: Call { policy, slot } });
+            add(&mut queue, slot);
         }
         drop(queue);
         self.client.signal().notify();
@@ -105,8 +139,10 @@ impl AdminEngine {
         config.max_in_flight = IN_FLIGHT_MAX;
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
         let queue = Arc::<Mutex<Queue>>::default();
-        let requests = AdminRequests { queue: Arc::clone(&queue), calls: BTreeMap::new() };
-        (engine.with(requests), AdminHandle { queue, client })
+        let requests =
+            AdminRequests { queue: Arc::clone(&queue), calls: BTreeMap::new(), api_drivers: Vec::new() };
+        let backoff = ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max);
+        (engine.with(requests), AdminHandle { queue, client, backoff })
     }
 }
 
@@ -123,6 +159,7 @@ struct AdminRequests {
     queue: Arc<Mutex<Queue>>,
     /// At most [`REQUESTS_MAX`].
     calls: BTreeMap<RequestToken, Call>,
+    api_drivers: Vec<Box<dyn AnyApiDriver>>,
 }
 
 impl RequestManager<()> for AdminRequests {
@@ -136,12 +173,28 @@ impl RequestManager<()> for AdminRequests {
         for Submission { target, request, call } in queue.submissions.drain(..) {
             self.calls.insert(turn.client.submit(target, request, turn.now), call);
         }
-        Instant::FAR_FUTURE
+        self.api_drivers.append(&mut queue.api_drivers);
+        drop(queue);
+        let mut poll_at = Instant::FAR_FUTURE;
+        self.api_drivers.retain_mut(|driver| {
+            let next_at = driver.poll(turn.client, turn.now);
+            match next_at {
+                Some(at) => poll_at = poll_at.min(at),
+                None => self.queue.lock().requests -= 1,
+            }
+            next_at.is_some()
+        });
+        poll_at
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ()>) {
         let token = completion.token;
-        let Some(call) = self.calls.get_mut(&token) else { return };
+        let Some(call) = self.calls.get_mut(&token) else {
+            return self
+                .api_drivers
+                .iter_mut()
+                .for_each(|driver| driver.handle_completion(&completion, turn.now));
+        };
         if let Ok(response) = &completion.result
             && let Verdict::Retry(code) = call.policy.judge(response)
         {
@@ -160,7 +213,9 @@ impl Drop for AdminRequests {
         let mut queue = self.queue.lock();
         let refusal = queue.refusal.get_or_insert(AdminError::DriverLost).clone();
         let unsent = std::mem::take(&mut queue.submissions);
+        self.api_drivers.append(&mut queue.api_drivers);
         drop(queue);
+        self.api_drivers.iter().for_each(|driver| driver.fail(refusal.clone()));
         let calls = std::mem::take(&mut self.calls).into_values();
         for Call { slot, .. } in calls.chain(unsent.into_iter().map(|submission| submission.call)) {
             slot.complete(Err(refusal.clone()));

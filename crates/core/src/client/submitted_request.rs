@@ -90,6 +90,7 @@ fn only_reads(api: ApiKey) -> bool {
             | ApiKey::FindCoordinator
             | ApiKey::ListGroups
             | ApiKey::DescribeGroups
+            | ApiKey::ConsumerGroupDescribe
             | ApiKey::DescribeConfigs
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeCluster

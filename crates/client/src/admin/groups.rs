@@ -1,0 +1,253 @@
+//! The calls of an [`Admin`] for groups and their offsets.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use milena_core::{
+    admin::{
+        AdminApiHandler, AlterGroupOffsetsHandler, AnyDescribedGroup, DeleteGroupOffsetsHandler,
+        DeleteGroupsHandler, DescribeGroupsHandler, ListGroupOffsetsHandler, ListGroupsHandler,
+        OffsetAndMetadata,
+    },
+    cluster::{NodeId, TopicPartition},
+    consumer::group::decode_assignment,
+};
+use milena_protocol::{
+    ErrorCode,
+    messages::{ListedGroup, consumer_group_describe_response, describe_groups_response},
+};
+
+use super::{Admin, AdminRequest, Call, PerItem, names, request::check_unique, topic_metadata};
+use crate::error::Error;
+
+/// The protocol type of consumers, and the type of KIP-848 groups.
+const CONSUMER: &str = "consumer";
+const CLASSIC: &str = "classic";
+
+/// A group in the list of a broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupListing {
+    /// The name of the group.
+    pub group_id: String,
+    /// `classic`, `consumer` (KIP-848), `share` or `streams`.
+    pub group_type: String,
+    /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
+    pub protocol_type: String,
+    /// Kafka's name of the state, such as `Stable` or `Empty`. Brokers before Kafka 2.6 leave it empty.
+    pub state: String,
+}
+
+/// A classic or KIP-848 group with its members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupDescription {
+    /// The name of the group.
+    pub group_id: String,
+    /// `classic`, or `consumer` (KIP-848).
+    pub group_type: String,
+    /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
+    pub protocol_type: String,
+    /// Kafka's name of the state, such as `Stable` or `Empty`.
+    pub state: String,
+    /// The assignor. It may be empty unless the group is stable.
+    pub assignor: String,
+    /// The epoch of a KIP-848 group.
+    pub group_epoch: Option<i32>,
+    /// The members.
+    pub members: Vec<MemberDescription>,
+}
+
+/// A member of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberDescription {
+    /// The id of the member.
+    pub member_id: String,
+    /// group.instance.id of a static member.
+    pub instance_id: Option<String>,
+    /// Its client.id.
+    pub client_id: String,
+    /// Its address, as the coordinator sees it.
+    pub host: String,
+    /// The partitions that it owns. Empty if it is no consumer.
+    pub assignment: Vec<TopicPartition>,
+    /// In a KIP-848 group, the partitions that it will own after the rebalance.
+    pub target_assignment: Option<Vec<TopicPartition>>,
+    /// Its epoch in a KIP-848 group.
+    pub member_epoch: Option<i32>,
+}
+
+impl Admin {
+    /// Returns the groups that each broker coordinates. A dead broker has an error, and the others still have their groups.
+    ///
+    /// ```no_run
+    /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
+    /// let groups = admin.list_groups().await?.all()?.concat();
+    /// for (group, offsets) in admin.list_group_offsets(groups.iter().map(|group| &group.group_id)).await? {
+    ///     println!("{group}: {:?}", offsets?);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn list_groups(&self) -> AdminRequest<PerItem<NodeId, Vec<GroupListing>>> {
+        AdminRequest::new(self, async move |mut call: Call| {
+            let started_at = call.admin.0.clock.now();
+            let metadata = topic_metadata(&call, Some(Vec::new())).await?;
+            call.timeout = call.timeout.saturating_sub(call.admin.0.clock.now() - started_at);
+            let mut brokers: Vec<_> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
+            brokers.sort_unstable();
+            let listed = call.send_items(ListGroupsHandler, brokers).await?;
+            Ok(listed.map(|groups| groups.into_iter().map(listing).collect()))
+        })
+    }
+
+    /// Returns classic and KIP-848 groups with their members. A group that does not exist has the error GROUP_ID_NOT_FOUND.
+    pub fn describe_groups<T: AsRef<str>>(
+        &self,
+        groups: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, GroupDescription>> {
+        let groups = names(groups);
+        AdminRequest::new(self, async move |call: Call| {
+            Ok(call.send_items(DescribeGroupsHandler, groups).await?.map(|group| match group {
+                AnyDescribedGroup::Classic(group) => classic_group(group),
+                AnyDescribedGroup::Consumer(group) => consumer_group(group),
+            }))
+        })
+    }
+
+    /// Deletes groups with their offsets. A group with members has the error NON_EMPTY_GROUP.
+    ///
+    /// After a lost response the request is repeated, so GROUP_ID_NOT_FOUND can mean that this call has deleted the group.
+    pub fn delete_groups<T: AsRef<str>>(
+        &self,
+        groups: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, ()>> {
+        let groups = names(groups);
+        AdminRequest::new(self, async move |call: Call| call.send_items(DeleteGroupsHandler, groups).await)
+    }
+
+    /// Returns all committed offsets of groups. A group that does not exist has none.
+    pub fn list_group_offsets<T: AsRef<str>>(
+        &self,
+        groups: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, BTreeMap<TopicPartition, OffsetAndMetadata>>> {
+        let groups = names(groups);
+        AdminRequest::new(self, async move |call: Call| {
+            call.send_items(ListGroupOffsetsHandler, groups).await
+        })
+    }
+
+    /// Commits offsets, as `i64` or [`OffsetAndMetadata`], for a group without members. Creates the group if it does not exist.
+    ///
+    /// More than 1,000 partitions need several requests. After an error, some of them may have been written.
+    pub fn alter_group_offsets<O: Into<OffsetAndMetadata>>(
+        &self,
+        group: &str,
+        offsets: impl IntoIterator<Item = (TopicPartition, O)>,
+    ) -> AdminRequest<PerItem<TopicPartition, ()>> {
+        let offsets: Vec<_> =
+            offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
+        let handlers = AlterGroupOffsetsHandler::split(&offsets);
+        self.write_offsets(group, handlers, offsets.into_iter().map(|(partition, _)| partition).collect())
+    }
+
+    /// Deletes committed offsets of a group. A partition of a topic that the group still reads has the error GROUP_SUBSCRIBED_TO_TOPIC.
+    pub fn delete_group_offsets(
+        &self,
+        group: &str,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> AdminRequest<PerItem<TopicPartition, ()>> {
+        let partitions: Vec<_> = partitions.into_iter().collect();
+        self.write_offsets(group, DeleteGroupOffsetsHandler::split(&partitions), partitions)
+    }
+
+    fn write_offsets<H: AdminApiHandler<Key = String, Value = Vec<(TopicPartition, ErrorCode)>>>(
+        &self,
+        group: &str,
+        handlers: Vec<H>,
+        partitions: Vec<TopicPartition>,
+    ) -> AdminRequest<PerItem<TopicPartition, ()>> {
+        let group = vec![group.to_owned()];
+        AdminRequest::new(self, async move |call: Call| {
+            check_unique(&partitions)?;
+            let sent: Vec<_> =
+                handlers.into_iter().map(|handler| call.send_items(handler, group.clone())).collect();
+            let mut results = Vec::new();
+            for response in sent {
+                for (partition, code) in response.await?.all()?.into_iter().flatten() {
+                    let checked = Error::check_partition(&partition, code);
+                    results.push((partition, checked));
+                }
+            }
+            Ok(PerItem::in_order(partitions, results))
+        })
+    }
+}
+
+fn listing(group: ListedGroup) -> GroupListing {
+    // Brokers before Kafka 3.8 do not return the type.
+    let group_type =
+        if group.group_type.is_empty() { CLASSIC.to_owned() } else { group.group_type.to_lowercase() };
+    GroupListing {
+        group_id: group.group_id,
+        group_type,
+        protocol_type: group.protocol_type,
+        state: group.group_state,
+    }
+}
+
+fn classic_group(group: describe_groups_response::DescribedGroup) -> GroupDescription {
+    let has_consumers = group.protocol_type == CONSUMER;
+    let members = group.members.into_iter().map(|member| MemberDescription {
+        member_id: member.member_id,
+        instance_id: member.group_instance_id,
+        client_id: member.client_id,
+        host: member.client_host,
+        // The group's leader wrote these bytes. A mistake there must not hide the members.
+        assignment: if has_consumers {
+            decode_assignment(&member.member_assignment).unwrap_or_default()
+        } else {
+            Vec::new()
+        },
+        target_assignment: None,
+        member_epoch: None,
+    });
+    GroupDescription {
+        group_id: group.group_id,
+        group_type: CLASSIC.to_owned(),
+        protocol_type: group.protocol_type,
+        state: group.group_state,
+        assignor: group.protocol_data,
+        group_epoch: None,
+        members: members.collect(),
+    }
+}
+
+fn consumer_group(group: consumer_group_describe_response::DescribedGroup) -> GroupDescription {
+    let members = group.members.into_iter().map(|member| MemberDescription {
+        member_id: member.member_id,
+        instance_id: member.instance_id,
+        client_id: member.client_id,
+        host: member.client_host,
+        assignment: partitions_of(member.assignment),
+        target_assignment: Some(partitions_of(member.target_assignment)),
+        member_epoch: Some(member.member_epoch),
+    });
+    GroupDescription {
+        group_id: group.group_id,
+        group_type: CONSUMER.to_owned(),
+        protocol_type: CONSUMER.to_owned(),
+        state: group.group_state,
+        assignor: group.assignor_name,
+        group_epoch: Some(group.group_epoch),
+        members: members.collect(),
+    }
+}
+
+fn partitions_of(assignment: consumer_group_describe_response::Assignment) -> Vec<TopicPartition> {
+    let partitions = assignment.topic_partitions.into_iter().flat_map(|topic| {
+        let name: Arc<str> = topic.topic_name.into();
+        topic.partitions.into_iter().map(move |id| TopicPartition::new(Arc::clone(&name), id))
+    });
+    partitions.collect()
+}
