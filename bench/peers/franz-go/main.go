@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"peers/fg/security"
 )
 
 func cpu() (float64, int64) {
@@ -55,7 +56,7 @@ func main() {
 			sickSet[int32(v)] = true
 		}
 	}
-	opts := []kgo.Opt{}
+	opts := security.Options()
 	if *parts > 0 {
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}

@@ -1,0 +1,46 @@
+import java.time.Duration;
+import java.util.*;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.common.*;
+
+public class Jc {
+    public static void main(String[] a) throws Exception {
+        String topic = Jv.arg(a, "topic", "t");
+        long want = Long.parseLong(Jv.arg(a, "records", "1000000"));
+        Properties c = new Properties();
+        c.put("bootstrap.servers", Jv.arg(a, "bootstrap", ""));
+        c.put("auto.offset.reset", "earliest");
+        c.put("enable.auto.commit", "false");
+        c.put("key.deserializer", "org.apache.kafka.common.serialization.ByteArrayDeserializer");
+        c.put("value.deserializer", "org.apache.kafka.common.serialization.ByteArrayDeserializer");
+        String group = Jv.arg(a, "group", "");
+        if (!group.isEmpty()) {
+            c.put("group.id", group);
+            c.put("enable.auto.commit", "true");
+        }
+        long t0 = System.nanoTime(), n = 0, bytes = 0;
+        try (KafkaConsumer<byte[], byte[]> k = new KafkaConsumer<>(c)) {
+            List<TopicPartition> l = new ArrayList<>();
+            for (PartitionInfo p : k.partitionsFor(topic)) l.add(new TopicPartition(topic, p.partition()));
+            if (group.isEmpty()) {
+                k.assign(l);
+                k.seekToBeginning(l);
+            } else {
+                k.subscribe(List.of(topic));
+            }
+            while (n < want)
+                for (ConsumerRecord<byte[], byte[]> r : k.poll(Duration.ofMillis(100))) {
+                    n++;
+                    bytes += r.value().length;
+                }
+            double w = (System.nanoTime() - t0) / 1e9,
+                   cpu = ((com.sun.management.OperatingSystemMXBean)
+                                 java.lang.management.ManagementFactory.getOperatingSystemMXBean())
+                             .getProcessCpuTime()
+                / 1e9;
+            System.out.printf("{\"client\":\"java\",\"consumed\":%d,\"bytes\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,"
+                              + "\"cpu_us_per_rec\":%.3f}%n",
+                n, bytes, w, n / w, cpu * 1e6 / n);
+        }
+    }
+}

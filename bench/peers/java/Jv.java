@@ -1,0 +1,73 @@
+import java.util.*;
+import java.util.concurrent.atomic.*;
+import org.apache.kafka.clients.producer.*;
+
+public class Jv {
+    static String arg(String[] a, String k, String d) {
+        for (int i = 0; i < a.length - 1; i++)
+            if (a[i].equals("--" + k))
+                return a[i + 1];
+        return d;
+    }
+    static void p(String name, long[] l, int n, String more) {
+        long[] c = Arrays.copyOf(l, n);
+        Arrays.sort(c);
+        if (n == 0)
+            return;
+        System.out.printf(
+            "{\"client\":\"%s\",\"n\":%d,\"p50_ms\":%.2f,\"p99_ms\":%.2f,\"p999_ms\":%.2f,\"max_ms\":%.2f%s}%n", name,
+            n, c[n / 2] / 1e3, c[(int) (n * 0.99)] / 1e3, c[(int) (n * 0.999)] / 1e3, c[n - 1] / 1e3, more);
+    }
+    public static void main(String[] a) throws Exception {
+        int n = Integer.parseInt(arg(a, "records", "1000000")), size = Integer.parseInt(arg(a, "size", "100")),
+            rate = Integer.parseInt(arg(a, "rate", "0")), parts = Integer.parseInt(arg(a, "partitions", "0"));
+        String topic = arg(a, "topic", "t");
+        Set<Integer> sick = new HashSet<>();
+        for (String s : arg(a, "sick", "").split(","))
+            if (!s.isEmpty())
+                sick.add(Integer.parseInt(s));
+        Properties c = new Properties();
+        c.put("bootstrap.servers", arg(a, "bootstrap", ""));
+        c.put("linger.ms", arg(a, "linger", "5"));
+        c.put("key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
+        c.put("value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
+        byte[] v = new byte[size];
+        long[] lat = new long[n], slat = new long[n];
+        AtomicInteger ln = new AtomicInteger(), sn = new AtomicInteger(), bad = new AtomicInteger();
+        long t0 = System.nanoTime();
+        KafkaProducer<byte[], byte[]> p = new KafkaProducer<>(c);
+        for (int i = 0; i < n; i++) {
+            if (rate > 0) {
+                long due = t0 + i * 1_000_000_000L / rate;
+                long w = due - System.nanoTime();
+                if (w > 500_000)
+                    Thread.sleep(w / 1_000_000, (int) (w % 1_000_000));
+            }
+            long s = System.nanoTime();
+            Integer part = parts > 0 ? i % parts : null;
+            p.send(new ProducerRecord<>(topic, part, null, v), (m, e) -> {
+                if (e != null) {
+                    if (bad.getAndIncrement() == 0)
+                        System.err.println(e);
+                    return;
+                }
+                long us = (System.nanoTime() - s) / 1000;
+                if (part != null && sick.contains(part))
+                    slat[sn.getAndIncrement()] = us;
+                else
+                    lat[ln.getAndIncrement()] = us;
+            });
+        }
+        p.flush();
+        double w = (System.nanoTime() - t0) / 1e9;
+        double cpu = ((com.sun.management.OperatingSystemMXBean)
+                             java.lang.management.ManagementFactory.getOperatingSystemMXBean())
+                         .getProcessCpuTime()
+            / 1e9;
+        p("java-sick-partitions", slat, sn.get(), "");
+        p("java", lat, ln.get(),
+            String.format(",\"err\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,\"cpu_us_per_rec\":%.3f", bad.get(), w,
+                (n - bad.get()) / w, cpu * 1e6 / n));
+        p.close();
+    }
+}

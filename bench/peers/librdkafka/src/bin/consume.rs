@@ -1,0 +1,94 @@
+//! Reads a topic with librdkafka, and prints the results.
+
+use clap::Parser;
+use rdkafka::config::ClientConfig;
+use rdkafka::consumer::{BaseConsumer, Consumer, StreamConsumer};
+use rdkafka::message::Message;
+use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
+use std::time::{Duration, Instant};
+
+#[derive(Parser)]
+struct Args {
+    #[arg(long)]
+    bootstrap: String,
+    #[arg(long)]
+    topic: String,
+    #[arg(long)]
+    ca: Option<String>,
+    #[arg(long)]
+    group: Option<String>,
+    #[arg(long)]
+    records: u64,
+    #[arg(long, default_value_t = 6)]
+    partitions: i32,
+    #[arg(long, default_value = "poll")]
+    mode: String,
+}
+
+fn cpu_and_memory() -> (f64, i64) {
+    unsafe {
+        let mut u: libc::rusage = std::mem::zeroed();
+        libc::getrusage(libc::RUSAGE_SELF, &mut u);
+        (
+            u.ru_utime.tv_sec as f64
+                + u.ru_stime.tv_sec as f64
+                + (u.ru_utime.tv_usec + u.ru_stime.tv_usec) as f64 / 1e6,
+            u.ru_maxrss / 1024,
+        )
+    }
+}
+
+fn main() {
+    let args = Args::parse();
+    let mut c = ClientConfig::new();
+    if let Some(ca) = &args.ca {
+        c.set("security.protocol", "ssl").set("ssl.ca.location", ca);
+    }
+    c.set("bootstrap.servers", &args.bootstrap)
+        .set("group.id", args.group.as_deref().unwrap_or("bench-none"))
+        .set("enable.auto.commit", args.group.is_some().to_string())
+        .set("auto.offset.reset", "earliest");
+    // With the default, fetching pauses for a second whenever 100,000 records are queued.
+    c.set("fetch.queue.backoff.ms", "10");
+    let mut assignment = TopicPartitionList::new();
+    for p in 0..args.partitions {
+        assignment.add_partition_offset(&args.topic, p, Offset::Beginning).unwrap();
+    }
+    let (t, c0) = (Instant::now(), cpu_and_memory().0);
+    let (mut n, mut bytes) = (0u64, 0u64);
+    if args.mode == "poll" {
+        let consumer: BaseConsumer = c.create().unwrap();
+        if args.group.is_some() { consumer.subscribe(&[&args.topic]) } else { consumer.assign(&assignment) }
+            .unwrap();
+        while n < args.records {
+            if let Some(Ok(m)) = consumer.poll(Duration::from_millis(100)) {
+                n += 1;
+                bytes += m.payload_len() as u64;
+            }
+        }
+    } else {
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(
+            async {
+                let consumer: StreamConsumer = c.create().unwrap();
+                if args.group.is_some() {
+                    consumer.subscribe(&[&args.topic])
+                } else {
+                    consumer.assign(&assignment)
+                }
+                .unwrap();
+                while n < args.records {
+                    let m = consumer.recv().await.unwrap();
+                    n += 1;
+                    bytes += m.payload_len() as u64;
+                }
+            },
+        );
+    }
+    let (w, (c1, rss)) = (t.elapsed().as_secs_f64(), cpu_and_memory());
+    println!(
+        "{{\"client\":\"librdkafka-{}\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",
+        args.mode,
+        n as f64 / w,
+        (c1 - c0) * 1e6 / n as f64
+    );
+}
