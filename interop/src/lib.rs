@@ -31,7 +31,7 @@ pub mod tools;
 
 pub use clients::Client;
 pub use cluster::{Builder, RealKafka};
-pub use milena::milena;
+pub use milena::{milena, start_milena};
 pub use process::Output;
 pub use program::Program;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use crate::process::{self, Output};
+use crate::program::Program;
 
 /// Maximum duration of a command in the tests.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
@@ -20,13 +21,25 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 /// # Errors
 /// If the command cannot be built or started, or does not end in time. The output has its exit status.
 pub fn milena(arguments: &[&str], stdin: &[u8]) -> Result<Output> {
+    process::run(&mut command(arguments)?, stdin, COMMAND_TIMEOUT)
+        .with_context(|| format!("milena {}", arguments.join(" ")))
+}
+
+/// Like [`milena`], but does not wait for the end. Dropping the result kills the command.
+///
+/// # Errors
+/// If the command cannot be built or started.
+pub fn start_milena(arguments: &[&str]) -> Result<Program> {
+    Program::start(command(arguments)?)
+}
+
+fn command(arguments: &[&str]) -> Result<Command> {
     let mut command = Command::new(program()?);
     command.args(arguments);
     for variable in ["MILENA_BOOTSTRAP", "MILENA_DATA", "RUST_LOG"] {
         command.env_remove(variable);
     }
-    process::run(&mut command, stdin, COMMAND_TIMEOUT)
-        .with_context(|| format!("milena {}", arguments.join(" ")))
+    Ok(command)
 }
 
 fn program() -> Result<&'static Path> {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use milena::{Admin, Consumer, ErrorKind, Producer, properties::ClientKind};
+use milena::{
+    Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, properties::ClientKind,
+};
 
 use crate::{
     Outcome,
@@ -75,6 +77,23 @@ pub(crate) fn consumer(
     let settings = ClientSettings::new(cluster, ClientKind::Consumer, defaults, overrides);
     let consumer = Consumer::from_properties(settings.pairs()).build().map_err(usage)?;
     silence::report_silence(cluster, consumer.metadata(), Some(settings.limit(API_TIMEOUT)));
+    Ok(consumer)
+}
+
+/// # Errors
+/// A setting is invalid.
+pub(crate) fn group_consumer(
+    cluster: &Cluster,
+    defaults: &[(&str, &str)],
+    overrides: &[Property],
+    listener: impl RebalanceListener,
+) -> anyhow::Result<GroupConsumer> {
+    let settings = ClientSettings::new(cluster, ClientKind::GroupConsumer, defaults, overrides);
+    let consumer = GroupConsumer::from_properties(settings.pairs())
+        .rebalance_listener(listener)
+        .build()
+        .map_err(usage)?;
+    silence::report_silence(cluster, consumer.metadata(), None);
     Ok(consumer)
 }
 

@@ -1,7 +1,7 @@
 //! The `milena` command.
 //!
 //! Start with [`args`] (the command line) and [`cluster`] (the cluster that a command uses). Each command has its own module: [`produce`],
-//! [`consume`], [`topics`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`incident`].
+//! [`consume`], [`topics`], [`groups`], [`mirror`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`incident`].
 #![forbid(unsafe_code)]
 
 mod args;
@@ -10,9 +10,12 @@ mod client;
 mod cluster;
 mod cluster_cmd;
 mod consume;
+mod groups;
 mod incident;
 mod input;
 mod metadata_cmd;
+mod mirror;
+mod offsets;
 mod output;
 mod produce;
 mod settings;
@@ -81,6 +84,8 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Produce(args) => produce::run(&global, &args).await,
         Command::Consume(args) => consume::run(&global, &args).await,
         Command::Topics(command) => topics::run(&global, &command).await,
+        Command::Groups(command) => groups::run(&global, &command).await,
+        Command::Mirror(args) => mirror::run(&global, &args).await,
         Command::Metadata(args) => metadata_cmd::run(&global, &args).await,
         Command::Broker(args) => broker_cmd::run(&global, &args).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,

@@ -1,6 +1,5 @@
-use std::str::FromStr;
-
 use clap::Args;
+use milena::StartAt;
 
 use super::Properties;
 use crate::output::Format;
@@ -8,6 +7,8 @@ use crate::output::Format;
 const EXAMPLES: &str = r"Examples:
   milena consume -t quakes -e                             all existing records, one value per line
   milena consume -t quakes -o end                         only new records, until Ctrl-C
+  milena consume -g billing -t orders refunds             as a member of a group, from its committed offsets
+  milena consume -g audit --pattern 'orders-.*' -o end    all matching topics; a new group starts at the end
   milena consume -t quakes -o -10 -e                      the last 10 records of each partition
   milena consume -t quakes -o @1517363399650 -c 100       100 records from this time on (milliseconds since 1970, UTC)
   milena consume -t quakes -e -f '%p/%o %k: %s\n'         partition, offset, key and payload
@@ -24,28 +25,38 @@ Format tokens, the same as in kcat:
 
 /// Consume records
 ///
-/// Prints the records of a topic unchanged, in order within each partition. It uses no consumer group and commits no offsets: every run
-/// starts at the position given by -o. It ends after -c or -e, with Ctrl-C, or when its output is closed. The exit code is then 0.
+/// Prints the records of topics unchanged, in order within each partition. It ends after -c or -e, with Ctrl-C, or when its output is
+/// closed. The exit code is then 0.
+///
+/// Without a group, every run starts at the position given by -o. In a group, the command shares the partitions with the other members and
+/// continues at the group's offsets. It commits the records that it has written out, and no others; with enable.auto.commit=false it
+/// commits nothing. -v prints its assignments to standard error.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
-    /// The topic
-    #[arg(short, long, value_name = "TOPIC")]
-    pub(crate) topic: String,
-    /// Where to start: beginning, end, an offset, -N for the last N records of each partition, or @MILLISECONDS for a time
-    #[arg(short, long, value_name = "OFFSET", default_value = "beginning", allow_hyphen_values = true)]
-    pub(crate) offset: StartOffset,
+    /// The topics
+    #[arg(short, long = "topic", value_name = "TOPIC", num_args = 1.., value_delimiter = ',', required_unless_present = "pattern")]
+    pub(crate) topics: Vec<String>,
+    /// In a group: read all topics whose whole name matches this regular expression, also those that are created later
+    #[arg(long, alias = "include", value_name = "REGEX", conflicts_with = "topics")]
+    pub(crate) pattern: Option<String>,
+    /// Join this consumer group [default: group.id of -X or -F]. -g '' joins no group
+    #[arg(short, long, value_name = "GROUP")]
+    pub(crate) group: Option<String>,
+    /// Where to start: beginning, end, an offset, -N for the last N records of each partition, or @MILLISECONDS for a time. In a group,
+    /// only for partitions without a committed offset [default: beginning; in a group auto.offset.reset, if it is set]
+    #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
+    pub(crate) offset: Option<StartAt>,
     /// Read only this partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub(crate) partition: Option<i32>,
     /// Exit after this many records
     #[arg(short, long, value_name = "N")]
     pub(crate) count: Option<u64>,
-    /// Exit after the last record that existed when the command started
+    /// Exit after the last record that existed when the command started. In a group: at the end of the assigned partitions
     #[arg(short, long)]
     pub(crate) exit_at_end: bool,
-    /// How to print a record [default: %s
-    /// ]
+    /// How to print a record [default: the value and a newline]
     #[arg(short, long, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<String>,
     /// Print null keys and values as TEXT. Without this option they are printed as nothing, like empty ones. -Z without TEXT prints NULL
@@ -67,19 +78,6 @@ pub(crate) struct ConsumeArgs {
     pub(crate) properties: Properties,
 }
 
-/// `-o`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StartOffset {
-    Beginning,
-    End,
-    /// This offset.
-    At(i64),
-    /// This number of records before the end of each partition.
-    Last(i64),
-    /// The first record with this timestamp or a later one, in milliseconds since 1970.
-    Time(i64),
-}
-
 impl ConsumeArgs {
     /// The output format. `None` for JSON.
     ///
@@ -94,24 +92,20 @@ impl ConsumeArgs {
     }
 }
 
-impl FromStr for StartOffset {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let expected = || "expected beginning, end, an offset such as 42, -N, or @MILLISECONDS".to_owned();
-        let number = |digits: &str| {
-            let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-            plain.then(|| digits.parse().ok()).flatten().ok_or_else(expected)
-        };
-        match text {
-            "beginning" => Ok(Self::Beginning),
-            "end" => Ok(Self::End),
-            _ => match text.split_at_checked(1) {
-                Some(("-", count)) => number(count).map(Self::Last),
-                Some(("@", millis)) => number(millis).map(Self::Time),
-                _ => number(text).map(Self::At),
-            },
-        }
+fn start(text: &str) -> Result<StartAt, String> {
+    let expected = || "expected beginning, end, an offset such as 42, -N, or @MILLISECONDS".to_owned();
+    let number = |digits: &str| {
+        let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
+        plain.then(|| digits.parse().ok()).flatten().ok_or_else(expected)
+    };
+    match text {
+        "beginning" => Ok(StartAt::Beginning),
+        "end" => Ok(StartAt::End),
+        _ => match text.split_at_checked(1) {
+            Some(("-", count)) => number(count).map(StartAt::Tail),
+            Some(("@", millis)) => number(millis).map(StartAt::Timestamp),
+            _ => number(text).map(StartAt::Offset),
+        },
     }
 }
 
@@ -132,12 +126,12 @@ mod tests {
 
     #[test]
     fn offsets() {
-        let start = |text| parse(&["-o", text]).map(|args| args.offset).ok();
-        assert_eq!(parse(&[]).unwrap().offset, StartOffset::Beginning);
-        assert_eq!(start("end"), Some(StartOffset::End));
-        assert_eq!(start("42"), Some(StartOffset::At(42)));
-        assert_eq!(start("-10"), Some(StartOffset::Last(10)));
-        assert_eq!(start("@1517363399650"), Some(StartOffset::Time(1_517_363_399_650)));
+        let start = |text| parse(&["-o", text]).ok().and_then(|args| args.offset);
+        assert_eq!(parse(&[]).unwrap().offset, None);
+        assert_eq!(start("end"), Some(StartAt::End));
+        assert_eq!(start("42"), Some(StartAt::Offset(42)));
+        assert_eq!(start("-10"), Some(StartAt::Tail(10)));
+        assert_eq!(start("@1517363399650"), Some(StartAt::Timestamp(1_517_363_399_650)));
         for bad in ["", "-", "@", "x", "+1", "--1", "-@1", "1.5", "99999999999999999999", "é"] {
             assert_eq!(start(bad), None, "{bad}");
         }

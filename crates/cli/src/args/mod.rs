@@ -3,7 +3,9 @@
 mod broker;
 mod cluster;
 mod consume;
+pub(crate) mod groups;
 mod metadata;
+mod mirror;
 mod produce;
 mod property;
 mod topics;
@@ -19,8 +21,9 @@ pub(crate) use crate::incident::IncidentArgs;
 use crate::{in_one_line, settings::SettingsFile, usage_error};
 pub(crate) use broker::BrokerArgs;
 pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
-pub(crate) use consume::{ConsumeArgs, StartOffset};
+pub(crate) use consume::ConsumeArgs;
 pub(crate) use metadata::MetadataArgs;
+pub(crate) use mirror::MirrorArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
 pub(crate) use property::{Properties, Property};
 pub(crate) use topics::{CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicsCommand};
@@ -132,6 +135,9 @@ pub(crate) enum Command {
     Consume(ConsumeArgs),
     #[command(subcommand)]
     Topics(TopicsCommand),
+    #[command(subcommand)]
+    Groups(groups::GroupsCommand),
+    Mirror(MirrorArgs),
     Metadata(MetadataArgs),
     Broker(BrokerArgs),
     Cluster(ClusterArgs),

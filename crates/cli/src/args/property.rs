@@ -3,6 +3,7 @@
 use std::{ffi::OsStr, fmt, str::FromStr};
 
 use clap::{Arg, Args, Command, builder::TypedValueParser, error::ErrorKind};
+use milena::properties::{ClientKind, clients_of};
 
 use crate::{in_one_line, settings::resolve};
 
@@ -44,6 +45,15 @@ pub(crate) struct Properties {
     /// so refer to a secret: -X 'sasl.password=${env:NAME}', or ${file:PATH}
     #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = ClientSettingParser)]
     pub(crate) properties: Vec<Property>,
+}
+
+impl Properties {
+    /// Returns the settings for one of several clients. This includes unknown settings, so that the client refuses them.
+    pub(crate) fn of(&self, kind: ClientKind) -> Vec<Property> {
+        let is_for_it =
+            |setting: &&Property| clients_of(&setting.key).ok().is_none_or(|kinds| kinds.contains(&kind));
+        self.properties.iter().filter(is_for_it).cloned().collect()
+    }
 }
 
 /// Unlike clap's own parsers, this one does not repeat the argument in its errors. It may be a secret.

@@ -10,4 +10,4 @@ pub(crate) use escape::unescape;
 pub(crate) use format::Format;
 pub(crate) use json::write_record as write_json;
 pub(crate) use sink::{Sink, print, print_lines};
-pub(crate) use table::{Align, count, size, table};
+pub(crate) use table::{Align, count, partition_list, size, table};

@@ -2,6 +2,7 @@
 
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use indicatif::{DecimalBytes, HumanCount};
+use milena::TopicPartition;
 
 /// The alignment of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +37,17 @@ pub(crate) fn table<const N: usize>(
         text.push('\n');
     }
     text
+}
+
+/// Formats partitions as `orders:0,1 refunds:2`.
+pub(crate) fn partition_list(partitions: &[TopicPartition]) -> String {
+    let mut sorted: Vec<_> = partitions.iter().collect();
+    sorted.sort();
+    let topics = sorted.chunk_by(|a, b| a.topic == b.topic).map(|of_topic| {
+        let ids: Vec<_> = of_topic.iter().map(|partition| partition.partition.to_string()).collect();
+        format!("{}:{}", of_topic[0].topic, ids.join(","))
+    });
+    if partitions.is_empty() { "none".to_owned() } else { topics.collect::<Vec<_>>().join(" ") }
 }
 
 /// Formats a number as `1,707`.

@@ -28,6 +28,11 @@ pub(crate) fn earthquake_lines() -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
+/// Splits a command line at its spaces.
+pub(crate) fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
 /// A temporary directory with its own data directory.
 pub(crate) struct Place {
     dir: TempDir,

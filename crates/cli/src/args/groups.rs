@@ -1,0 +1,211 @@
+//! The arguments of `milena groups`.
+
+use std::{collections::BTreeSet, str::FromStr};
+
+use clap::{Args, Subcommand};
+use jiff::{Span, SpanRelativeTo, Timestamp, civil::DateTime, tz::TimeZone};
+
+use super::Properties;
+
+const RESET_EXAMPLES: &str = "\
+Examples:
+  milena groups reset billing --all-topics --to-earliest --dry-run
+  milena groups reset billing -t orders:0,3 --shift-by -100
+  milena groups reset billing -t orders --to-datetime 2026-03-01T08:00:00+01:00
+  milena groups reset billing -t orders --by-duration PT2H30M";
+
+/// List, describe, reset and delete consumer groups
+#[derive(Debug, Subcommand)]
+pub(crate) enum GroupsCommand {
+    /// List the groups with their state, number of members and lag
+    List(ViewArgs),
+    /// Show the members of groups, and the committed offset, lag and owner of each partition
+    Describe(DescribeGroupsArgs),
+    /// Change the offsets of a group without members. An offset outside of the log becomes its start or end
+    Reset(ResetArgs),
+    /// Delete groups without members, or with -t only some of their offsets. This cannot be undone
+    Delete(DeleteGroupsArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ViewArgs {
+    /// Refresh every second until Ctrl-C
+    #[arg(short, long)]
+    pub(crate) watch: bool,
+    /// Print one JSON object per group and line
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) properties: Properties,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GroupNames {
+    /// The groups
+    #[arg(value_name = "GROUP")]
+    groups: Vec<String>,
+    /// Same as GROUP without -g
+    #[arg(short, long, value_name = "GROUP")]
+    group: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "Without GROUP, all groups are described.")]
+pub(crate) struct DescribeGroupsArgs {
+    #[command(flatten)]
+    pub(crate) names: GroupNames,
+    #[command(flatten)]
+    pub(crate) view: ViewArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = RESET_EXAMPLES, mut_group("GroupNames", |group| group.required(true)))]
+pub(crate) struct ResetArgs {
+    #[command(flatten)]
+    pub(crate) names: GroupNames,
+    /// A topic, or some of its partitions. May be repeated
+    #[arg(short, long = "topic", value_name = "TOPIC[:N,…]", required_unless_present = "all_topics")]
+    pub(crate) topics: Vec<TopicSelector>,
+    /// All topics in which the group has committed an offset
+    #[arg(long, conflicts_with = "topics")]
+    pub(crate) all_topics: bool,
+    #[command(flatten)]
+    pub(crate) to: ResetOptions,
+    /// Print the new offsets, but change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Print one JSON object per partition and line
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) properties: Properties,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct ResetOptions {
+    /// To the first record
+    #[arg(long)]
+    to_earliest: bool,
+    /// To the end
+    #[arg(long)]
+    to_latest: bool,
+    /// To this offset
+    #[arg(long, value_name = "OFFSET")]
+    to_offset: Option<i64>,
+    /// To the first record at this time or later: YYYY-MM-DDTHH:mm:SS.sss, in UTC unless it ends with an offset
+    #[arg(long, value_name = "TIME", value_parser = datetime)]
+    to_datetime: Option<i64>,
+    /// To the first record that is at most this old: PnDTnHnMnS, or for example 90m
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    by_duration: Option<i64>,
+    /// Forward by N offsets, or back if N is negative
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    shift_by: Option<i64>,
+}
+
+/// The new offset, before it is limited to the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResetTarget {
+    Offset(i64),
+    /// Milliseconds since 1970.
+    Time(i64),
+    Shift(i64),
+}
+
+#[derive(Debug, Args)]
+#[command(mut_group("GroupNames", |group| group.required(true)))]
+pub(crate) struct DeleteGroupsArgs {
+    #[command(flatten)]
+    pub(crate) names: GroupNames,
+    /// Delete only the offsets of this topic, or of some of its partitions. May be repeated
+    #[arg(short, long = "topic", value_name = "TOPIC[:N,…]")]
+    pub(crate) topics: Vec<TopicSelector>,
+    #[command(flatten)]
+    pub(crate) properties: Properties,
+}
+
+/// `TOPIC` or `TOPIC:0,1`, as in Kafka's tools.
+#[derive(Clone, Debug)]
+pub(crate) struct TopicSelector {
+    pub(crate) topic: String,
+    /// `None` for all partitions.
+    pub(crate) partitions: Option<Vec<i32>>,
+}
+
+impl GroupNames {
+    pub(crate) fn unique(&self) -> BTreeSet<&str> {
+        self.groups.iter().chain(&self.group).map(String::as_str).collect()
+    }
+}
+
+impl ResetOptions {
+    pub(crate) fn target(&self) -> ResetTarget {
+        let time =
+            self.to_datetime.or(self.by_duration.map(|millis| Timestamp::now().as_millisecond() - millis));
+        let offset = self.to_offset.unwrap_or(if self.to_latest { i64::MAX } else { 0 });
+        time.map(ResetTarget::Time)
+            .or(self.shift_by.map(ResetTarget::Shift))
+            .unwrap_or(ResetTarget::Offset(offset))
+    }
+}
+
+impl FromStr for TopicSelector {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (topic, ids) = text.split_once(':').map_or((text, None), |(topic, ids)| (topic, Some(ids)));
+        let partitions = ids.map(|ids| ids.split(',').map(str::parse).collect::<Result<_, _>>()).transpose();
+        Ok(Self {
+            topic: topic.to_owned(),
+            partitions: partitions.map_err(|_| "expected TOPIC, or TOPIC:0,1")?,
+        })
+    }
+}
+
+/// Returns milliseconds since 1970.
+fn datetime(text: &str) -> Result<i64, &'static str> {
+    let time = text.parse().or_else(|_| TimeZone::UTC.to_timestamp(text.parse::<DateTime>()?));
+    time.map(Timestamp::as_millisecond).map_err(|_| "expected a time such as 2026-03-01T08:00:00.000")
+}
+
+/// Returns milliseconds.
+fn duration(text: &str) -> Result<i64, &'static str> {
+    let length = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let millis = length.ok().and_then(|length| i64::try_from(length.as_millis()).ok());
+    millis.filter(|millis| *millis >= 0).ok_or("expected a duration such as P1DT2H30M or 90m")
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::args::Cli;
+
+    #[test]
+    fn times_and_durations_have_kafkas_formats() {
+        for text in
+            ["1970-01-02T00:00:00.000", "1970-01-02T00:00:00Z", "1970-01-02T01:00:00+01:00", "1970-01-02"]
+        {
+            assert_eq!(datetime(text), Ok(86_400_000), "{text}");
+        }
+        assert_eq!(["P1DT1S", "90m"].map(duration), [Ok(86_401_000), Ok(5_400_000)]);
+        assert!(datetime("1970-02-30").is_err() && duration("P1M").is_err() && duration("-PT1S").is_err());
+    }
+
+    #[test]
+    fn changes_need_a_group_a_scope_and_one_target() {
+        let is_valid = |line: &str| Cli::try_parse_from(format!("milena groups {line}").split(' ')).is_ok();
+        assert!(is_valid("reset -g g -t t:0,1 --shift-by -1"));
+        for line in [
+            "delete",
+            "reset -t t --to-latest",
+            "reset g --to-latest",
+            "reset g -t t",
+            "reset g -t t --to-latest --to-offset 1",
+        ] {
+            assert!(!is_valid(line), "{line}");
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! Reads as a member of a group.
+//!
+//! The member does not use auto-commit, which would also commit records that `-c` or a closed output kept from being written.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::Context as _;
+use milena::{
+    ConsumerRecords, ErrorKind, GroupConsumer, GroupControl, RebalanceListener, StartAt, TopicPartition,
+    properties::ClientKind,
+};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use super::{Printer, setting, topic_error};
+use crate::{
+    Outcome,
+    args::{ConsumeArgs, Global, Property},
+    client::{self, Scope},
+    cluster::Cluster,
+    output::partition_list,
+    say,
+    signals::Stop,
+    usage_error,
+};
+
+/// The default of auto.commit.interval.ms for the command.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the member checks whether a commit is due, and whether `-e` has reached the end.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long `-e` waits after an empty assignment. Other members may need two heartbeats of 5 s to hand partitions over.
+const EMPTY_ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A pattern finds new topics after this time.
+const PATTERN_METADATA_AGE: (&str, &str) = ("metadata.max.age.ms", "5000");
+
+pub(super) async fn consume(
+    global: &Global,
+    cluster: &Cluster,
+    group: &str,
+    args: &ConsumeArgs,
+    printer: Printer,
+    stop: &Stop,
+) -> anyhow::Result<Outcome> {
+    let commits =
+        setting(global, args, "enable.auto.commit").is_none_or(|value| !value.eq_ignore_ascii_case("false"));
+    let millis = setting(global, args, "auto.commit.interval.ms").and_then(|millis| millis.parse().ok());
+    let member = Member {
+        progress: Arc::default(),
+        start: args.offset.filter(|start| !matches!(start, StartAt::Beginning | StartAt::End)),
+        commit_interval: commits.then(|| millis.map_or(COMMIT_INTERVAL, Duration::from_millis)),
+        is_verbose: global.verbose,
+    };
+    let mut consumer = subscribe(cluster, group, args, member.clone())?;
+    let reading = async {
+        if args.exit_at_end {
+            check_topics(cluster, args).await?;
+        }
+        member.read(&mut consumer, printer, args.exit_at_end).await
+    };
+    let read = tokio::select! {
+        read = reading => read,
+        () = stop.asked(1) => Ok(()),
+    };
+    // This revokes the partitions, and the listener commits.
+    let closed = consumer.close(CLOSE_TIMEOUT).await;
+    read?;
+    closed.context("the group may get the last records again")?;
+    Ok(Outcome::Done)
+}
+
+fn subscribe(
+    cluster: &Cluster,
+    group: &str,
+    args: &ConsumeArgs,
+    member: Member,
+) -> anyhow::Result<GroupConsumer> {
+    let mut defaults = vec![("auto.offset.reset", "earliest"), ("allow.auto.create.topics", "false")];
+    defaults.extend(args.exit_at_end.then_some(client::MISSING_TOPIC_TIMEOUT));
+    defaults.extend(args.pattern.is_some().then_some(PATTERN_METADATA_AGE));
+    let mut overrides = args.properties.properties.clone();
+    overrides.extend([Property::new("group.id", group), Property::new("enable.auto.commit", "false")]);
+    match args.offset {
+        Some(StartAt::Beginning) => overrides.push(Property::new("auto.offset.reset", "earliest")),
+        Some(StartAt::End) => overrides.push(Property::new("auto.offset.reset", "latest")),
+        _ => {}
+    }
+    let mut consumer = client::group_consumer(cluster, &defaults, &overrides, member)?;
+    match &args.pattern {
+        Some(pattern) => {
+            let regex = regex_lite::Regex::new(&format!("^(?:{pattern})$")).map_err(usage_error)?;
+            consumer.subscribe_matching(move |topic| regex.is_match(topic))
+        }
+        None => consumer.subscribe(&args.topics),
+    }
+    .map_err(usage_error)?;
+    Ok(consumer)
+}
+
+/// A member waits for a missing topic or cluster without a limit. With `-e`, they are errors.
+async fn check_topics(cluster: &Cluster, args: &ConsumeArgs) -> anyhow::Result<()> {
+    let admin = client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?;
+    for (topic, described) in admin.describe_topics(BTreeSet::from_iter(&args.topics)).await? {
+        described.map_err(|error| topic_error(&topic, error))?;
+    }
+    Ok(())
+}
+
+/// The reading loop and the rebalance listener each have a clone.
+#[derive(Clone)]
+struct Member {
+    progress: Arc<Mutex<MemberProgress>>,
+    /// The start of partitions without a committed offset, if auto.offset.reset cannot express it.
+    start: Option<StartAt>,
+    /// `None` if the member commits nothing.
+    commit_interval: Option<Duration>,
+    is_verbose: bool,
+}
+
+#[derive(Default)]
+struct MemberProgress {
+    /// The owned partitions. With `-e`, each gets its end offset after its first fetch.
+    ends: BTreeMap<TopicPartition, Option<i64>>,
+    /// The offsets after the records that were written out since the last commit.
+    uncommitted: BTreeMap<TopicPartition, i64>,
+    /// When the assignment has last changed.
+    changed_at: Option<Instant>,
+    is_in_listener: bool,
+}
+
+impl Member {
+    async fn read(
+        &self,
+        consumer: &mut GroupConsumer,
+        mut printer: Printer,
+        exits_at_end: bool,
+    ) -> anyhow::Result<()> {
+        let control = consumer.control();
+        let (mut checked_at, mut committed_at) = (Instant::now(), Instant::now());
+        while !printer.is_done() {
+            match self.poll(consumer).await {
+                Some(Ok(Some(records))) => {
+                    if let Some(next_offset) = printer.print(&records, i64::MAX)?
+                        && self.commit_interval.is_some()
+                    {
+                        self.progress
+                            .lock()
+                            .uncommitted
+                            .insert(TopicPartition::new(records.topic, records.partition), next_offset);
+                    }
+                }
+                Some(Ok(None)) => break,
+                Some(Err(error)) => tolerate(error)?,
+                None => {}
+            }
+            if self.commit_interval.is_some_and(|interval| committed_at.elapsed() >= interval) {
+                self.commit(&control).await.or_else(tolerate)?;
+                committed_at = Instant::now();
+            }
+            if checked_at.elapsed() >= CHECK_INTERVAL {
+                if exits_at_end && self.progress.lock().is_at_end(&control) {
+                    break;
+                }
+                checked_at = Instant::now();
+                // Lets the caller see Ctrl-C while records are always ready.
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` after [`CHECK_INTERVAL`], but not while the listener runs: the next poll would start it again.
+    async fn poll(&self, consumer: &mut GroupConsumer) -> Option<milena::Result<Option<ConsumerRecords>>> {
+        let mut poll = pin!(consumer.poll());
+        loop {
+            let polled = timeout(CHECK_INTERVAL, &mut poll).await.ok();
+            if polled.is_some() || !self.progress.lock().is_in_listener {
+                return polled;
+            }
+        }
+    }
+
+    async fn commit(&self, control: &GroupControl) -> milena::Result<()> {
+        let offsets = self.progress.lock().uncommitted.clone();
+        if !offsets.is_empty() {
+            control.commit_offsets(offsets).await?;
+            self.progress.lock().uncommitted.clear();
+        }
+        Ok(())
+    }
+
+    async fn seek_to_start(
+        &self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
+        let Some(start) = self.start.filter(|_| !partitions.is_empty()) else { return Ok(()) };
+        let committed = control.committed(partitions.iter().cloned()).await?;
+        partitions
+            .iter()
+            .filter(|partition| !committed.contains_key(partition))
+            .try_for_each(|partition| control.seek(partition, start))
+    }
+
+    fn release(&self, event: &str, partitions: &[TopicPartition]) {
+        self.end_event(event, partitions);
+        let mut progress = self.progress.lock();
+        for partition in partitions {
+            progress.ends.remove(partition);
+            progress.uncommitted.remove(partition);
+        }
+    }
+
+    fn end_event(&self, event: &str, partitions: &[TopicPartition]) {
+        if self.is_verbose {
+            say(&format!("{event}: {}", partition_list(partitions)));
+        }
+        let mut progress = self.progress.lock();
+        (progress.is_in_listener, progress.changed_at) = (false, Some(Instant::now()));
+    }
+}
+
+impl RebalanceListener for Member {
+    async fn assigned(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
+        self.progress.lock().is_in_listener = true;
+        let sought = self.seek_to_start(control, partitions).await;
+        self.progress.lock().ends.extend(partitions.iter().map(|partition| (partition.clone(), None)));
+        self.end_event("assigned", partitions);
+        sought
+    }
+
+    async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+        self.progress.lock().is_in_listener = true;
+        let committed = self.commit(control).await;
+        self.release("revoked", partitions);
+        committed
+    }
+
+    async fn lost(&mut self, _: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+        self.release("lost", partitions);
+        Ok(())
+    }
+}
+
+impl MemberProgress {
+    fn is_at_end(&mut self, control: &GroupControl) -> bool {
+        if self.ends.is_empty() {
+            let has_timed_out = self.changed_at.is_some_and(|at| at.elapsed() >= EMPTY_ASSIGNMENT_TIMEOUT);
+            if has_timed_out {
+                say("the group has assigned no partitions to this member");
+            }
+            return has_timed_out;
+        }
+        let mut is_at_end = true;
+        for (partition, end) in &mut self.ends {
+            let position = control.position(partition);
+            *end = end.or_else(|| Some(position? + control.lag(partition)?));
+            is_at_end &= end.is_some() && position >= *end;
+        }
+        is_at_end
+    }
+}
+
+/// Prints an error after which the member can continue, and returns any other.
+fn tolerate(error: milena::Error) -> milena::Result<()> {
+    let is_temporary = matches!(error.kind(), ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress)
+        || (error.is_retriable() && error.partition().is_none());
+    if !is_temporary {
+        return Err(error);
+    }
+    say(&error.to_string());
+    Ok(())
+}

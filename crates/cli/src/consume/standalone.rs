@@ -1,0 +1,73 @@
+//! Reads partitions without a group.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anyhow::bail;
+use milena::{Consumer, ErrorKind, StartAt, TopicPartition};
+
+use super::{Printer, topic_error};
+use crate::{Outcome, args::ConsumeArgs, client, cluster::Cluster, say};
+
+pub(super) async fn consume(
+    cluster: &Cluster,
+    args: &ConsumeArgs,
+    mut printer: Printer,
+) -> anyhow::Result<Outcome> {
+    let defaults = args.exit_at_end.then_some(client::MISSING_TOPIC_TIMEOUT);
+    let mut consumer = client::consumer(cluster, defaults.as_slice(), &args.properties.properties)?;
+    let starts = starts(&consumer, args).await?;
+    // The partitions that are still being read, with the offsets at which to stop.
+    let mut ends = if args.exit_at_end {
+        consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), StartAt::End))).await?
+    } else {
+        starts.keys().map(|partition| (partition.clone(), i64::MAX)).collect()
+    };
+    // A start after the end stays: reading will return an error, and the command must wait for it.
+    ends.retain(|partition, end| starts.get(partition) != Some(end));
+    consumer.assign(starts.into_iter().map(|(partition, start)| (partition, StartAt::Offset(start))))?;
+    let mut outcome = Outcome::Done;
+    while !printer.is_done() && !ends.is_empty() {
+        match consumer.poll().await {
+            Ok(Some(records)) => {
+                let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
+                if let Some(&end) = ends.get(&partition)
+                    && printer.print(&records, end)? >= Some(end)
+                {
+                    ends.remove(&partition);
+                }
+            }
+            Ok(None) => break,
+            Err(error) => {
+                let failed =
+                    error.topic().zip(error.partition()).filter(|_| error.kind() != ErrorKind::UnknownTopic);
+                let Some((topic, partition)) = failed else { return Err(error.into()) };
+                // Continue with the other partitions.
+                say(&error.to_string());
+                ends.remove(&TopicPartition::new(topic, partition));
+                outcome = Outcome::Failed;
+            }
+        }
+    }
+    consumer.close().await;
+    Ok(outcome)
+}
+
+/// The offsets to start from, by partition.
+async fn starts(consumer: &Consumer, args: &ConsumeArgs) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+    let start = args.offset.unwrap_or(StartAt::Beginning);
+    let mut wanted = BTreeMap::new();
+    for topic in &args.topics {
+        let known = consumer.partitions_for(topic).await.map_err(|error| topic_error(topic, error))?;
+        let known: Vec<i32> = known.iter().map(|known| known.partition).collect();
+        let ids = match args.partition {
+            None => known,
+            Some(partition) if known.contains(&partition) => vec![partition],
+            Some(partition) => bail!(
+                "topic {topic} has no partition {partition}: it has the partitions [0, {})",
+                known.len()
+            ),
+        };
+        wanted.extend(ids.into_iter().map(|id| (TopicPartition::new(topic.as_str(), id), start)));
+    }
+    Ok(consumer.offsets_for(wanted).await?)
+}

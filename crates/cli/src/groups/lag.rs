@@ -1,0 +1,134 @@
+//! Collects the members, offsets and lag of groups. The number of requests depends only on the number of brokers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use milena::{
+    Admin, ErrorCode, GroupDescription, GroupListing, MemberDescription, OffsetSpec, TopicPartition,
+};
+
+use crate::offsets::{Offsets, partitions_of};
+
+/// How long to wait for a leader that has just died. Longer than broker.session.timeout.ms, after which another replica leads.
+const END_OFFSET_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The groups at one time.
+#[derive(Default)]
+pub(super) struct GroupsSnapshot {
+    pub(super) groups: Vec<GroupLag>,
+    /// Groups that cannot be described, such as share groups.
+    pub(super) only_listed: Vec<GroupListing>,
+    /// The errors of single brokers, groups and partitions.
+    pub(super) errors: Vec<String>,
+}
+
+pub(super) struct GroupLag {
+    pub(super) description: GroupDescription,
+    /// The partitions with an owner or a committed offset.
+    pub(super) partitions: BTreeMap<TopicPartition, PartitionLag>,
+}
+
+#[derive(Default)]
+pub(super) struct PartitionLag {
+    pub(super) committed: Option<i64>,
+    pub(super) end: Option<i64>,
+    /// The index in the group's members.
+    owner: Option<usize>,
+}
+
+impl GroupsSnapshot {
+    /// Collects these groups, or all if `names` is empty.
+    pub(super) async fn collect(admin: &Admin, names: &BTreeSet<&str>) -> milena::Result<Self> {
+        let mut snapshot = Self::default();
+        let mut listed = BTreeMap::new();
+        if names.is_empty() {
+            let groups =
+                admin.list_groups().await?.into_iter().filter_map(|(_, groups)| snapshot.keep_error(groups));
+            listed.extend(groups.flatten().map(|group| (group.group_id.clone(), group)));
+        }
+        let ids = || names.iter().copied().chain(listed.keys().map(String::as_str));
+        let (described, offsets) = tokio::try_join!(
+            admin.describe_groups(ids()).into_future(),
+            admin.list_group_offsets(ids()).into_future()
+        )?;
+        for ((id, description), (_, offsets)) in described.into_iter().zip(offsets) {
+            let description = match description {
+                Ok(description) => description,
+                Err(error) => {
+                    if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) {
+                        snapshot.errors.push(error.to_string());
+                    } else if !names.is_empty() {
+                        snapshot.errors.push(format!(
+                            "there is no consumer group {id}; list the groups with `milena groups list`"
+                        ));
+                    }
+                    snapshot.only_listed.extend(listed.remove(&id));
+                    continue;
+                }
+            };
+            let mut partitions: BTreeMap<_, PartitionLag> = BTreeMap::new();
+            for (partition, committed) in snapshot.keep_error(offsets).unwrap_or_default() {
+                partitions.entry(partition).or_default().committed = Some(committed.offset);
+            }
+            for (index, member) in description.members.iter().enumerate() {
+                for partition in &member.assignment {
+                    partitions.entry(partition.clone()).or_default().owner = Some(index);
+                }
+            }
+            snapshot.groups.push(GroupLag { description, partitions });
+        }
+        let ends = snapshot.end_offsets(admin).await?;
+        for (partition, lag) in snapshot.groups.iter_mut().flat_map(|group| &mut group.partitions) {
+            lag.end = ends.get(partition).copied();
+        }
+        Ok(snapshot)
+    }
+
+    /// Leaves out partitions without a leader, which would delay all others until the timeout.
+    async fn end_offsets(&mut self, admin: &Admin) -> milena::Result<Offsets> {
+        let wanted: BTreeSet<_> =
+            self.groups.iter().flat_map(|group| group.partitions.keys().cloned()).collect();
+        let topics: BTreeSet<_> = wanted.iter().map(|partition| &partition.topic).collect();
+        let mut available = Vec::new();
+        for (_, topic) in admin.describe_topics(topics).await? {
+            let Some(topic) = self.keep_error(topic) else { continue };
+            for (partition, info) in partitions_of(&topic)
+                .zip(&topic.partitions)
+                .filter(|(partition, _)| wanted.contains(partition))
+            {
+                match info.leader {
+                    Some(_) => available.push((partition, OffsetSpec::Latest)),
+                    None => self.errors.push(format!("{partition} has no leader, so its lag is unknown")),
+                }
+            }
+        }
+        let ends = admin.list_offsets(available).timeout(END_OFFSET_TIMEOUT).await?;
+        Ok(ends
+            .into_iter()
+            .filter_map(|(partition, end)| Some((partition, self.keep_error(end)??)))
+            .collect())
+    }
+
+    fn keep_error<T>(&mut self, result: milena::Result<T>) -> Option<T> {
+        result.map_err(|error| self.errors.push(error.to_string())).ok()
+    }
+}
+
+impl GroupLag {
+    /// The sum over the partitions whose lag is known.
+    pub(super) fn total(&self) -> Option<i64> {
+        self.partitions.values().filter_map(PartitionLag::lag).reduce(i64::saturating_add)
+    }
+
+    pub(super) fn owner(&self, partition: &PartitionLag) -> Option<&MemberDescription> {
+        self.description.members.get(partition.owner?)
+    }
+}
+
+impl PartitionLag {
+    pub(super) fn lag(&self) -> Option<i64> {
+        Some((self.end? - self.committed?).max(0))
+    }
+}

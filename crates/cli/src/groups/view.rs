@@ -1,0 +1,208 @@
+//! `milena groups list` and `describe`.
+
+use std::{
+    collections::BTreeSet,
+    io::{self, IsTerminal as _, Write as _},
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use milena::{Admin, GroupDescription};
+use serde_json::{Value, json};
+
+use super::{
+    lag::{GroupLag, GroupsSnapshot},
+    report,
+};
+use crate::{
+    Outcome,
+    args::{Global, groups::ViewArgs},
+    client::with_admin,
+    output::{
+        Align::{Left, Right},
+        Sink, partition_list, print, table,
+    },
+    say,
+};
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// One line per group.
+    Summary,
+    Partitions,
+}
+
+/// Shows these groups, or all if `names` is empty.
+pub(super) async fn run(
+    global: &Global,
+    names: &BTreeSet<&str>,
+    detail: Detail,
+    args: &ViewArgs,
+) -> anyhow::Result<Outcome> {
+    let outcome = with_admin(global, &args.properties, async |admin| {
+        if args.watch {
+            return watch(admin, names, detail, args.json).await;
+        }
+        let snapshot = GroupsSnapshot::collect(admin, names).await.context("cannot describe groups")?;
+        if snapshot.groups.is_empty() && snapshot.only_listed.is_empty() && snapshot.errors.is_empty() {
+            say("there are no groups; `milena consume -g GROUP -t TOPIC` creates one");
+        } else {
+            print(&render(&snapshot, detail, args.json))?;
+        }
+        Ok(report(&snapshot.errors))
+    });
+    // Ctrl-C is the usual end of --watch.
+    outcome.await.map(|outcome| if args.watch { Outcome::Done } else { outcome })
+}
+
+/// Prints the groups whenever they have changed, until the output is closed.
+async fn watch(
+    admin: &Admin,
+    names: &BTreeSet<&str>,
+    detail: Detail,
+    is_json: bool,
+) -> anyhow::Result<Outcome> {
+    let clear = if !is_json && io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
+    let gap = if is_json { "" } else { "\n" };
+    let (mut out, mut shown) = (Sink::stdout(), None);
+    loop {
+        let current = match GroupsSnapshot::collect(admin, names).await {
+            Ok(snapshot) => (render(&snapshot, detail, is_json), snapshot.errors),
+            Err(error) if error.is_retriable() => (String::new(), vec![error.to_string()]),
+            Err(error) => return Err(error).context("cannot describe groups"),
+        };
+        if shown.as_ref() != Some(&current) {
+            let (text, errors) = shown.insert(current);
+            if !(out.print(|out| write!(out, "{clear}{text}{gap}"))? && out.flush()?) {
+                return Ok(Outcome::Done);
+            }
+            report(errors);
+        }
+        tokio::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
+fn render(snapshot: &GroupsSnapshot, detail: Detail, is_json: bool) -> String {
+    if is_json {
+        let listed = snapshot
+            .only_listed
+            .iter()
+            .map(|group| json!({ "group": group.group_id, "type": group.group_type, "state": group.state }));
+        let objects = snapshot.groups.iter().map(|group| as_json(group, detail)).chain(listed);
+        return objects.map(|object| object.to_string() + "\n").collect();
+    }
+    if detail == Detail::Partitions {
+        return snapshot.groups.iter().map(description).collect::<Vec<_>>().join("\n");
+    }
+    let described = snapshot.groups.iter().map(|group| {
+        let GroupDescription { group_id, group_type, state, members, .. } = &group.description;
+        [text(group_id), text(group_type), text(state), members.len().to_string(), number(group.total())]
+    });
+    let listed = snapshot
+        .only_listed
+        .iter()
+        .map(|group| [&*group.group_id, &group.group_type, &group.state, "", ""].map(text));
+    table(
+        [("GROUP", Left), ("TYPE", Left), ("STATE", Left), ("MEMBERS", Right), ("LAG", Right)],
+        described.chain(listed),
+    )
+}
+
+fn description(group: &GroupLag) -> String {
+    let GroupDescription { group_id, group_type, state, assignor, group_epoch, members, .. } =
+        &group.description;
+    let assignor = if assignor.is_empty() { String::new() } else { format!(", assignor {}", text(assignor)) };
+    let epoch = group_epoch.map_or_else(String::new, |epoch| format!(", epoch {epoch}"));
+    let mut lines = format!(
+        "group {}: {group_type}, {state}{assignor}{epoch}, lag {}\n",
+        text(group_id),
+        number(group.total())
+    );
+    if !members.is_empty() {
+        let rows = members.iter().map(|member| {
+            let instance = member.instance_id.as_deref().unwrap_or_default();
+            [
+                &*member.member_id,
+                instance,
+                &member.client_id,
+                &member.host,
+                &partition_list(&member.assignment),
+            ]
+            .map(text)
+        });
+        lines +=
+            &table(["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"].map(|name| (name, Left)), rows);
+    }
+    let columns = [
+        ("TOPIC", Left),
+        ("PARTITION", Right),
+        ("COMMITTED", Right),
+        ("END", Right),
+        ("LAG", Right),
+        ("MEMBER", Left),
+    ];
+    let rows = group.partitions.iter().map(|(partition, lag)| {
+        let owner = group.owner(lag).map_or("", |member| &member.member_id);
+        [
+            text(&partition.topic),
+            partition.partition.to_string(),
+            number(lag.committed),
+            number(lag.end),
+            number(lag.lag()),
+            text(owner),
+        ]
+    });
+    lines + &table(columns, rows)
+}
+
+fn as_json(group: &GroupLag, detail: Detail) -> Value {
+    let GroupDescription {
+        group_id, group_type, protocol_type, state, assignor, group_epoch, members, ..
+    } = &group.description;
+    let mut object = json!({
+        "group": group_id,
+        "type": group_type,
+        "protocol_type": protocol_type,
+        "state": state,
+        "assignor": assignor,
+        "epoch": group_epoch,
+        "member_count": members.len(),
+        "lag": group.total(),
+    });
+    if detail == Detail::Partitions {
+        let members = members.iter().map(|member| {
+            json!({
+                "member": member.member_id,
+                "instance": member.instance_id,
+                "client": member.client_id,
+                "host": member.host,
+                "epoch": member.member_epoch,
+            })
+        });
+        let partitions = group.partitions.iter().map(|(partition, lag)| {
+            json!({
+                "topic": &*partition.topic,
+                "partition": partition.partition,
+                "committed": lag.committed,
+                "end": lag.end,
+                "lag": lag.lag(),
+                "member": group.owner(lag).map(|member| &member.member_id),
+            })
+        });
+        object["members"] = members.collect();
+        object["partitions"] = partitions.collect();
+    }
+    object
+}
+
+/// Formats a name. Other clients choose the names, so they must not send control characters to the terminal.
+fn text(name: &str) -> String {
+    if name.is_empty() { "-".to_owned() } else { name.replace(char::is_control, "?") }
+}
+
+pub(super) fn number(value: Option<i64>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}

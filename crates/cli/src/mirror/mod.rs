@@ -1,0 +1,101 @@
+//! `milena mirror`: copies topics and the offsets of groups to another cluster.
+//!
+//! One idempotent producer writes each partition in order, so the target always holds a prefix of the source. A checkpoint pairs an offset
+//! of the source with one of the target. After a crash, the records that the target holds after the checkpoint are skipped in the source.
+//!
+//! | file | content |
+//! |---|---|
+//! | `target_topics.rs` | creates and checks the topics in the target |
+//! | `checkpoint.rs` | the progress of a partition, and where it resumes |
+//! | `range_reader.rs` | reads a range of offsets from each partition |
+//! | `copy.rs` | copies the records and writes the checkpoints |
+//! | `group_offsets.rs` | translates the offsets of groups |
+
+mod checkpoint;
+mod copy;
+mod group_offsets;
+mod range_reader;
+mod target_topics;
+
+use std::{collections::BTreeSet, time::Instant};
+
+use anyhow::{Context as _, bail};
+use milena::{Admin, Consumer, properties::ClientKind};
+
+use crate::{
+    Outcome,
+    args::{Global, MirrorArgs, Property},
+    client::{self, Scope},
+    cluster::Cluster,
+    output::{count, print},
+    say,
+    signals::Stop,
+};
+
+/// The source or the target.
+struct Side<'a> {
+    cluster: &'a Cluster,
+    admin: Admin,
+    args: &'a MirrorArgs,
+}
+
+impl<'a> Side<'a> {
+    fn new(cluster: &'a Cluster, args: &'a MirrorArgs) -> anyhow::Result<Self> {
+        Ok(Self {
+            cluster,
+            admin: client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?,
+            args,
+        })
+    }
+
+    /// Creates a consumer. Each run must count the same records, so the user cannot change the settings that select them.
+    fn consumer(&self) -> anyhow::Result<Consumer> {
+        let mut overrides = self.args.properties.of(ClientKind::Consumer);
+        overrides.extend([
+            Property::new("isolation.level", "read_committed"),
+            Property::new("auto.offset.reset", "none"),
+        ]);
+        client::consumer(self.cluster, &[client::MISSING_TOPIC_TIMEOUT], &overrides)
+    }
+}
+
+pub(crate) async fn run(global: &Global, args: &MirrorArgs) -> anyhow::Result<Outcome> {
+    let (from, to) = args.sides(global)?;
+    if Cluster::without_data(&from).is_some() {
+        bail!("there is nothing to copy: the data directory {} is empty", from.data.display());
+    }
+    let stop = Stop::listen()?;
+    let mirror_until_stopped = async |source: &Cluster, target: &Cluster| {
+        let (source, target) = (Side::new(source, args)?, Side::new(target, args)?);
+        tokio::select! {
+            outcome = Box::pin(mirror(&source, &target, args)) => outcome,
+            () = stop.asked(1) => {
+                say("stopped; run the same command again to continue");
+                Ok(Outcome::Interrupted)
+            }
+        }
+    };
+    Cluster::with(&from, async |source| {
+        Cluster::with(&to, async |target| mirror_until_stopped(source, target).await).await
+    })
+    .await
+}
+
+async fn mirror(source: &Side<'_>, target: &Side<'_>, args: &MirrorArgs) -> anyhow::Result<Outcome> {
+    let started_at = Instant::now();
+    let described = source.admin.describe_topics(BTreeSet::from_iter(&args.topics)).await;
+    let topics = described.and_then(milena::PerItem::all).context("cannot read the source")?;
+    // Read the groups first, so that their offsets are not after the copied records.
+    let groups =
+        group_offsets::read(&source.admin, args).await.context("cannot read the groups of the source")?;
+    let batch_size_max = target_topics::prepare(&source.admin, &target.admin, &topics).await?;
+    let mut partitions = copy::resume(source, target, &topics).await?;
+    let copied = copy::copy(source, target, &mut partitions, batch_size_max).await?;
+    let total = partitions.values().map(|partition| partition.checkpoint.record_count()).sum();
+    let (copied, total, seconds) = (count(copied), count(total), started_at.elapsed().as_secs_f64());
+    print(&format!(
+        "copied {copied} records to {} in {seconds:.1} s; {total} in all runs\n",
+        target.cluster
+    ))?;
+    group_offsets::write(source, &target.admin, &partitions, groups).await
+}

@@ -1,0 +1,47 @@
+//! Looks up the offsets of many partitions.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use milena::{Admin, OffsetSpec, TopicDescription, TopicPartition};
+
+/// An offset for each partition.
+pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// Returns offsets in the logs. A partition without a record at the requested time or later is left out.
+///
+/// # Errors
+/// The first error of a partition.
+pub(crate) async fn list_offsets(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> milena::Result<Offsets> {
+    let found =
+        admin.list_offsets(partitions.iter().map(|partition| (partition.clone(), spec))).await?.all()?;
+    Ok(partitions
+        .iter()
+        .zip(found)
+        .filter_map(|(partition, offset)| Some((partition.clone(), offset?)))
+        .collect())
+}
+
+/// Returns the log start offset and the high watermark of each partition, in the order of `partitions`.
+///
+/// # Errors
+/// The first error of a partition.
+pub(crate) async fn log_ranges(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> anyhow::Result<Vec<Range<i64>>> {
+    let starts = list_offsets(admin, partitions, OffsetSpec::Earliest).await?;
+    let ends = list_offsets(admin, partitions, OffsetSpec::Latest).await?;
+    let range_of = |partition| match (starts.get(partition), ends.get(partition)) {
+        (Some(start), Some(end)) if start <= end => Ok(*start..*end),
+        _ => Err(anyhow::anyhow!("the leader of {partition} has returned no valid offsets")),
+    };
+    partitions.iter().map(range_of).collect()
+}
+
+pub(crate) fn partitions_of(topic: &TopicDescription) -> impl Iterator<Item = TopicPartition> {
+    topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.as_str(), partition.partition))
+}
