@@ -36,6 +36,7 @@
 
 #![forbid(unsafe_code)]
 
+mod authorizer;
 mod broker;
 #[cfg(test)]
 mod broker_cluster_tests;
@@ -82,8 +83,9 @@ pub mod engines {
 pub use broker::{Broker, StartedOrJoined};
 pub use cluster::{BrokerState, BrokerStatus, ClusterError, EmbeddedCluster, EmbeddedClusterBuilder};
 pub use configs::{
-    BoundedTime, BrokerConfig, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy,
-    DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector, SocketConfig,
+    AuthorizerConfig, BoundedTime, BrokerConfig, ConsumerGroupAssignor, ConsumerGroupConfig,
+    ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
+    SocketConfig,
 };
 pub use error::BrokerError;
 pub use faults::{FaultGuard, Intercept, InterceptAction};

@@ -65,6 +65,14 @@ impl TestCluster {
         ids: impl IntoIterator<Item = i32>,
         fsync: FsyncPolicy,
     ) -> Self {
+        Self::start_configured(disk, ids, |config| config.fsync = fsync).await
+    }
+
+    pub(crate) async fn start_configured(
+        disk: SharedFileSystem,
+        ids: impl IntoIterator<Item = i32>,
+        configure: impl Fn(&mut BrokerConfig),
+    ) -> Self {
         let store = RegistryStore::new(disk, "cluster".as_ref(), "cluster.json");
         let config = RegistryConfig { session_timeout: SESSION };
         let registry = Arc::new(ClusterRegistry::open(store, config).unwrap());
@@ -73,15 +81,15 @@ impl TestCluster {
         for id in ids {
             let internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
             let disk = cluster.disks.entry(id).or_default();
-            let config = BrokerConfig {
+            let mut config = BrokerConfig {
                 node_id: id,
                 file_system: disk.wrap(MemoryFileSystem::shared()),
-                fsync,
                 listeners: vec![ListenerConfig::loopback(0), internal],
                 inter_broker_listener_name: Some(INTERNAL.to_owned()),
                 default_replication_factor: 3,
                 ..BrokerConfig::new(format!("broker-{id}"))
             };
+            configure(&mut config);
             cluster.configs.insert(id, config);
             cluster.start_broker(id).await;
         }

@@ -1,4 +1,4 @@
-//! The log line about an invalid request. This test has its own binary: `tracing` caches for the whole process whether a log level is
+//! The log lines about invalid and denied requests. They have their own binary: `tracing` caches for the whole process whether a log level is
 //! enabled, so parallel tests could disable it.
 
 #![allow(clippy::unwrap_used)]
@@ -7,29 +7,50 @@ mod support;
 
 use std::sync::{Arc, Mutex};
 
-use support::{Client, start};
+use milena_broker::{Broker, BrokerConfig};
+use support::Client;
+
+/// Runs a client against a broker with an authorizer. Returns the client's result and the broker's warnings.
+fn warnings_of<T>(client: impl AsyncFnOnce(Client) -> T) -> (T, Vec<String>) {
+    let written = Arc::new(Mutex::new(Vec::new()));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    // The broker runs on this thread only, so the subscriber gets all of its log lines.
+    let result = tracing::subscriber::with_default(Lines(written.clone()), || {
+        runtime.block_on(async {
+            let dir = tempfile::tempdir().unwrap();
+            let mut config = BrokerConfig::new(dir.path());
+            config.authorizer.enabled = true;
+            let broker = Broker::start(config).await.unwrap();
+            client(Client::to(&broker).await).await
+        })
+    });
+    (result, written.lock().unwrap().clone())
+}
 
 #[test]
 fn bad_input_33_log_line_names_the_client() {
-    let written = Arc::new(Mutex::new(Vec::new()));
-    let subscriber = Lines(written.clone());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    // The broker runs on this thread only, so the subscriber gets all of its log lines.
-    let address = tracing::subscriber::with_default(subscriber, || {
-        runtime.block_on(async {
-            let dir = tempfile::tempdir().unwrap();
-            let broker = start(dir.path()).await;
-            let mut client = Client::to(&broker).await;
-            let address = client.stream.local_addr().unwrap();
-            client.send_raw(&(-3i32).to_be_bytes()).await;
-            client.expect_closed().await;
-            address.to_string()
-        })
+    let (address, written) = warnings_of(async |mut client| {
+        let address = client.stream.local_addr().unwrap();
+        client.send_raw(&(-3i32).to_be_bytes()).await;
+        client.expect_closed().await;
+        address.to_string()
     });
-    let written = written.lock().unwrap();
     let about: Vec<_> = written.iter().filter(|line: &&String| line.contains(&address)).collect();
     assert_eq!(about.len(), 1, "{written:?}");
     assert!(about[0].contains("-3"), "the line has the reason: {about:?}");
+}
+
+#[test]
+fn security_51_denials_are_logged_at_a_limited_rate() {
+    let ((), written) = warnings_of(async |mut client| {
+        for _ in 0..300 {
+            client.metadata(&["t"]).await;
+        }
+    });
+    let line =
+        "principal=User:ANONYMOUS host=127.0.0.1 operation=DESCRIBE resource=topic t rule=no ACL allows it";
+    let count = written.iter().filter(|written| written.contains(line)).count();
+    assert!((20..300).contains(&count), "{written:?}");
 }
 
 /// Collects the log lines of level WARN and higher.

@@ -1,7 +1,8 @@
-//! TLS and SASL for Milena's client and broker. This crate needs no async runtime.
+//! TLS, SASL and ACLs for Milena's client and broker. This crate needs no async runtime.
 //!
 //! | module | content |
 //! |---|---|
+//! | [`acl`] | access control lists |
 //! | [`hash`] | SHA-2, HMAC, PBKDF2 and random bytes |
 //! | [`jaas`] | parses sasl.jaas.config |
 //! | [`tls`] | the `ssl.*` settings, keys and certificates |
@@ -12,6 +13,7 @@
 //!
 //! Passwords, keys and tokens are [`Secret`]s. No error text contains a part of one.
 
+pub mod acl;
 mod client_properties;
 mod error;
 pub mod hash;

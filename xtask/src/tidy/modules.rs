@@ -19,8 +19,8 @@ const ORDER: [(&str, &str); 2] = [
     ),
     (
         "broker",
-        "error principal tasks faults metadata_cache cluster_state configs network replica_manager control_plane coordinator node \
-         kafka_apis broker simulation cluster engines",
+        "error principal tasks faults metadata_cache cluster_state configs network authorizer replica_manager control_plane coordinator \
+         node kafka_apis broker simulation cluster engines",
     ),
 ];
 

@@ -7,6 +7,7 @@ use milena_protocol::host_port::bare_host;
 use milena_storage::fs::{OpenFileCache, RealFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, LogConfig};
 
+use super::authorizer_config::AuthorizerConfig;
 use super::group_configs::GroupConfig;
 use crate::BrokerError;
 use crate::tasks::open_files;
@@ -52,6 +53,8 @@ pub struct BrokerConfig {
     pub offsets_topic_segment_bytes: i32,
     /// Limits for consumer groups.
     pub groups: GroupConfig,
+    /// Whether and how ACLs are checked.
+    pub authorizer: AuthorizerConfig,
     /// `delete.topic.enable`.
     pub delete_topics: bool,
     /// `auto.leader.rebalance.enable`: whether the controller moves leaderships back to the preferred replicas.
@@ -115,6 +118,7 @@ impl BrokerConfig {
             offsets_topic_replication_factor: 3,
             offsets_topic_segment_bytes: 100 * 1024 * 1024,
             groups: GroupConfig::default(),
+            authorizer: AuthorizerConfig::default(),
             delete_topics: true,
             auto_leader_rebalance: true,
             leader_imbalance_check_interval: Duration::from_mins(5),
@@ -254,12 +258,18 @@ pub struct SocketConfig {
     /// 8 MiB per second.
     pub queued_max_request_bytes: usize,
     /// `max.connections`, per listener. At the limit, a new connection replaces the one that has been idle longest. If none has been idle
-    /// for a second, the new one is closed. Kafka's default is no limit, and new connections wait.
+    /// for a second, the new one waits, as it always does in Kafka. Kafka's default is no limit.
     ///
     /// All listeners together use at most three quarters of the files that the process may open (`ulimit -n`), because the logs need some.
     pub max_connections: usize,
-    /// `max.connections.per.ip`, per listener: the same limit for connections from one address. Default: no limit.
+    /// `max.connections.per.ip`, per listener: further connections from one address are closed at once. Default: no limit.
     pub max_connections_per_ip: usize,
+    /// `max.connection.creation.rate`, per broker: new connections of clients in each second. Further ones wait. Default: no limit.
+    pub max_connection_creation_rate: u32,
+    /// `quota.window.num`: an idle client can use the rate of this many windows, less one, without a pause.
+    pub quota_window_num: u32,
+    /// `quota.window.size.seconds`.
+    pub quota_window_size: Duration,
     /// `connections.max.idle.ms`: a connection without requests and pending responses is closed after this time.
     pub connections_max_idle: Duration,
     /// A connection is closed if the client reads nothing of a response for this long.
@@ -277,6 +287,9 @@ impl Default for SocketConfig {
             queued_max_request_bytes: 256 * 1024 * 1024,
             max_connections: 2_000,
             max_connections_per_ip: i32::MAX as usize,
+            max_connection_creation_rate: i32::MAX as u32,
+            quota_window_num: 11,
+            quota_window_size: Duration::from_secs(1),
             connections_max_idle: Duration::from_mins(10),
             write_timeout: Duration::from_secs(30),
             max_pipelined_requests: 64,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::quota_index::ClientQuotaEntity;
 use crate::cluster_state::changed_entries;
 
 /// The settings of one resource, by name.
@@ -17,6 +18,10 @@ pub(super) static NO_SETTINGS: SettingValues = BTreeMap::new();
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SettingResource {
+    /// The pattern of ACLs, with the codes of Kafka's protocol.
+    Acl { resource_type: i8, pattern_type: i8, name: String },
+    /// The clients that have a quota.
+    Quota(ClientQuotaEntity),
     /// A group, which does not have to exist.
     Group(String),
     /// A user. The name of a setting is a SCRAM mechanism, its value a credential.

@@ -5,18 +5,27 @@
 //! - `settings`: the table of broker settings for `server.properties` and DescribeConfigs.
 //! - `dynamic_settings`: the table of the settings that clients change. The registry saves it.
 //! - `snapshot`: what requests read of that table, and of the settings of topics.
+//! - `acl_index`, `quota_index`: the ACLs and the quotas in a snapshot.
+//! - `authorizer_config`: the settings of the authorizer.
 
+mod acl_index;
+mod authorizer_config;
 mod broker_config;
 mod dynamic_settings;
 mod group_configs;
+mod quota_index;
 mod settings;
 mod snapshot;
 
+pub(crate) use acl_index::{AclIndex, parse_acl_host};
+pub use authorizer_config::AuthorizerConfig;
+pub(crate) use authorizer_config::STANDARD_AUTHORIZER;
 pub use broker_config::*;
 pub(crate) use dynamic_settings::{DynamicSettings, SettingResource, SettingValues};
 pub use group_configs::{
     BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy, GroupConfig,
 };
 pub(crate) use group_configs::{GroupConfigs, GroupSetting};
+pub(crate) use quota_index::{ClientQuotaEntity, QuotaEntityType, QuotaType};
 pub(crate) use settings::BrokerSetting;
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use milena_storage::{ConfigKey, ConfigType};
 
+use super::authorizer_config::{STANDARD_AUTHORIZER, parse_super_users};
 use super::broker_config::{BrokerConfig, ReplicaSelector, broker_name};
 use super::group_configs::{ConsumerGroupAssignor, ConsumerGroupMigrationPolicy};
 use crate::BrokerError;
@@ -164,6 +165,20 @@ macro_rules! millis {
 }
 
 static SETTINGS: &[BrokerSetting] = &[
+    boolean!(
+        "allow.everyone.if.no.acl.found",
+        authorizer.allow_everyone_if_no_acl_found,
+        "Whether a resource that no ACL matches is open to all clients."
+    ),
+    parsed!(
+        "authorizer.class.name",
+        String,
+        authorizer.enabled,
+        |value: &str| ["", STANDARD_AUTHORIZER].contains(&value).then_some(!value.is_empty()),
+        |enabled: &bool| if *enabled { STANDARD_AUTHORIZER } else { "" }.to_owned(),
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing",
+        "The authorizer that checks ACLs."
+    ),
     boolean!("auto.create.topics.enable", auto_create_topics, "Create topics that clients ask for."),
     boolean!(
         "auto.leader.rebalance.enable",
@@ -325,6 +340,12 @@ static SETTINGS: &[BrokerSetting] = &[
         socket.max_connections_per_ip,
         "Maximum number of connections of each listener from one address."
     ),
+    from_one!(
+        "max.connection.creation.rate",
+        Int,
+        socket.max_connection_creation_rate,
+        "Maximum number of new connections of clients in each second."
+    ),
     from_zero!("node.id", Int, node_id, "The broker's id."),
     from_one!(
         "num.partitions",
@@ -397,6 +418,21 @@ static SETTINGS: &[BrokerSetting] = &[
         socket.queued_max_request_bytes,
         "Memory limit in bytes for all requests that are received but not handled yet."
     ),
+    from_one!(
+        "quota.window.num",
+        Int,
+        socket.quota_window_num,
+        "Number of windows in which rates are measured."
+    ),
+    parsed!(
+        "quota.window.size.seconds",
+        Int,
+        socket.quota_window_size,
+        |value| at_least(value, 1).map(|seconds: u32| Duration::from_secs(seconds.into())),
+        |size: &Duration| size.as_secs().to_string(),
+        "a number of seconds, 1 or more",
+        "Seconds of each window in which rates are measured."
+    ),
     millis!(
         "replica.high.watermark.checkpoint.interval.ms",
         high_watermark_checkpoint_interval,
@@ -422,6 +458,15 @@ static SETTINGS: &[BrokerSetting] = &[
         Int,
         socket.request_max_bytes,
         "Maximum size of a request in bytes."
+    ),
+    parsed!(
+        "super.users",
+        String,
+        authorizer.super_users,
+        parse_super_users,
+        |principals: &Vec<String>| principals.join(";"),
+        "principals such as User:admin, separated by semicolons",
+        "The principals that no ACL restricts."
     ),
 ];
 
@@ -482,6 +527,8 @@ mod tests {
             let before = setting.get(&config);
             let other = match setting.name {
                 "replica.selector.class" => REPLICA_SELECTORS[1].0,
+                "authorizer.class.name" => STANDARD_AUTHORIZER,
+                "super.users" => "User:a;User:CN=b,O=c",
                 "group.consumer.assignors" => "range",
                 "group.consumer.migration.policy" => "upgrade",
                 _ if setting.config_type == ConfigType::Boolean => {

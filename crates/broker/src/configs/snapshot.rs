@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use foldhash::HashMap;
+use milena_security::acl::{PatternType, ResourcePattern, ResourceType};
 use milena_storage::LogConfig;
 
+use super::acl_index::AclIndex;
 use super::dynamic_settings::{DynamicSettings, NO_SETTINGS, SettingResource, SettingValues};
+use super::quota_index::QuotaIndex;
 use crate::cluster_state::ClusterState;
 
 /// The saved settings, with indexes for requests. Immutable.
@@ -17,6 +20,8 @@ pub(crate) struct ConfigSnapshot {
     /// The topics, with their settings.
     pub(crate) cluster: Arc<ClusterState>,
     pub(crate) settings: DynamicSettings,
+    pub(crate) acls: Arc<AclIndex>,
+    pub(crate) quotas: Arc<QuotaIndex>,
     groups: Arc<HashMap<Arc<str>, Arc<SettingValues>>>,
 }
 
@@ -32,6 +37,15 @@ impl ConfigSnapshot {
 
     fn index(&mut self, resource: &SettingResource, values: &SettingValues) {
         match resource {
+            SettingResource::Acl { resource_type, pattern_type, name } => {
+                let pattern = ResourcePattern {
+                    resource_type: ResourceType::from_code(*resource_type),
+                    name: name.clone(),
+                    pattern_type: PatternType::from_code(*pattern_type),
+                };
+                Arc::make_mut(&mut self.acls).replace(&pattern, values);
+            }
+            SettingResource::Quota(entity) => Arc::make_mut(&mut self.quotas).replace(entity, values),
             SettingResource::Group(id) if values.is_empty() => {
                 Arc::make_mut(&mut self.groups).remove(id.as_str());
             }

@@ -18,9 +18,6 @@ pub(super) async fn handle(
     request: AlterPartitionRequest,
 ) -> AlterPartitionResponse {
     let refused = |error_code| AlterPartitionResponse { error_code, ..Default::default() };
-    if let Err(error_code) = context.check_inter_broker() {
-        return refused(error_code);
-    }
     let requested: Vec<(Uuid, Vec<i32>)> = request.topics.iter().map(partition_numbers).collect();
     let changes = request.topics.into_iter().flat_map(changes).collect();
     let controller = &context.node.controller;

@@ -5,8 +5,11 @@
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
-use super::{ALL_GROUP_OPERATIONS, RequestContext, distinct, each};
+use super::{RequestContext, distinct, each};
+use crate::authorizer::{Resource, Rights};
+use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
@@ -14,22 +17,44 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
 pub(super) async fn handle(
     request: ConsumerGroupDescribeRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut answers = Vec::new();
     for group_id in distinct(request.group_ids, String::clone) {
-        answers.push((group_id.clone(), context.node.groups.describe_consumer_group(group_id).await));
+        let answer = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
+            Ok(_) => context.node.groups.describe_consumer_group(group_id.clone()).await,
+            Err(denied) => PendingAnswer::failed(denied.code()),
+        };
+        answers.push((group_id, answer));
     }
+    let principal = context.session.principal.clone();
     Ok(context.reply_later(async move {
         let mut groups = Vec::with_capacity(answers.len());
         for (group_id, answer) in answers {
             let mut group = answer.receive().await.unwrap_or_else(|code| failed_group(group_id, code));
-            if request.include_authorized_operations && group.error_code.is_ok() {
-                group.authorized_operations = ALL_GROUP_OPERATIONS;
+            if topics_of(&group)
+                .any(|name| rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err())
+            {
+                group = failed_group(group.group_id, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+                group.error_message =
+                    Some(format!("{principal} lacks the DESCRIBE permission on a topic of the group."));
             }
+            let is_requested = request.include_authorized_operations && group.error_code.is_ok();
+            group.authorized_operations =
+                rights.authorized_operations(is_requested, Resource::Group(&group.group_id));
             groups.push(group);
         }
         ConsumerGroupDescribeResponse { groups, ..Default::default() }
     }))
+}
+
+/// Returns the names of all topics that a description reveals.
+fn topics_of(group: &DescribedGroup) -> impl Iterator<Item = &String> {
+    group.members.iter().flat_map(|member| {
+        let assigned =
+            member.assignment.topic_partitions.iter().chain(&member.target_assignment.topic_partitions);
+        assigned.map(|topic| &topic.topic_name).chain(&member.subscribed_topic_names)
+    })
 }
 
 fn failed_group(group_id: String, error_code: ErrorCode) -> DescribedGroup {

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::ConsumerHeartbeat;
 use crate::network::{CloseReason, Reply};
 use crate::tasks::random_uuid;
@@ -20,7 +22,19 @@ const OWN_MEMBER_ID_VERSION: i16 = 1;
 pub(super) async fn handle(
     mut request: ConsumerGroupHeartbeatRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
+    let mut topics = request.subscribed_topic_names.iter().flatten();
+    if let Some(denied) =
+        topics.find_map(|name| rights.authorize(AclOperation::Describe, Resource::Topic(name)).err())
+    {
+        let response = ConsumerGroupHeartbeatResponse {
+            error_code: denied.code(),
+            error_message: Some(denied.to_string()),
+            ..Default::default()
+        };
+        return context.reply(response).map(Reply::from);
+    }
     if context.version() < OWN_MEMBER_ID_VERSION && request.member_epoch == 0 && request.member_id.is_empty()
     {
         request.member_id = random_uuid().to_string();
@@ -29,7 +43,7 @@ pub(super) async fn handle(
         request,
         client_id: context.head.client_id.clone().unwrap_or_default(),
         client_host: format!("/{}", context.session.address.ip()),
-        may_describe: Arc::new(|_topic| true),
+        may_describe: Arc::new(move |topic| rights.can_describe_topic(topic)),
     };
     let answer = context.node.groups.consumer_heartbeat(heartbeat).await;
     Ok(context.reply_later(async move { answer.receive().await.unwrap_or_else(coordinator_error) }))

@@ -29,7 +29,6 @@ impl RequestContext {
         &self,
         work: impl FnOnce(&ControlRequestHandler) -> Result<T, ErrorCode> + Send + 'static,
     ) -> Result<T, ErrorCode> {
-        self.check_inter_broker()?;
         let handler = Arc::clone(&self.node.control_requests);
         let done = blocking(move || work(&handler)).await;
         // The task was cancelled: the broker is stopping.

@@ -12,9 +12,6 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: ControlledShutdownRequest,
 ) -> ControlledShutdownResponse {
-    if let Err(error_code) = context.check_inter_broker() {
-        return ControlledShutdownResponse { error_code, ..Default::default() };
-    }
     match context.node.controller.controlled_shutdown(request.broker_id, request.broker_epoch).await {
         Ok(remaining) => ControlledShutdownResponse {
             remaining_partitions: remaining

@@ -1,13 +1,13 @@
 //! CreatePartitions (key 37), versions 0 to 3. Handled by the controller.
 
-use std::collections::BTreeMap;
-
 use milena_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
 };
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each, timeout};
+use super::{RequestContext, distinct, each, error_fields, repeated, repeated_topic, timeout};
+use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::CreatePartitions;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
@@ -15,29 +15,33 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
 pub(super) async fn handle(
     context: &RequestContext,
     request: CreatePartitionsRequest,
+    rights: Rights,
 ) -> CreatePartitionsResponse {
-    let mut times: BTreeMap<String, usize> = BTreeMap::new();
-    for topic in &request.topics {
-        *times.entry(topic.name.clone()).or_default() += 1;
-    }
-    let wanted: Vec<_> =
-        request.topics.into_iter().filter(|topic| times.get(&topic.name) == Some(&1)).map(wanted).collect();
-    let names: Vec<String> = wanted.iter().map(|topic| topic.name.clone()).collect();
-    let wait = timeout(request.timeout_ms);
-    let results = context.node.controller.create_partitions(wanted, request.validate_only, wait).await;
-    let answered = names.into_iter().zip(results).map(|(name, result)| match result {
-        Ok(()) => CreatePartitionsTopicResult { name, ..Default::default() },
-        Err(error) => {
-            CreatePartitionsTopicResult { name, error_code: error.code, error_message: Some(error.message) }
+    let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
+    let check = |CreatePartitionsTopic { name, count, .. }: &CreatePartitionsTopic| {
+        rights.authorize(AclOperation::Alter, Resource::Topic(name))?;
+        if repeated.contains(name) {
+            return Err(repeated_topic(name));
         }
+        let current = context.node.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
+        let added = current.and_then(|current| usize::try_from(*count).ok()?.checked_sub(current));
+        context.record_mutations(added.filter(|_| !request.validate_only).unwrap_or(0))
+    };
+    let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+    for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
+        match check(&topic) {
+            Ok(()) => accepted.push(wanted(topic)),
+            error => rejected.push((topic.name, error)),
+        }
+    }
+    let names = each(&accepted, |topic| topic.name.clone());
+    let wait = timeout(request.timeout_ms);
+    let results = context.node.controller.create_partitions(accepted, request.validate_only, wait).await;
+    let results = names.into_iter().zip(results).chain(rejected).map(|(name, result)| {
+        let (error_code, error_message) = error_fields(&result);
+        CreatePartitionsTopicResult { name, error_code, error_message }
     });
-    let repeated =
-        times.into_iter().filter(|(_, times)| *times > 1).map(|(name, _)| CreatePartitionsTopicResult {
-            error_message: Some(format!("The request names the topic {name} more than once.")),
-            error_code: ErrorCode::INVALID_REQUEST,
-            name,
-        });
-    CreatePartitionsResponse { results: answered.chain(repeated).collect(), ..Default::default() }
+    CreatePartitionsResponse { results: results.collect(), ..Default::default() }
 }
 
 fn wanted(topic: CreatePartitionsTopic) -> CreatePartitions {

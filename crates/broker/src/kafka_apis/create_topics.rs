@@ -2,43 +2,55 @@
 //!
 //! Before the response is sent, each partition has a leader, and all live brokers have the topic in their metadata caches.
 
-use std::collections::BTreeMap;
-
 use milena_protocol::messages::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::describe_configs::topic_configs;
-use super::{RequestContext, each, timeout};
+use super::{RequestContext, distinct, each, repeated, repeated_topic, timeout};
+use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::{ControllerError, CreateTopic, CreatedTopic};
 use crate::tasks::random_uuid;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 7);
 
-pub(super) async fn handle(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let mut times: BTreeMap<String, usize> = BTreeMap::new();
-    for topic in &request.topics {
-        *times.entry(topic.name.clone()).or_default() += 1;
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: CreateTopicsRequest,
+    rights: Rights,
+) -> CreateTopicsResponse {
+    let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
+    let check = |topic: &CreatableTopic| {
+        rights.authorize_creation(&topic.name)?;
+        if repeated.contains(&topic.name) {
+            return Err(repeated_topic(&topic.name));
+        }
+        context.record_mutations(if request.validate_only { 0 } else { new_partitions(context, topic) })
+    };
+    let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+    for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
+        match check(&topic) {
+            Ok(()) => accepted.push(wanted(topic)),
+            Err(error) => rejected.push(refused(topic.name, error)),
+        }
     }
-    let (once, repeated): (Vec<_>, Vec<_>) =
-        request.topics.into_iter().partition(|topic| times.get(&topic.name) == Some(&1));
-    let names: Vec<String> = once.iter().map(|topic| topic.name.clone()).collect();
-    let wanted = once.into_iter().map(wanted).collect();
+    let names = each(&accepted, |topic| topic.name.clone());
     let wait = timeout(request.timeout_ms);
-    let results = context.node.controller.create_topics(wanted, request.validate_only, wait).await;
-    let mut topics: Vec<_> =
-        names.into_iter().zip(results).map(|(name, result)| to_response(context, name, result)).collect();
-    let repeated: BTreeMap<String, CreatableTopic> =
-        repeated.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
-    topics.extend(repeated.into_keys().map(|name| {
-        let error = ControllerError {
-            code: ErrorCode::INVALID_REQUEST,
-            message: format!("The request names the topic {name} more than once."),
-        };
-        refused(name, error)
-    }));
-    CreateTopicsResponse { topics, ..Default::default() }
+    let results = context.node.controller.create_topics(accepted, request.validate_only, wait).await;
+    let answered =
+        names.into_iter().zip(results).map(|(name, result)| to_response(context, &rights, name, result));
+    CreateTopicsResponse { topics: answered.chain(rejected).collect(), ..Default::default() }
+}
+
+fn new_partitions(context: &RequestContext, topic: &CreatableTopic) -> usize {
+    match (topic.assignments.len(), topic.num_partitions) {
+        _ if context.node.metadata_cache.load().topic(&topic.name).is_some() => 0,
+        (0, -1) => context.node.config.num_partitions as usize,
+        (0, count) => count.try_into().unwrap_or(0),
+        (assigned, _) => assigned,
+    }
 }
 
 fn wanted(topic: CreatableTopic) -> CreateTopic {
@@ -54,6 +66,7 @@ fn wanted(topic: CreatableTopic) -> CreateTopic {
 
 fn to_response(
     context: &RequestContext,
+    rights: &Rights,
     name: String,
     result: Result<CreatedTopic, ControllerError>,
 ) -> CreatableTopicResult {
@@ -61,6 +74,15 @@ fn to_response(
         Ok(created) => created,
         Err(error) => return refused(name, error),
     };
+    if !rights.allows(AclOperation::DescribeConfigs, Resource::Topic(&name)) {
+        let topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        return CreatableTopicResult {
+            name,
+            topic_id: created.id,
+            topic_config_error_code,
+            ..Default::default()
+        };
+    }
     let configs = topic_configs(&context.node.config.log, &created.configs).into_iter().map(|config| {
         CreatableTopicConfigs {
             name: config.name.to_owned(),

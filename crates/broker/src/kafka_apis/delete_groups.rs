@@ -5,8 +5,11 @@
 use milena_protocol::messages::delete_groups_response::DeletableGroupResult;
 use milena_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::{RequestContext, each};
+use crate::authorizer::{Resource, Rights};
+use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
@@ -14,10 +17,15 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
 pub(super) async fn handle(
     request: DeleteGroupsRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut answers = Vec::new();
     for group_id in request.groups_names {
-        answers.push((group_id.clone(), context.node.groups.delete(group_id).await));
+        let answer = match rights.authorize(AclOperation::Delete, Resource::Group(&group_id)) {
+            Ok(_) => context.node.groups.delete(group_id.clone()).await,
+            Err(denied) => PendingAnswer::failed(denied.code()),
+        };
+        answers.push((group_id, answer));
     }
     Ok(context.reply_later(async move {
         let mut results = Vec::with_capacity(answers.len());

@@ -14,9 +14,11 @@ use milena_protocol::messages::delete_records_response::{
 };
 use milena_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 use tokio::time::{Instant, timeout_at};
 
 use super::{RequestContext, each, timeout};
+use crate::authorizer::{Authorized, Resource, Rights};
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
@@ -33,15 +35,16 @@ const MAX_WAIT: Duration = Duration::from_mins(5);
 pub(super) async fn handle(
     request: DeleteRecordsRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let deadline = Instant::now() + timeout(request.timeout_ms).min(MAX_WAIT);
     let node = context.node.clone();
-    let (mut response, waiting) = blocking(move || delete_here(&node, request))
+    let (mut response, waiting) = blocking(move || delete_here(&node, request, &rights))
         .await
         .map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
     Ok(Reply::Later(Box::pin(async move {
         wait_for_replication(&mut response, waiting, &context.node, deadline).await;
-        context.reply(&response).map(Some)
+        context.reply(response).map(Some)
     })))
 }
 
@@ -58,10 +61,13 @@ struct DelayedDeleteRecords {
 fn delete_here(
     node: &BrokerContext,
     request: DeleteRecordsRequest,
+    rights: &Rights,
 ) -> (DeleteRecordsResponse, Vec<DelayedDeleteRecords>) {
     let mut waiting = Vec::new();
     let mut topics = Vec::new();
     for (number, topic) in request.topics.into_iter().enumerate() {
+        let name =
+            rights.authorize(AclOperation::Delete, Resource::Topic(&topic.name)).map_err(ErrorCode::from);
         let mut partitions = Vec::new();
         for requested in topic.partitions {
             let mut result = DeleteRecordsPartitionResult {
@@ -69,7 +75,7 @@ fn delete_here(
                 low_watermark: INVALID_LOW_WATERMARK,
                 ..Default::default()
             };
-            match delete(node, &topic.name, requested.partition_index, requested.offset) {
+            match name.and_then(|name| delete(node, name, requested.partition_index, requested.offset)) {
                 Ok((partition, offset)) => waiting.push(DelayedDeleteRecords {
                     topic: number,
                     partition_result: partitions.len(),
@@ -96,11 +102,11 @@ fn delete_here(
 
 fn delete(
     node: &BrokerContext,
-    topic: &str,
+    topic: Authorized<'_>,
     number: i32,
     offset: i64,
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
-    if is_internal_topic(topic) {
+    if is_internal_topic(topic.name()) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let partition = node.partition(topic, number)?;

@@ -7,22 +7,28 @@ use std::collections::BTreeMap;
 
 use milena_protocol::messages::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::{RequestContext, timeout};
-use crate::control_plane::controller::{ControllerError, TopicSelector};
+use crate::authorizer::{Resource, Rights};
+use crate::control_plane::controller::{ControllerError, TopicSelector, refuse};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 6);
 
 /// A topic as in the request: by name or by id.
 type NamedTopic = (Option<String>, Uuid);
 
-pub(super) async fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: DeleteTopicsRequest,
+    rights: Rights,
+) -> DeleteTopicsResponse {
     let by_name = request.topic_names.into_iter().map(|name| (Some(name), Uuid::ZERO));
     let by_either = request.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
     let mut responses = Vec::new();
     let mut wanted = Vec::new();
     for requested in by_name.chain(by_either) {
-        match selector(context, &requested) {
+        match selector(context, &requested).and_then(|selector| admit(context, &rights, selector)) {
             Ok(selector) => wanted.push((requested, selector)),
             Err(error) => responses.push(to_response(requested, Err(error))),
         }
@@ -70,8 +76,30 @@ fn reject_repeated(
     responses.extend(rejected.into_values().map(|requested| to_response(requested, Err(error.clone()))));
 }
 
+/// Checks the client's right to delete the topic, and its quota.
+fn admit(
+    context: &RequestContext,
+    rights: &Rights,
+    selector: TopicSelector,
+) -> Result<TopicSelector, ControllerError> {
+    // The saved state, because the controller may know a topic id that the metadata cache does not have yet.
+    let state = context.node.registry.cluster_state();
+    let name = match &selector {
+        TopicSelector::Name(name) => name,
+        TopicSelector::Id(id) => match state.topic_by_id(*id) {
+            Some((name, _)) if rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_ok() => {
+                name
+            }
+            Some(_) => return refuse(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "Topic authorization failed."),
+            None => return refuse(ErrorCode::UNKNOWN_TOPIC_ID, "This server does not host this topic ID."),
+        },
+    };
+    rights.authorize(AclOperation::Delete, Resource::Topic(name))?;
+    context.record_mutations(state.topics.get(name).map_or(0, |topic| topic.partitions.len()))?;
+    Ok(selector)
+}
+
 fn selector(context: &RequestContext, requested: &NamedTopic) -> Result<TopicSelector, ControllerError> {
-    let refuse = |code, message: &str| Err(ControllerError { code, message: message.to_owned() });
     if !context.node.config.delete_topics {
         return refuse(
             ErrorCode::TOPIC_DELETION_DISABLED,

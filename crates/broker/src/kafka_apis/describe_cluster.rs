@@ -6,7 +6,8 @@
 use milena_protocol::messages::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
 use milena_protocol::{ErrorCode, VersionRange};
 
-use super::{ALL_CLUSTER_OPERATIONS, RequestContext};
+use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
 use crate::metadata_cache::NO_LEADER;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
@@ -14,7 +15,11 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
 const BROKER_ENDPOINTS: i8 = 1;
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
-pub(super) fn handle(context: &RequestContext, request: DescribeClusterRequest) -> DescribeClusterResponse {
+pub(super) fn handle(
+    context: &RequestContext,
+    request: DescribeClusterRequest,
+    rights: Rights,
+) -> DescribeClusterResponse {
     let snapshot = context.node.metadata_cache.load();
     let cluster_id = snapshot.cluster_id().to_owned();
     if request.endpoint_type != BROKER_ENDPOINTS {
@@ -39,10 +44,8 @@ pub(super) fn handle(context: &RequestContext, request: DescribeClusterRequest) 
         cluster_id,
         controller_id: snapshot.controller_id().unwrap_or(NO_LEADER),
         brokers: brokers.collect(),
-        cluster_authorized_operations: match request.include_cluster_authorized_operations {
-            true => ALL_CLUSTER_OPERATIONS,
-            false => i32::MIN,
-        },
+        cluster_authorized_operations: rights
+            .authorized_operations(request.include_cluster_authorized_operations, Resource::Cluster),
         ..Default::default()
     }
 }

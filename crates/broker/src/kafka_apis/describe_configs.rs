@@ -8,9 +8,11 @@ use milena_protocol::messages::describe_configs_response::{
 };
 use milena_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 use milena_storage::{ConfigKey, ConfigType, LogConfig};
 
 use super::{RequestContext, distinct, each};
+use crate::authorizer::{Resource, Rights};
 use crate::configs::{BrokerConfig, BrokerSetting, GroupConfig, GroupSetting, SettingValues, broker_name};
 use crate::control_plane::controller::validate_topic_name;
 
@@ -27,10 +29,18 @@ const STATIC_BROKER_CONFIG: i8 = 4;
 const DEFAULT_CONFIG: i8 = 5;
 const DYNAMIC_GROUP_CONFIG: i8 = 8;
 
-pub(super) fn handle(context: &RequestContext, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(super) fn handle(
+    context: &RequestContext,
+    request: DescribeConfigsRequest,
+    rights: Rights,
+) -> DescribeConfigsResponse {
     let (synonyms, documentation) = (request.include_synonyms, request.include_documentation);
     let describe = |resource: DescribeConfigsResource| {
-        let described = match resource.resource_type {
+        let protected = acl_resource(resource.resource_type, &resource.resource_name);
+        let authorized = rights
+            .authorize(AclOperation::DescribeConfigs, protected)
+            .map_err(|denied| (denied.code(), denied.to_string()));
+        let described = authorized.and_then(|_| match resource.resource_type {
             TOPIC => describe_topic(context, &resource.resource_name),
             BROKER => describe_broker(&context.node.config, &resource.resource_name),
             GROUP => describe_group(context, &resource.resource_name),
@@ -40,7 +50,7 @@ pub(super) fn handle(context: &RequestContext, request: DescribeConfigsRequest) 
                     "Unsupported resource type {other}: use 2 for a topic, 4 for a broker or 32 for a group."
                 ),
             )),
-        };
+        });
         let mut result = DescribeConfigsResult {
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
@@ -66,6 +76,15 @@ pub(super) fn handle(context: &RequestContext, request: DescribeConfigsRequest) 
     DescribeConfigsResponse {
         results: distinct(request.resources, requested).map(describe).collect(),
         ..Default::default()
+    }
+}
+
+/// Returns the resource whose ACLs protect the settings of a `ConfigResource`.
+pub(super) fn acl_resource(resource_type: i8, name: &str) -> Resource<'_> {
+    match resource_type {
+        TOPIC => Resource::Topic(name),
+        GROUP => Resource::Group(name),
+        _ => Resource::Cluster,
     }
 }
 

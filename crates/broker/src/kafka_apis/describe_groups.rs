@@ -5,9 +5,12 @@
 use milena_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use milena_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
-use super::{ALL_GROUP_OPERATIONS, RequestContext, distinct, each};
+use super::{RequestContext, distinct, each};
+use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::GroupDescription;
+use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
@@ -19,18 +22,24 @@ const NOT_FOUND_VERSION: i16 = 6;
 pub(super) async fn handle(
     request: DescribeGroupsRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let authorized_operations =
-        if request.include_authorized_operations { ALL_GROUP_OPERATIONS } else { i32::MIN };
     let fails_for_unknown = context.version() >= NOT_FOUND_VERSION;
     let mut answers = Vec::new();
     for group_id in distinct(request.groups, String::clone) {
-        answers.push((group_id.clone(), context.node.groups.describe(group_id).await));
+        let answer = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
+            Ok(_) => context.node.groups.describe(group_id.clone()).await,
+            Err(denied) => PendingAnswer::failed(denied.code()),
+        };
+        answers.push((group_id, answer));
     }
     Ok(context.reply_later(async move {
         let mut groups = Vec::with_capacity(answers.len());
         for (group_id, answer) in answers {
             let described = described(group_id, answer.receive().await, fails_for_unknown);
+            let is_requested = request.include_authorized_operations && described.error_code.is_ok();
+            let authorized_operations =
+                rights.authorized_operations(is_requested, Resource::Group(&described.group_id));
             groups.push(DescribedGroup { authorized_operations, ..described });
         }
         DescribeGroupsResponse { groups, ..Default::default() }

@@ -9,7 +9,7 @@ use milena_protocol::messages::elect_leaders_response::PartitionResult;
 use milena_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, ReplicaElectionResult};
 use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{RequestContext, each, error_fields};
 use crate::control_plane::controller::ElectionKind;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
@@ -19,13 +19,13 @@ const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
 pub(super) async fn handle(context: &RequestContext, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let refused = |error_code| ElectLeadersResponse { error_code, ..Default::default() };
+    let refused = |error_code| error_response(&request, error_code);
     let kind = match request.election_type {
         PREFERRED => ElectionKind::Preferred,
         UNCLEAN => ElectionKind::Unclean,
         _ => return refused(ErrorCode::INVALID_REQUEST),
     };
-    let partitions = request.topic_partitions.map(|topics| {
+    let partitions = request.topic_partitions.clone().map(|topics| {
         let named = topics.into_iter().flat_map(|topic| {
             let name = topic.topic;
             topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
@@ -38,10 +38,7 @@ pub(super) async fn handle(context: &RequestContext, request: ElectLeadersReques
     };
     let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
     for ((topic, partition_id), answer) in answers {
-        let (error_code, error_message) = match answer {
-            Ok(()) => (ErrorCode::NONE, None),
-            Err(error) => (error.code, Some(error.message)),
-        };
+        let (error_code, error_message) = error_fields(&answer);
         topics.entry(topic).or_default().push(PartitionResult { partition_id, error_code, error_message });
     }
     let replica_election_results = topics
@@ -49,4 +46,18 @@ pub(super) async fn handle(context: &RequestContext, request: ElectLeadersReques
         .map(|(topic, partition_result)| ReplicaElectionResult { topic, partition_result })
         .collect();
     ElectLeadersResponse { replica_election_results, ..Default::default() }
+}
+
+/// Creates the response with the same error for the request and for its partitions.
+pub(super) fn error_response(request: &ElectLeadersRequest, error_code: ErrorCode) -> ElectLeadersResponse {
+    let replica_election_results =
+        each(request.topic_partitions.as_deref().unwrap_or_default(), |topic| ReplicaElectionResult {
+            topic: topic.topic.clone(),
+            partition_result: each(&topic.partitions, |&partition_id| PartitionResult {
+                partition_id,
+                error_code,
+                error_message: None,
+            }),
+        });
+    ElectLeadersResponse { error_code, replica_election_results, ..Default::default() }
 }

@@ -21,12 +21,14 @@ use milena_protocol::messages::fetch_request::ForgottenTopic;
 use milena_protocol::messages::fetch_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionData};
 use milena_protocol::messages::{FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse};
 use milena_protocol::{ErrorCode, Frame, Uuid, VersionRange};
+use milena_security::acl::AclOperation;
 use milena_storage::StorageError;
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
 use super::{RequestContext, each};
-use crate::configs::ReplicaSelector;
+use crate::authorizer::{Authorized, Resource, Rights};
+use crate::configs::{QuotaType, ReplicaSelector};
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
 use crate::replica_manager::fetch_session::{
@@ -54,41 +56,60 @@ const LEADER_HINT_VERSION: i16 = 16;
 
 /// Handles a fetch. The records are read only when all previous responses of the connection are written, so that a connection never has two
 /// responses in memory. Memory for the records comes from `fetch_memory`.
-pub(super) async fn handle(request: FetchRequest, context: RequestContext) -> Result<Reply, CloseReason> {
+pub(super) async fn handle(
+    request: FetchRequest,
+    context: RequestContext,
+    rights: Rights,
+) -> Result<Reply, CloseReason> {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     let deadline = Instant::now() + wait;
-    Ok(Reply::InTurn(Box::pin(answer(request, context, deadline))))
+    Ok(Reply::InTurn(Box::pin(answer(request, context, rights, deadline))))
 }
 
 async fn answer(
     request: FetchRequest,
     context: RequestContext,
+    rights: Rights,
     deadline: Instant,
 ) -> Result<(Frame, Option<MemoryReservation>), CloseReason> {
     let refused = |error_code| {
-        let answer = context.reply(&FetchResponse { error_code, ..Default::default() })?;
+        let answer = context.reply(FetchResponse { error_code, ..Default::default() })?;
         Ok((answer, None))
     };
     let is_client = *context.session.listener != *context.node.config.inter_broker_listener();
-    if is_client && replica_id(&request, &context) >= 0 {
+    if replica_id(&request, &context) >= 0
+        && (is_client || rights.authorize(AclOperation::ClusterAction, Resource::Cluster).is_err())
+    {
         // A follower's fetch offset advances the high watermark, so clients must not fetch as a follower.
         return refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     }
-    let fetch = Arc::new(FetchParams::new(&request, &context));
-    let client = FetchClient { by_id: fetch.by_id, follower: fetch.follower.map(|(id, _)| id) };
+    let fetch = Arc::new(FetchParams::new(&request, &context, rights));
     let sessions = &context.node.fetch_sessions;
+    let owner = sessions.lock().owner(&context.session.principal);
+    let client = FetchClient { by_id: fetch.by_id, follower: fetch.follower.map(|(id, _)| id), owner };
     let begun = FetchContext::begin(sessions, &request, client, fetch.replicas.now(), random_session_id);
     let mut session = match begun {
         Ok(session) => session,
         Err(error_code) => return refused(error_code),
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
+    let throttle_time_ms = context.throttle(QuotaType::Fetch);
+    if throttle_time_ms > 0 {
+        let empty =
+            FetchResponse { throttle_time_ms, session_id: session.finish_throttled(), ..Default::default() };
+        return Ok((context.reply(empty)?, None));
+    }
+    session.partitions.set_rights_version(fetch.rights.version());
     let result = fetch.wait_and_read(&mut session.partitions, deadline).await?;
     let session_id = session.session_id();
     let responses = session.finish(result.reads);
     let mut response = FetchResponse { session_id, responses, ..Default::default() };
     add_leader_hints(&mut response, &context);
-    Ok((context.reply(&response)?, result.reservation))
+    let frame = context.reply(response)?;
+    if let Some(quota) = context.quota(QuotaType::Fetch) {
+        quota.record(frame.len() as f64);
+    }
+    Ok((frame, result.reservation))
 }
 
 fn random_session_id() -> i32 {
@@ -138,6 +159,7 @@ struct FetchParams {
     /// The listener that the request arrived on.
     listener: Arc<str>,
     replicas: Arc<ReplicaManager>,
+    rights: Rights,
 }
 
 /// The result of one read of all partitions that are due.
@@ -166,29 +188,36 @@ impl PartitionReads {
 }
 
 impl FetchParams {
-    fn new(request: &FetchRequest, context: &RequestContext) -> Self {
+    fn new(request: &FetchRequest, context: &RequestContext, rights: Rights) -> Self {
+        // A larger response would be followed by a very long pause.
+        let burst = context.quota(QuotaType::Fetch).map_or(usize::MAX, |quota| quota.burst() as usize);
         let replica_id = replica_id(request, context);
         Self {
             by_id: context.version() >= TOPIC_ID_VERSION,
-            max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_MAX_BYTES),
-            min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
+            max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_MAX_BYTES).min(burst),
+            min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(burst),
             read_committed: request.isolation_level == READ_COMMITTED,
             follower: (replica_id >= 0).then_some((replica_id, request.replica_state.replica_epoch)),
             is_debugging_consumer: replica_id == DEBUGGING_CONSUMER,
             rack: (replica_id < 0 && !request.rack_id.is_empty()).then(|| request.rack_id.clone()),
             node: context.node.clone(),
             listener: context.session.listener.clone(),
+            rights,
             replicas: context.node.replica_manager.clone(),
         }
     }
 
+    fn authorize<'a>(&'a self, topic: &'a str) -> Result<Authorized<'a>, ErrorCode> {
+        Ok(self.rights.authorize(AclOperation::Read, Resource::Topic(topic))?)
+    }
+
     fn find(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         if !self.by_id {
-            return self.node.partition(&topic.name, partition);
+            return self.node.partition(self.authorize(&topic.name)?, partition);
         }
         let snapshot = self.node.metadata_cache.load();
         let name = &snapshot.topic_by_id(topic.id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name;
-        self.node.partition_of(name, topic.id, partition)
+        self.node.partition_of(self.authorize(name)?, topic.id, partition)
     }
 
     /// Ends the idle state of a follower in partitions that it removes from its session.

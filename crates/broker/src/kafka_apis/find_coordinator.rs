@@ -6,8 +6,10 @@
 
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::{RequestContext, auto_create, each};
+use crate::authorizer::{Resource, Rights};
 use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
@@ -18,9 +20,13 @@ const TRANSACTION: i8 = 1;
 pub(super) async fn handle(
     context: &RequestContext,
     request: FindCoordinatorRequest,
+    rights: Rights,
 ) -> FindCoordinatorResponse {
     let has_topic = context.node.metadata_cache.load().topic(OFFSETS_TOPIC).is_some();
-    if request.key_type == GROUP && !has_topic {
+    let keys =
+        if context.version() >= 4 { &request.coordinator_keys } else { std::slice::from_ref(&request.key) };
+    let is_allowed = |key: &String| rights.allows(AclOperation::Describe, Resource::Group(key));
+    if request.key_type == GROUP && !has_topic && keys.iter().any(is_allowed) {
         for (topic, code) in auto_create::create(&context.node, vec![OFFSETS_TOPIC.to_owned()]).await {
             if !code.is_ok() && code != ErrorCode::TOPIC_ALREADY_EXISTS {
                 tracing::warn!(topic, %code, "cannot create the topic for committed offsets");
@@ -29,10 +35,10 @@ pub(super) async fn handle(
     }
     if context.version() >= 4 {
         let keys = request.coordinator_keys.into_iter();
-        let coordinators = keys.map(|key| find(context, key, request.key_type)).collect();
+        let coordinators = keys.map(|key| find(context, &rights, key, request.key_type)).collect();
         return FindCoordinatorResponse { coordinators, ..Default::default() };
     }
-    let found = find(context, request.key, request.key_type);
+    let found = find(context, &rights, request.key, request.key_type);
     FindCoordinatorResponse {
         error_code: found.error_code,
         error_message: found.error_message,
@@ -43,7 +49,7 @@ pub(super) async fn handle(
     }
 }
 
-fn find(context: &RequestContext, key: String, key_type: i8) -> Coordinator {
+fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) -> Coordinator {
     let none = |key, error_code, message: &str| Coordinator {
         key,
         node_id: NO_LEADER,
@@ -52,6 +58,11 @@ fn find(context: &RequestContext, key: String, key_type: i8) -> Coordinator {
         error_message: Some(message.to_owned()),
         ..Default::default()
     };
+    let resource =
+        if key_type == TRANSACTION { Resource::TransactionalId(&key) } else { Resource::Group(&key) };
+    if let Err(denied) = rights.authorize(AclOperation::Describe, resource) {
+        return none(key.clone(), denied.code(), &denied.to_string());
+    }
     match key_type {
         GROUP => {}
         TRANSACTION => {

@@ -1,4 +1,5 @@
 //! IncrementalAlterConfigs (key 44), versions 0 and 1. The controller changes topics; other brokers forward that part of the request.
+//! They authorize it before, with the principal and the address of the client.
 //!
 //! Supported: topics and groups. The settings of a broker cannot change while it runs. To delete one that was never set succeeds, because
 //! `kafka-reassign-partitions --verify` does so with replication throttles. To set one is rejected with INVALID_REQUEST, and so are other
@@ -8,9 +9,11 @@ use milena_protocol::messages::incremental_alter_configs_request::AlterConfigsRe
 use milena_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use milena_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
-use super::describe_configs::{BROKER, GROUP, TOPIC};
-use super::{RequestContext, each, repeated};
+use super::describe_configs::{BROKER, GROUP, TOPIC, acl_resource};
+use super::{RequestContext, each, error_fields, repeated};
+use crate::authorizer::Rights;
 use crate::configs::{DynamicSettings, GroupSetting, SettingResource};
 use crate::control_plane::controller::{ConfigChange, ConfigOp, ControllerError, apply_config_changes};
 
@@ -24,10 +27,15 @@ type AlterResult = Result<(), ControllerError>;
 pub(super) async fn handle(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
+    rights: Rights,
 ) -> IncrementalAlterConfigsResponse {
     let repeated =
         repeated(request.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)));
     let check = |resource: &AlterConfigsResource| {
+        rights.authorize(
+            AclOperation::AlterConfigs,
+            acl_resource(resource.resource_type, &resource.resource_name),
+        )?;
         if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
             let message = format!("The request names {} more than once.", resource.resource_name);
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
@@ -152,10 +160,7 @@ fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, Control
 }
 
 fn to_response(resource: &AlterConfigsResource, result: AlterResult) -> AlterConfigsResourceResponse {
-    let (error_code, error_message) = match result {
-        Ok(()) => (ErrorCode::NONE, None),
-        Err(error) => (error.code, Some(error.message)),
-    };
+    let (error_code, error_message) = error_fields(&result);
     AlterConfigsResourceResponse {
         error_code,
         error_message,

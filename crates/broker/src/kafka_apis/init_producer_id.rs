@@ -5,14 +5,17 @@
 
 use milena_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
 
 pub(super) async fn handle(
     context: &RequestContext,
     request: InitProducerIdRequest,
+    rights: Rights,
 ) -> InitProducerIdResponse {
     let refuse = |error_code| InitProducerIdResponse {
         error_code,
@@ -20,6 +23,14 @@ pub(super) async fn handle(
         producer_epoch: -1,
         ..Default::default()
     };
+    let denied = match &request.transactional_id {
+        Some(id) => rights.authorize(AclOperation::Write, Resource::TransactionalId(id)).err(),
+        None if rights.allows_on_any_topic(AclOperation::Write) => None,
+        None => rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster).err(),
+    };
+    if let Some(denied) = denied {
+        return refuse(denied.code());
+    }
     match request.transactional_id.as_deref() {
         None => {}
         Some("") => return refuse(ErrorCode::INVALID_REQUEST),

@@ -5,19 +5,28 @@
 use milena_protocol::messages::list_groups_response::ListedGroup;
 use milena_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
 
-pub(super) async fn handle(context: &RequestContext, request: ListGroupsRequest) -> ListGroupsResponse {
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: ListGroupsRequest,
+    rights: Rights,
+) -> ListGroupsResponse {
     let wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
-    let (error_code, groups) = match context.node.groups.list().await {
+    let (error_code, mut groups) = match context.node.groups.list().await {
         Ok(groups) => (ErrorCode::NONE, groups),
         Err(code) => (code, Vec::new()),
     };
+    if !rights.allows(AclOperation::Describe, Resource::Cluster) {
+        groups.retain(|group| rights.allows(AclOperation::Describe, Resource::Group(&group.group_id)));
+    }
     let wanted = groups.into_iter().filter(|group| {
         wanted(&request.states_filter, group.state) && wanted(&request.types_filter, group.group_type)
     });

@@ -9,9 +9,11 @@ use milena_protocol::messages::list_offsets_response::{
 };
 use milena_protocol::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 use milena_storage::TimestampAndOffset;
 
 use super::{RequestContext, each};
+use crate::authorizer::{Authorized, Resource, Rights};
 use crate::replica_manager::error_code;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 11);
@@ -32,7 +34,11 @@ const OFFSET_NOT_AVAILABLE_VERSION: i16 = 5;
 const UNKNOWN: i64 = -1;
 
 /// Call it on a blocking thread: the search for a timestamp may read and decompress a batch.
-pub(super) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
+pub(super) fn handle(
+    context: &RequestContext,
+    request: ListOffsetsRequest,
+    rights: Rights,
+) -> ListOffsetsResponse {
     let reader = match request.isolation_level {
         // Replicas and debugging consumers (−2) read up to the log end offset.
         _ if request.replica_id != CONSUMER => Reader::Replica,
@@ -40,8 +46,10 @@ pub(super) fn handle(context: &RequestContext, request: ListOffsetsRequest) -> L
         _ => Reader::Uncommitted,
     };
     let topics = request.topics.into_iter().map(|topic| {
+        let name =
+            rights.authorize(AclOperation::Describe, Resource::Topic(&topic.name)).map_err(ErrorCode::from);
         let answer = |requested: ListOffsetsPartition| {
-            let found = partition_offset(context, &topic.name, &requested, reader);
+            let found = name.and_then(|name| partition_offset(context, name, &requested, reader));
             let (error_code, found) = match found {
                 Ok(found) => (ErrorCode::NONE, found),
                 Err(code) => (code, NOTHING),
@@ -74,7 +82,7 @@ const NOTHING: TimestampAndOffset =
 
 fn partition_offset(
     context: &RequestContext,
-    topic: &str,
+    topic: Authorized<'_>,
     requested: &ListOffsetsPartition,
     client: Reader,
 ) -> Result<TimestampAndOffset, ErrorCode> {

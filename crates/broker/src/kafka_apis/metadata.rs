@@ -3,7 +3,7 @@
 //! - Returns all topics, or topics by name, or by id from version 12. Versions 10 and 11 have the id field, but no Kafka broker supports it
 //!   there.
 //! - Missing topics are created automatically before the response is sent; in Kafka, after it.
-//! - All operations are authorized.
+//! - A client without DESCRIBE cannot find out whether a topic with some name exists.
 //! - The data comes from the metadata cache. The endpoints are those of the listener that the request arrived on.
 //! - Never used: the top-level error code of version 13.
 
@@ -15,9 +15,11 @@ use milena_protocol::messages::metadata_response::{
 };
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::auto_create::create;
-use super::{ALL_CLUSTER_OPERATIONS, ALL_TOPIC_OPERATIONS, RequestContext, each};
+use super::{RequestContext, each};
+use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::validate_topic_name;
 use crate::metadata_cache::{
     MetadataSnapshot, NO_LEADER, OFFSETS_TOPIC, PartitionMetadata, TopicMetadata, is_internal_topic,
@@ -28,10 +30,14 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 13);
 /// Limit for automatically created topics in one request. A name costs the client nothing, but a topic costs the controller work.
 const MAX_AUTO_CREATED: usize = 1_000;
 
-pub(super) async fn handle(context: &RequestContext, request: MetadataRequest) -> MetadataResponse {
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: MetadataRequest,
+    rights: Rights,
+) -> MetadataResponse {
     let create = request.allow_auto_topic_creation && context.node.config.auto_create_topics;
     let refused = match &request.topics {
-        Some(topics) if create => auto_create(context, topics).await,
+        Some(topics) if create => auto_create(context, topics, &rights).await,
         _ => BTreeMap::new(),
     };
     let snapshot = context.node.metadata_cache.snapshot();
@@ -40,6 +46,7 @@ pub(super) async fn handle(context: &RequestContext, request: MetadataRequest) -
         listener: &context.session.listener,
         version: context.version(),
         request: &request,
+        rights: &rights,
     };
     let mut response = view.response();
     for topic in response.topics.iter_mut().filter(|_| !refused.is_empty()) {
@@ -55,6 +62,7 @@ pub(super) async fn handle(context: &RequestContext, request: MetadataRequest) -
 async fn auto_create(
     context: &RequestContext,
     topics: &[MetadataRequestTopic],
+    rights: &Rights,
 ) -> BTreeMap<String, ErrorCode> {
     let missing: BTreeSet<&str> = {
         let snapshot = context.node.metadata_cache.load();
@@ -62,14 +70,24 @@ async fn auto_create(
         // Skip other internal topics: clients may not use them, so do not let the request wait for their creation.
         let is_served = |name: &str| name == OFFSETS_TOPIC || !is_internal_topic(name);
         let creatable = |name: &&str| {
-            snapshot.topic(name).is_none() && validate_topic_name(name).is_ok() && is_served(name)
+            snapshot.topic(name).is_none()
+                && validate_topic_name(name).is_ok()
+                && is_served(name)
+                && rights.can_describe_topic(name)
         };
         names.filter(creatable).take(MAX_AUTO_CREATED).collect()
     };
-    if missing.is_empty() {
-        return BTreeMap::new();
+    let (mut names, mut refused) = (Vec::new(), BTreeMap::new());
+    for name in missing {
+        if let Err(denied) = rights.authorize_creation(name) {
+            refused.insert(name.to_owned(), denied.code());
+        } else if context.record_mutations(context.node.config.num_partitions as usize).is_ok() {
+            names.push(name.to_owned());
+        }
     }
-    let names = missing.into_iter().map(str::to_owned).collect();
+    if names.is_empty() {
+        return refused;
+    }
     let mut answers = create(&context.node, names).await;
     answers.retain(|(name, code)| {
         if code.is_ok() {
@@ -78,7 +96,7 @@ async fn auto_create(
         // Another request has created the topic in the meantime.
         !code.is_ok() && *code != ErrorCode::TOPIC_ALREADY_EXISTS
     });
-    answers.into_iter().collect()
+    answers.into_iter().chain(refused).collect()
 }
 
 /// Answers one request from one snapshot of the metadata cache.
@@ -87,14 +105,14 @@ pub(super) struct MetadataQuery<'a> {
     pub(super) listener: &'a str,
     pub(super) version: i16,
     pub(super) request: &'a MetadataRequest,
+    pub(super) rights: &'a Rights,
 }
 
 impl MetadataQuery<'_> {
     pub(super) fn response(&self) -> MetadataResponse {
-        let cluster_operations = match self.request.include_cluster_authorized_operations {
-            true => ALL_CLUSTER_OPERATIONS,
-            false => i32::MIN,
-        };
+        let cluster_operations = self
+            .rights
+            .authorized_operations(self.request.include_cluster_authorized_operations, Resource::Cluster);
         let controller = self.snapshot.controller_id().filter(|id| self.snapshot.broker(*id).is_some());
         MetadataResponse {
             brokers: self.brokers(),
@@ -130,6 +148,7 @@ impl MetadataQuery<'_> {
             }
             _ => {
                 let mut all: Vec<&Arc<TopicMetadata>> = self.snapshot.topics().collect();
+                all.retain(|topic| self.rights.can_describe_topic(&topic.name));
                 all.sort_by(|a, b| a.name.cmp(&b.name));
                 all.into_iter().map(|topic| self.known(topic)).collect()
             }
@@ -141,14 +160,20 @@ impl MetadataQuery<'_> {
             let name = requested.name.clone().unwrap_or_default();
             return unknown(ErrorCode::INVALID_REQUEST, Some(name), requested.topic_id);
         }
+        let is_denied =
+            |name: &str| self.rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err();
         if !requested.topic_id.is_zero() {
             return match self.snapshot.topic_by_id(requested.topic_id) {
+                Some(topic) if is_denied(&topic.name) => {
+                    unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, None, requested.topic_id)
+                }
                 Some(topic) => self.known(topic),
                 None => unknown(ErrorCode::UNKNOWN_TOPIC_ID, None, requested.topic_id),
             };
         }
         let name = requested.name.clone().unwrap_or_default();
         match self.snapshot.topic(&name) {
+            _ if is_denied(&name) => unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name), Uuid::ZERO),
             Some(topic) => self.known(topic),
             None if validate_topic_name(&name).is_err() => {
                 unknown(ErrorCode::INVALID_TOPIC_EXCEPTION, Some(name), Uuid::ZERO)
@@ -158,10 +183,10 @@ impl MetadataQuery<'_> {
     }
 
     fn known(&self, topic: &TopicMetadata) -> MetadataResponseTopic {
-        let operations = match self.request.include_topic_authorized_operations {
-            true => ALL_TOPIC_OPERATIONS,
-            false => i32::MIN,
-        };
+        let operations = self.rights.authorized_operations(
+            self.request.include_topic_authorized_operations,
+            Resource::Topic(&topic.name),
+        );
         MetadataResponseTopic {
             error_code: ErrorCode::NONE,
             name: Some(topic.name.to_string()),

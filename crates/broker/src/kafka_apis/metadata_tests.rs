@@ -7,6 +7,7 @@ use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataR
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::metadata::MetadataQuery;
+use crate::authorizer::Rights;
 use crate::metadata_cache::{
     BrokerEndpoint, BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, PartitionUpdate,
     TopicUpdate,
@@ -65,7 +66,14 @@ fn ask(
     topics: Option<Vec<MetadataRequestTopic>>,
 ) -> MetadataResponse {
     let request = MetadataRequest { topics, ..Default::default() };
-    MetadataQuery { snapshot: &cache.load(), listener, version, request: &request }.response()
+    MetadataQuery {
+        snapshot: &cache.load(),
+        listener,
+        version,
+        request: &request,
+        rights: &Rights::UNRESTRICTED,
+    }
+    .response()
 }
 
 fn by_name(name: &str) -> MetadataRequestTopic {
@@ -248,16 +256,28 @@ fn topic_ids_are_supported_from_version_12() {
 fn authorized_operations_are_returned_on_request() {
     let cache = cache();
     let mut request = MetadataRequest { topics: None, ..Default::default() };
-    let answer = MetadataQuery { snapshot: &cache.load(), listener: INTERNAL, version: 8, request: &request }
-        .response();
+    let answer = MetadataQuery {
+        snapshot: &cache.load(),
+        listener: INTERNAL,
+        version: 8,
+        request: &request,
+        rights: &Rights::UNRESTRICTED,
+    }
+    .response();
     assert_eq!(
         (answer.cluster_authorized_operations, answer.topics[0].topic_authorized_operations),
         (i32::MIN, i32::MIN)
     );
     request.include_cluster_authorized_operations = true;
     request.include_topic_authorized_operations = true;
-    let answer = MetadataQuery { snapshot: &cache.load(), listener: INTERNAL, version: 8, request: &request }
-        .response();
+    let answer = MetadataQuery {
+        snapshot: &cache.load(),
+        listener: INTERNAL,
+        version: 8,
+        request: &request,
+        rights: &Rights::UNRESTRICTED,
+    }
+    .response();
     assert_eq!(
         (answer.cluster_authorized_operations, answer.topics[0].topic_authorized_operations),
         (8_096, 3_576)

@@ -1,13 +1,16 @@
 //! [`KafkaApis`]: handles the requests of clients and other brokers. Each API has its own file.
 //!
 //! The header of each file lists the supported versions, and what is missing. To add an API, add a file and a row in [`APIS`]. A file
-//! without a row does not compile, because of `deny(dead_code)`.
+//! without a row does not compile, because of `deny(dead_code)`, and neither does a row that does not say who may send the request.
 
-#![deny(dead_code)]
+#![deny(dead_code, unused_variables)]
 #![allow(clippy::needless_pass_by_value, reason = "all rows call `handle` with the request by value")]
 
+mod acls;
+mod alter_client_quotas;
 mod alter_partition;
 mod alter_partition_reassignments;
+mod api_response;
 mod api_row;
 mod api_versions;
 mod auto_create;
@@ -15,11 +18,15 @@ mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod control;
 mod controlled_shutdown;
+mod create_acls;
 mod create_partitions;
 mod create_topics;
+mod delete_acls;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
+mod describe_acls;
+mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
@@ -49,8 +56,11 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+#[cfg(test)]
+mod rights_tests;
 mod stop_replica;
 mod sync_group;
+mod throttling;
 mod update_metadata;
 
 use std::collections::BTreeSet;
@@ -59,26 +69,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, ApiVersionsRequest,
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControlledShutdownRequest,
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
-    DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-    DescribeLogDirsRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaderAndIsrRequest,
-    LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
-    MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest, ProduceRequest, StopReplicaRequest, SyncGroupRequest, UpdateMetadataRequest,
-};
+use milena_protocol::messages::*;
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, Frame, Message, Request, RequestHead, Uuid, decode_request_head,
     encode_response,
 };
+use milena_security::acl::AclOperation;
 
+use self::api_response::ApiResponse;
 use self::api_row::{ApiRow, row};
 use self::large_requests::LargeRequests;
+use crate::authorizer::Resource;
+use crate::configs::{DynamicSettings, QuotaType};
+use crate::control_plane::controller::ControllerError;
 use crate::faults::make_response;
-use crate::network::{CloseReason, ConnectionSession, Reply, RequestHandler};
+use crate::network::{
+    ClientQuota, ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler,
+};
 use crate::node::BrokerContext;
 use crate::tasks::{BoxFuture, blocking};
 
@@ -87,57 +94,65 @@ const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
 /// All supported APIs. ApiVersions returns exactly these.
 static APIS: &[ApiRow] = &[
-    row!(ProduceRequest, produce, replies, produce::error_response),
-    row!(FetchRequest, fetch, replies, fetch::error_response),
-    row!(ListOffsetsRequest, list_offsets, blocking, list_offsets::error_response),
-    row!(MetadataRequest, metadata, waits, metadata::error_response),
-    row!(LeaderAndIsrRequest, leader_and_isr, waits, error_code),
-    row!(StopReplicaRequest, stop_replica, waits, error_code),
-    row!(UpdateMetadataRequest, update_metadata, waits, error_code),
-    row!(ControlledShutdownRequest, controlled_shutdown, waits, error_code),
-    row!(OffsetCommitRequest, offset_commit, replies, offset_commit::error_response),
-    row!(OffsetFetchRequest, offset_fetch, replies, offset_fetch::error_response),
-    row!(FindCoordinatorRequest, find_coordinator, waits, find_coordinator::error_response),
-    row!(JoinGroupRequest, join_group, replies, error_code),
-    row!(HeartbeatRequest, heartbeat, replies, error_code),
-    row!(LeaveGroupRequest, leave_group, replies, error_code),
-    row!(SyncGroupRequest, sync_group, replies, error_code),
-    row!(ConsumerGroupHeartbeatRequest, consumer_group_heartbeat, replies, error_code),
+    row!(ProduceRequest, produce, replies, [rights], produce::error_response),
+    row!(FetchRequest, fetch, replies, [rights], fetch::error_response),
+    row!(ListOffsetsRequest, list_offsets, blocking, [rights], list_offsets::error_response),
+    row!(MetadataRequest, metadata, waits, [rights], metadata::error_response),
+    row!(LeaderAndIsrRequest, leader_and_isr, waits, [brokers], error_code),
+    row!(StopReplicaRequest, stop_replica, waits, [brokers], error_code),
+    row!(UpdateMetadataRequest, update_metadata, waits, [brokers], error_code),
+    row!(ControlledShutdownRequest, controlled_shutdown, waits, [brokers], error_code),
+    row!(OffsetCommitRequest, offset_commit, replies, [Read on group, rights], offset_commit::error_response),
+    row!(OffsetFetchRequest, offset_fetch, replies, [rights], offset_fetch::error_response),
+    row!(FindCoordinatorRequest, find_coordinator, waits, [rights], find_coordinator::error_response),
+    row!(JoinGroupRequest, join_group, replies, [Read on group], error_code),
+    row!(HeartbeatRequest, heartbeat, replies, [Read on group], error_code),
+    row!(LeaveGroupRequest, leave_group, replies, [Read on group], error_code),
+    row!(SyncGroupRequest, sync_group, replies, [Read on group], error_code),
+    row!(ConsumerGroupHeartbeatRequest, consumer_group_heartbeat, replies, [Read on group, rights], error_code),
     row!(
         ConsumerGroupDescribeRequest,
         consumer_group_describe,
         replies,
+        [rights],
         consumer_group_describe::error_response
     ),
-    row!(DescribeGroupsRequest, describe_groups, replies, describe_groups::error_response),
-    row!(ListGroupsRequest, list_groups, waits, error_code),
-    row!(DeleteGroupsRequest, delete_groups, replies, delete_groups::error_response),
-    row!(ApiVersionsRequest, api_versions, inline, error_code),
-    row!(CreateTopicsRequest, create_topics, waits, create_topics::error_response),
-    row!(DeleteTopicsRequest, delete_topics, waits, delete_topics::error_response),
-    row!(DeleteRecordsRequest, delete_records, replies, delete_records::error_response),
-    row!(InitProducerIdRequest, init_producer_id, waits, error_code),
+    row!(DescribeGroupsRequest, describe_groups, replies, [rights], describe_groups::error_response),
+    row!(ListGroupsRequest, list_groups, waits, [rights], error_code),
+    row!(DeleteGroupsRequest, delete_groups, replies, [rights], delete_groups::error_response),
+    row!(ApiVersionsRequest, api_versions, inline, [anyone], error_code),
+    row!(CreateTopicsRequest, create_topics, waits, [rights], create_topics::error_response),
+    row!(DeleteTopicsRequest, delete_topics, waits, [rights], delete_topics::error_response),
+    row!(DeleteRecordsRequest, delete_records, replies, [rights], delete_records::error_response),
+    row!(InitProducerIdRequest, init_producer_id, waits, [rights], error_code),
     row!(
         OffsetForLeaderEpochRequest,
         offset_for_leader_epoch,
         inline,
+        [rights],
         offset_for_leader_epoch::error_response
     ),
-    row!(DescribeConfigsRequest, describe_configs, blocking, describe_configs::error_response),
-    row!(DescribeLogDirsRequest, describe_log_dirs, blocking, error_code),
-    row!(CreatePartitionsRequest, create_partitions, waits, create_partitions::error_response),
-    row!(ElectLeadersRequest, elect_leaders, waits, error_code),
+    row!(DescribeAclsRequest, describe_acls, blocking, [Describe on cluster], error_code),
+    row!(CreateAclsRequest, create_acls, waits, [Alter on cluster], create_acls::error_response),
+    row!(DeleteAclsRequest, delete_acls, waits, [Alter on cluster], delete_acls::error_response),
+    row!(DescribeConfigsRequest, describe_configs, blocking, [rights], describe_configs::error_response),
+    row!(DescribeLogDirsRequest, describe_log_dirs, blocking, [Describe on cluster], error_code),
+    row!(CreatePartitionsRequest, create_partitions, waits, [rights], create_partitions::error_response),
+    row!(ElectLeadersRequest, elect_leaders, waits, [Alter on cluster], elect_leaders::error_response),
     row!(
         IncrementalAlterConfigsRequest,
         incremental_alter_configs,
         waits,
+        [rights],
         incremental_alter_configs::error_response
     ),
-    row!(AlterPartitionReassignmentsRequest, alter_partition_reassignments, waits, error_code),
-    row!(ListPartitionReassignmentsRequest, list_partition_reassignments, waits, error_code),
-    row!(AlterPartitionRequest, alter_partition, waits, error_code),
-    row!(DescribeClusterRequest, describe_cluster, inline, error_code),
-    row!(OffsetDeleteRequest, offset_delete, replies, error_code),
+    row!(AlterPartitionReassignmentsRequest, alter_partition_reassignments, waits, [Alter on cluster], error_code),
+    row!(ListPartitionReassignmentsRequest, list_partition_reassignments, waits, [Describe on cluster], error_code),
+    row!(DescribeClientQuotasRequest, describe_client_quotas, blocking, [DescribeConfigs on cluster], error_code),
+    row!(AlterClientQuotasRequest, alter_client_quotas, waits, [AlterConfigs on cluster], alter_client_quotas::error_response),
+    row!(AlterPartitionRequest, alter_partition, waits, [brokers], error_code),
+    row!(DescribeClusterRequest, describe_cluster, inline, [rights], error_code),
+    row!(OffsetDeleteRequest, offset_delete, replies, [Delete on group, rights], error_code),
 ];
 
 /// The row of an API; `None` if it is not supported.
@@ -167,6 +182,7 @@ impl KafkaApis {
         session: Arc<ConnectionSession>,
         frame: Bytes,
     ) -> Result<(&'static ApiRow, RequestContext, Decoder), CloseReason> {
+        let request_bytes = frame.len();
         let mut decoder = Decoder::new(frame);
         let head = decode_request_head(&mut decoder)
             .map_err(|error| CloseReason(format!("invalid request header: {error}")))?;
@@ -181,7 +197,11 @@ impl KafkaApis {
             )));
         }
         let (node, large_requests) = (self.node.clone(), self.large_requests.clone());
-        Ok((row, RequestContext { node, session, api: row.api, head, large_requests }, decoder))
+        Ok((
+            row,
+            RequestContext { node, session, api: row.api, head, request_bytes, large_requests },
+            decoder,
+        ))
     }
 
     /// Whether a small request may have a response so large that creating it would occupy a runtime thread for too long. A client can send
@@ -191,7 +211,8 @@ impl KafkaApis {
             ApiKey::OffsetFetch
             | ApiKey::DescribeGroups
             | ApiKey::ConsumerGroupDescribe
-            | ApiKey::ListGroups => true,
+            | ApiKey::ListGroups
+            | ApiKey::DeleteAcls => true,
             ApiKey::Metadata => {
                 let snapshot = self.node.metadata_cache.load();
                 let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());
@@ -205,6 +226,10 @@ impl KafkaApis {
 }
 
 impl RequestHandler for KafkaApis {
+    fn client_quotas(&self) -> Option<&Arc<ClientQuotaManager>> {
+        Some(&self.node.quotas)
+    }
+
     fn handle(
         &self,
         session: Arc<ConnectionSession>,
@@ -222,10 +247,14 @@ impl RequestHandler for KafkaApis {
             && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
         let client_id = context.head.client_id.as_deref();
         let intercepted = self.node.faults.intercepts.intercept(self.node.config.node_id, row.api, client_id);
-        let serving = match intercepted {
+        let time_quota = context.quota(QuotaType::Request);
+        let mut serving = match intercepted {
             None => (row.serve)(context, body),
             Some(intercepted) => Box::pin(intercepted::serve(intercepted, row, context, body)),
         };
+        if let Some(quota) = time_quota {
+            serving = Box::pin(throttling::serve_timed(quota, serving));
+        }
         if is_large { Box::pin(self.large_requests.clone().serve(serving)) } else { serving }
     }
 }
@@ -236,6 +265,7 @@ struct RequestContext {
     session: Arc<ConnectionSession>,
     api: ApiKey,
     head: RequestHead,
+    request_bytes: usize,
     large_requests: LargeRequests,
 }
 
@@ -250,8 +280,12 @@ impl RequestContext {
     }
 
     /// Encodes the response in the version of the request. All responses except injected ones are created here.
-    fn reply<M: Message>(&self, response: &M) -> Result<Frame, CloseReason> {
-        self.reply_in(self.version(), response)
+    fn reply(&self, mut response: impl ApiResponse) -> Result<Frame, CloseReason> {
+        if let Some(time) = response.throttle_time_ms() {
+            *time = self.throttle_response().max(*time);
+        }
+        response.fit_to(self.version());
+        self.reply_in(self.version(), &response)
     }
 
     /// Like [`reply`](Self::reply), in another version.
@@ -264,11 +298,25 @@ impl RequestContext {
 
     /// Sends the reply when `response` is ready. All changes of the request must be queued before this call,
     /// to keep the order of the connection.
-    fn reply_later<M: Message>(self, response: impl Future<Output = M> + Send + 'static) -> Reply {
+    fn reply_later<M: ApiResponse>(self, response: impl Future<Output = M> + Send + 'static) -> Reply {
         Reply::Later(Box::pin(async move {
             let response = response.await;
-            self.reply(&response).map(Some)
+            self.reply(response).map(Some)
         }))
+    }
+
+    /// Saves the valid parts of a request in one transaction. If that fails, all of them get the error.
+    async fn save_valid<T: Clone + Send + 'static>(
+        &self,
+        parts: Vec<Result<T, ControllerError>>,
+        apply: fn(&mut DynamicSettings, &T),
+    ) -> Vec<Result<T, ControllerError>> {
+        let valid: Vec<T> = parts.iter().flatten().cloned().collect();
+        let alter = move |settings: &mut DynamicSettings| valid.iter().for_each(|part| apply(settings, part));
+        match self.node.controller.alter_settings(alter).await {
+            Ok(()) => parts,
+            Err(error) => parts.into_iter().map(|part| part.and(Err(error.clone()))).collect(),
+        }
     }
 
     /// The topic with this id, for versions that identify topics by id.
@@ -290,6 +338,22 @@ fn distinct<T, K: Ord>(asked: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<It
     asked.into_iter().filter(move |asked| seen.insert(key(asked)))
 }
 
+/// Returns the error code and the error message of a response.
+fn error_fields<T>(result: &Result<T, ControllerError>) -> (ErrorCode, Option<String>) {
+    match result {
+        Ok(_) => (ErrorCode::NONE, None),
+        Err(error) => (error.code, Some(error.message.clone())),
+    }
+}
+
+/// Returns the error for a topic that a request names more than once.
+fn repeated_topic(name: &str) -> ControllerError {
+    ControllerError {
+        code: ErrorCode::INVALID_REQUEST,
+        message: format!("The request names the topic {name} more than once."),
+    }
+}
+
 /// Returns the keys that occur more than once.
 fn repeated<K: Ord + Copy>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
     let mut seen = BTreeSet::new();
@@ -300,14 +364,3 @@ fn repeated<K: Ord + Copy>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
 fn timeout(timeout_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
-
-/// All operations on a topic, as a bit field (`AclEntry.supportedOperations`): READ, WRITE, CREATE, DELETE, ALTER,
-/// DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS. Without an authorizer all operations are allowed.
-const ALL_TOPIC_OPERATIONS: i32 = 1 << 3 | 1 << 4 | 1 << 5 | 1 << 6 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
-
-/// All operations on a group: READ, DELETE, DESCRIBE.
-const ALL_GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8;
-
-/// All operations on the cluster: CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS,
-/// IDEMPOTENT_WRITE.
-const ALL_CLUSTER_OPERATIONS: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 9 | 1 << 10 | 1 << 11 | 1 << 12;

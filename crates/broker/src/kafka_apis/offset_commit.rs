@@ -12,8 +12,10 @@ use milena_protocol::messages::offset_commit_response::{
 };
 use milena_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetCommitValue};
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::{RequestContext, each};
+use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
 use crate::metadata_cache::TopicMetadata;
 use crate::network::{CloseReason, Reply};
@@ -28,6 +30,7 @@ const MEMBER_EPOCH_VERSION: i16 = 9;
 pub(super) async fn handle(
     request: OffsetCommitRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
     let now_ms = context.node.clock.now_ms();
@@ -35,7 +38,7 @@ pub(super) async fn handle(
     let mut accepted = Vec::new();
     let mut topics = Vec::new();
     for topic in request.topics {
-        let known = known_topic(&context, &topic);
+        let known = known_topic(&context, &rights, &topic);
         let partitions = topic.partitions.into_iter().map(|partition| {
             let number = partition.partition_index;
             let metadata = partition.committed_metadata.unwrap_or_default();
@@ -96,15 +99,16 @@ fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
 
 fn known_topic(
     context: &RequestContext,
+    rights: &Rights,
     topic: &OffsetCommitRequestTopic,
 ) -> Result<Arc<TopicMetadata>, ErrorCode> {
     let snapshot = context.node.metadata_cache.load();
-    match context.version() {
-        TOPIC_ID_VERSION.. => {
-            snapshot.topic_by_id(topic.topic_id).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_ID)
-        }
-        _ => snapshot.topic(&topic.name).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-    }
+    let name: &str = match context.version() {
+        TOPIC_ID_VERSION.. => &snapshot.topic_by_id(topic.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name,
+        _ => &topic.name,
+    };
+    rights.authorize(AclOperation::Read, Resource::Topic(name))?;
+    snapshot.topic(name).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
 /// The answer to a request that fails as a whole.

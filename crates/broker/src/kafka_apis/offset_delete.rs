@@ -2,12 +2,16 @@
 //!
 //! Served: everything.
 
+use std::collections::BTreeSet;
+
 use milena_protocol::messages::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
 use crate::network::{CloseReason, Reply};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
@@ -15,6 +19,7 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
 pub(super) async fn handle(
     request: OffsetDeleteRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let snapshot = context.node.metadata_cache.snapshot();
     let asked: Vec<(String, Vec<i32>)> = request
@@ -22,7 +27,10 @@ pub(super) async fn handle(
         .into_iter()
         .map(|topic| (topic.name, topic.partitions.into_iter().map(|asked| asked.partition_index).collect()))
         .collect();
-    let answer = context.node.groups.delete_offsets(request.group_id, asked.clone()).await;
+    let is_denied = |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
+    let denied: BTreeSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
+    let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
+    let answer = context.node.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {
         let allowed = match answer.receive().await {
             Ok(allowed) => allowed,
@@ -34,7 +42,9 @@ pub(super) async fn handle(
             let outcome = allowed.get(&name).copied().unwrap_or(ErrorCode::NONE);
             let partitions = partitions.into_iter().map(|partition_index| OffsetDeleteResponsePartition {
                 partition_index,
-                error_code: if exists(partition_index) {
+                error_code: if denied.contains(&name) {
+                    ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                } else if exists(partition_index) {
                     outcome
                 } else {
                     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

@@ -12,8 +12,10 @@ use milena_protocol::messages::offset_fetch_response::{
 };
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::{RequestContext, distinct, each};
+use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::GroupOffsets;
 use crate::coordinator::runtime::PendingAnswer;
 use crate::metadata_cache::MetadataSnapshot;
@@ -29,7 +31,7 @@ const TOPIC_ID_VERSION: i16 = 10;
 /// A topic, with the partitions whose offsets the client requests.
 #[derive(Clone)]
 struct RequestedTopic {
-    /// The topic's name; an error if the request has a topic id that the broker does not know.
+    /// The topic's name; an error for an unknown topic id, or if the client may not see the topic.
     topic: Result<String, ErrorCode>,
     /// The name in the request. Empty if the client uses topic ids.
     name: String,
@@ -47,6 +49,7 @@ struct GroupFetch {
 pub(super) async fn handle(
     request: OffsetFetchRequest,
     context: RequestContext,
+    rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
     let snapshot = context.node.metadata_cache.snapshot();
@@ -60,7 +63,7 @@ pub(super) async fn handle(
                 .filter(|(id, epoch)| !id.is_empty() || *epoch >= 0);
             fetches.push((
                 group.group_id.clone(),
-                start_fetch(&context, group.group_id, member, requested).await,
+                start_fetch(&context, &rights, group.group_id, member, requested).await,
             ));
         }
         return Ok(context.reply_later(async move {
@@ -68,7 +71,7 @@ pub(super) async fn handle(
             for (group_id, fetch) in fetches {
                 let (error_code, topics) = match fetch.answer.receive().await {
                     Ok(offsets) => {
-                        (ErrorCode::NONE, committed(&snapshot, version, fetch.requested, &offsets))
+                        (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
                     }
                     Err(code) => (code, Vec::new()),
                 };
@@ -84,10 +87,12 @@ pub(super) async fn handle(
         partitions: topic.partition_indexes,
     };
     let requested = request.topics.map(|topics| topics.into_iter().map(requested).collect());
-    let fetch = start_fetch(&context, request.group_id, None, requested).await;
+    let fetch = start_fetch(&context, &rights, request.group_id, None, requested).await;
     Ok(context.reply_later(async move {
         let (error_code, topics) = match fetch.answer.receive().await {
-            Ok(offsets) => (ErrorCode::NONE, committed(&snapshot, version, fetch.requested, &offsets)),
+            Ok(offsets) => {
+                (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
+            }
             Err(code) if version < GROUP_ERROR_VERSION => {
                 (ErrorCode::NONE, all_failed(fetch.requested.unwrap_or_default(), code))
             }
@@ -132,10 +137,21 @@ fn requested_topic(context: &RequestContext, topic: OffsetFetchRequestTopics) ->
 
 async fn start_fetch(
     context: &RequestContext,
+    rights: &Rights,
     group_id: String,
     member: Option<(String, i32)>,
-    requested: Option<Vec<RequestedTopic>>,
+    mut requested: Option<Vec<RequestedTopic>>,
 ) -> GroupFetch {
+    if let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
+        return GroupFetch { requested, answer: PendingAnswer::failed(denied.code()) };
+    }
+    for RequestedTopic { topic, .. } in requested.iter_mut().flatten() {
+        if let Ok(name) = topic
+            && let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Topic(name))
+        {
+            *topic = Err(denied.code());
+        }
+    }
     let topics = requested.as_ref().map(|requested| {
         let known = requested
             .iter()
@@ -148,11 +164,12 @@ async fn start_fetch(
 /// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are left out.
 fn committed(
     snapshot: &MetadataSnapshot,
+    rights: &Rights,
     version: i16,
     requested: Option<Vec<RequestedTopic>>,
     offsets: &GroupOffsets,
 ) -> Vec<OffsetFetchResponseTopics> {
-    let requested = requested.unwrap_or_else(|| all(snapshot, version, offsets));
+    let requested = requested.unwrap_or_else(|| all(snapshot, rights, version, offsets));
     let mut answered = BTreeSet::new();
     let topics = requested.into_iter().map(|requested| {
         let found = |partition| match &requested.topic {
@@ -169,8 +186,14 @@ fn committed(
 
 /// Returns all partitions with committed offsets. From version 10, it leaves out deleted topics, because they
 /// have no id.
-fn all(snapshot: &MetadataSnapshot, version: i16, offsets: &GroupOffsets) -> Vec<RequestedTopic> {
-    let requested = offsets.iter().map(|(topic, partitions)| RequestedTopic {
+fn all(
+    snapshot: &MetadataSnapshot,
+    rights: &Rights,
+    version: i16,
+    offsets: &GroupOffsets,
+) -> Vec<RequestedTopic> {
+    let visible = offsets.iter().filter(|(topic, _)| rights.can_describe_topic(topic));
+    let requested = visible.map(|(topic, partitions)| RequestedTopic {
         topic: Ok(topic.clone()),
         name: topic.clone(),
         topic_id: snapshot.topic(topic).map_or(Uuid::ZERO, |topic| topic.id),

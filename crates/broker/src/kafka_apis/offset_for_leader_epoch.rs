@@ -8,25 +8,34 @@ use milena_protocol::messages::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
 };
 use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
 use super::{RequestContext, each};
+use crate::authorizer::{Authorized, Resource, Rights};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 4);
 
 pub(super) fn handle(
     context: &RequestContext,
     request: OffsetForLeaderEpochRequest,
+    rights: Rights,
 ) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.into_iter().map(|topic| {
+        let name =
+            rights.authorize(AclOperation::Describe, Resource::Topic(&topic.topic)).map_err(ErrorCode::from);
         let partitions =
-            topic.partitions.iter().map(|requested| epoch_end(context, &topic.topic, requested)).collect();
+            topic.partitions.iter().map(|requested| epoch_end(context, name, requested)).collect();
         OffsetForLeaderTopicResult { topic: topic.topic, partitions }
     });
     OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() }
 }
 
-fn epoch_end(context: &RequestContext, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let partition = context.node.partition(topic, requested.partition);
+fn epoch_end(
+    context: &RequestContext,
+    topic: Result<Authorized<'_>, ErrorCode>,
+    requested: &OffsetForLeaderPartition,
+) -> EpochEndOffset {
+    let partition = topic.and_then(|topic| context.node.partition(topic, requested.partition));
     let found = partition.and_then(|partition| {
         partition.check_leader(requested.current_leader_epoch)?;
         Ok(partition.end_offset_for_epoch(requested.leader_epoch))

@@ -21,11 +21,14 @@ use milena_protocol::messages::produce_response::{
 use milena_protocol::messages::{ProduceRequest, ProduceResponse, TopicProduceData};
 use milena_protocol::records::{BatchHeader, Compression};
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_security::acl::AclOperation;
 use milena_storage::AppendOrigin;
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
 use super::{RequestContext, each};
+use crate::authorizer::{Authorized, Resource, Rights};
+use crate::configs::QuotaType;
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
@@ -48,33 +51,46 @@ const LARGE_REQUEST_PARTITIONS: usize = 1_000;
 /// Upper limit for `timeout_ms`. Clients use 30 s; a request with weeks must not occupy the broker for that long.
 const MAX_WAIT: Duration = Duration::from_mins(5);
 
-pub(super) async fn handle(request: ProduceRequest, context: RequestContext) -> Result<Reply, CloseReason> {
+pub(super) async fn handle(
+    request: ProduceRequest,
+    context: RequestContext,
+    rights: Rights,
+) -> Result<Reply, CloseReason> {
     let partitions: usize = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
     if partitions > LARGE_REQUEST_PARTITIONS {
         let large_requests = context.large_requests.clone();
-        return large_requests.serve(Box::pin(append(request, context))).await;
+        return large_requests.serve(Box::pin(append(request, context, rights))).await;
     }
-    append(request, context).await
+    append(request, context, rights).await
 }
 
-async fn append(request: ProduceRequest, context: RequestContext) -> Result<Reply, CloseReason> {
+async fn append(
+    request: ProduceRequest,
+    context: RequestContext,
+    rights: Rights,
+) -> Result<Reply, CloseReason> {
     let acks = request.acks;
     let version = context.version();
     let wait = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).min(MAX_WAIT);
+    if let Some(quota) = context.quota(QuotaType::Produce) {
+        quota.record(context.request_bytes as f64);
+    }
+    // The response may come much later, or never.
+    context.throttle_response();
     let appender = RequestAppender { node: context.node.clone(), version, request, waiting: Vec::new() };
-    let (mut response, waiting) = appender.append_all().await;
+    let (mut response, waiting) = appender.append_all(&rights).await;
     if acks == NO_ACKS {
         return reply_without_acks(&response);
     }
     if waiting.is_empty() {
         add_leader_hints(&mut response, &context);
-        return context.reply(&response).map(Reply::from);
+        return context.reply(response).map(Reply::from);
     }
     let deadline = Instant::now() + wait;
     Ok(Reply::Later(Box::pin(async move {
         wait_for_replication(&mut response, waiting, &context, deadline).await;
         add_leader_hints(&mut response, &context);
-        context.reply(&response).map(Some)
+        context.reply(response).map(Some)
     })))
 }
 
@@ -173,7 +189,7 @@ fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> 
     }
 }
 
-/// RequestAppender the records of one request, partition by partition.
+/// Appends the records of one request, partition by partition.
 struct RequestAppender {
     node: Arc<BrokerContext>,
     version: i16,
@@ -182,22 +198,29 @@ struct RequestAppender {
 }
 
 impl RequestAppender {
-    async fn append_all(mut self) -> (ProduceResponse, Vec<DelayedProduce>) {
+    async fn append_all(mut self, rights: &Rights) -> (ProduceResponse, Vec<DelayedProduce>) {
         let topics = std::mem::take(&mut self.request.topic_data);
         let mut responses = Vec::with_capacity(topics.len());
         for (number, topic) in topics.into_iter().enumerate() {
-            responses.push(self.append_topic(number, topic).await);
+            responses.push(self.append_topic(number, topic, rights).await);
         }
         (ProduceResponse { responses, ..Default::default() }, self.waiting)
     }
 
-    async fn append_topic(&mut self, number: usize, topic: TopicProduceData) -> TopicProduceResponse {
+    async fn append_topic(
+        &mut self,
+        number: usize,
+        topic: TopicProduceData,
+        rights: &Rights,
+    ) -> TopicProduceResponse {
         let name = self.topic_name(&topic);
+        let name =
+            name.as_deref().map_err(|code| (*code).into()).and_then(|name| self.authorize(rights, name));
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in topic.partition_data {
             let result = match &name {
-                Ok(name) => self.append_partition(name, topic.topic_id, data.index, data.records).await,
-                Err(code) => Err((*code).into()),
+                Ok(name) => self.append_partition(*name, topic.topic_id, data.index, data.records).await,
+                Err(rejection) => Err(rejection.clone()),
             };
             partition_responses.push(to_response(data.index, result.as_ref().map(|(_, appended)| appended)));
             match result {
@@ -218,6 +241,17 @@ impl RequestAppender {
         TopicProduceResponse { name: topic.name, topic_id: topic.topic_id, partition_responses }
     }
 
+    fn authorize<'a>(&self, rights: &'a Rights, topic: &'a str) -> Result<Authorized<'a>, AppendRejection> {
+        if let Some(id) = &self.request.transactional_id {
+            rights.authorize(AclOperation::Write, Resource::TransactionalId(id)).map_err(ErrorCode::from)?;
+        }
+        rights.authorize(AclOperation::Write, Resource::Topic(topic)).map_err(|denied| {
+            // The message has the name of the topic, which a client must not learn from its id.
+            let knows_name = self.version < TOPIC_ID_VERSION || rights.can_describe_topic(topic);
+            AppendRejection { code: denied.code(), message: knows_name.then(|| denied.to_string()) }
+        })
+    }
+
     fn topic_name(&self, topic: &TopicProduceData) -> Result<Arc<str>, ErrorCode> {
         if self.version < TOPIC_ID_VERSION {
             return Ok(topic.name.as_str().into());
@@ -231,7 +265,7 @@ impl RequestAppender {
 
     async fn append_partition(
         &self,
-        topic: &str,
+        topic: Authorized<'_>,
         topic_id: Uuid,
         index: i32,
         records: Option<Bytes>,
@@ -239,7 +273,7 @@ impl RequestAppender {
         if ![NO_ACKS, LEADER_ACKS, ALL_ACKS].contains(&self.request.acks) {
             return Err(ErrorCode::INVALID_REQUIRED_ACKS.into());
         }
-        if is_internal_topic(topic) {
+        if is_internal_topic(topic.name()) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
         let records = records.unwrap_or_default();

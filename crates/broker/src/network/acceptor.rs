@@ -110,9 +110,15 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
         tokio::select! {
             accepted = listener.socket.accept() => match accepted {
                 Ok((stream, address)) => {
+                    let admitted = tokio::select! {
+                        admitted = shared.admit(&name, address, listener.is_for_clients) => admitted,
+                        () = stopped(&mut stopping) => break,
+                    };
+                    let Some(delay) = admitted else { continue };
                     let anonymous = ConnectionSession::anonymous(address, name.clone());
                     let session = Arc::new(ConnectionSession { is_broker: !listener.is_for_clients, ..anonymous });
-                    admit(&shared, &mut connections, stream, session);
+                    session.mute.extend(delay);
+                    spawn_connection(&shared, &mut connections, stream, session);
                 }
                 Err(error) => {
                     tracing::warn!(listener = %name, %error, "cannot accept connections");
@@ -127,17 +133,12 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
     while connections.join_next().await.is_some() {}
 }
 
-fn admit(
+fn spawn_connection(
     shared: &Arc<ListenerContext>,
     connections: &mut JoinSet<()>,
     stream: FaultyStream,
     session: Arc<ConnectionSession>,
 ) {
-    match shared.quotas.evict_if_full(session.address) {
-        Ok(None) => {}
-        Ok(Some(evicted)) => shared.log.closed(&session.listener, evicted.address, &evicted.reason),
-        Err(reason) => return shared.log.closed(&session.listener, session.address, &reason),
-    }
     // Send small responses at once, without Nagle's algorithm.
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(peer = %session.address, %error, "cannot set TCP_NODELAY");

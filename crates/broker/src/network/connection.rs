@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use milena_protocol::{Frame, FrameReader};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::connection_quotas::ConnectionSlot;
 use super::{Answer, CloseReason, ConnectionSession, ListenerContext, Reply, stopped};
@@ -128,8 +128,10 @@ impl Connection<'_> {
         // When the last large request was complete. The buffer still has its size.
         let mut large_request_at: Option<Instant> = None;
         loop {
-            while let Some(frame) =
-                frames.next_frame(&mut buffer).map_err(|error| CloseReason(error.to_string()))?
+            // A large request that has its memory is not delayed: other connections may wait for that memory.
+            while (request_memory.is_some() || self.wait_while_muted().await)
+                && let Some(frame) =
+                    frames.next_frame(&mut buffer).map_err(|error| CloseReason(error.to_string()))?
             {
                 if !self.slot.count_request() {
                     return Ok(());
@@ -170,6 +172,16 @@ impl Connection<'_> {
                 }
             }
         }
+    }
+
+    /// Waits until the client is no longer throttled. Returns false if the broker stops before.
+    async fn wait_while_muted(&self) -> bool {
+        while let Some(until) = self.session.mute.ends_at() {
+            if timeout_at(until, stopped(&mut self.shared.stopping.clone())).await.is_ok() {
+                return false;
+            }
+        }
+        true
     }
 
     /// Reserves the memory for a large request. The memory shared with other connections comes last, so that the request holds it only

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::configs::SocketConfig;
 
@@ -21,12 +22,13 @@ const EVICTED: usize = 1 << (usize::BITS - 1);
 /// Limits the connections of a listener (Kafka: `ConnectionQuotas`).
 ///
 /// In Kafka, new connections wait at the limit, so idle clients can block all others. Here a new connection replaces the one that has been
-/// idle longest.
+/// idle longest, and waits only if none is idle.
 #[derive(Debug)]
 pub(super) struct ConnectionQuotas {
     max_connections: usize,
     max_connections_per_ip: usize,
     connections: Mutex<Connections>,
+    closed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -74,31 +76,35 @@ impl ConnectionQuotas {
             max_connections: config.max_connections,
             max_connections_per_ip: config.max_connections_per_ip,
             connections: Mutex::default(),
+            closed: Notify::new(),
         }
     }
 
-    /// Closes an idle connection if a new one from `address` would exceed a limit. Returns the closed one.
-    ///
-    /// # Errors
-    /// If the limit is reached and no connection is idle.
-    pub(super) fn evict_if_full(&self, address: SocketAddr) -> Result<Option<Evicted>, String> {
-        let mut connections = self.connections.lock();
-        let ip = address.ip().to_canonical();
-        let (limit, name, of_ip) = if connections.count(Some(ip)) >= self.max_connections_per_ip {
-            (self.max_connections_per_ip, "max.connections.per.ip", Some(ip))
-        } else if connections.count(None) >= self.max_connections {
-            (self.max_connections, "max.connections", None)
-        } else {
-            return Ok(None);
-        };
-        match connections.evict_idle(of_ip) {
-            Some((address, idle)) => {
-                let reason =
-                    format!("idle for {idle:?}, and {name}={limit} is reached: a new connection replaces it");
-                Ok(Some(Evicted { address, reason }))
-            }
-            None => Err(format!("{name}={limit} is reached, and no connection is idle")),
+    /// Returns the reason to close a new connection, if its address has too many.
+    pub(super) fn check_address(&self, address: SocketAddr) -> Result<(), String> {
+        let (connections, limit) = (self.connections.lock(), self.max_connections_per_ip);
+        let of_address =
+            connections.by_number.values().filter(|other| other.is_of(address.ip().to_canonical()));
+        if connections.by_number.len() >= limit && of_address.count() >= limit {
+            return Err(format!("max.connections.per.ip={limit} is reached"));
         }
+        Ok(())
+    }
+
+    /// Waits until there is room for a new connection. Returns the idle connection that was closed for it, if any.
+    pub(super) async fn make_room(&self) -> Option<Evicted> {
+        let limit = self.max_connections;
+        while self.connections.lock().by_number.len() >= limit {
+            if let Some((address, idle)) = self.connections.lock().evict_idle() {
+                let reason = format!(
+                    "idle for {idle:?}, and max.connections={limit} is reached: a new connection replaces it"
+                );
+                return Some(Evicted { address, reason });
+            }
+            // A connection becomes idle without an event.
+            let _timed_out = timeout(MIN_IDLE / 4, self.closed.notified()).await;
+        }
+        None
     }
 
     /// Adds a connection whose task `spawn` starts.
@@ -130,20 +136,10 @@ impl ConnectionQuotas {
 }
 
 impl Connections {
-    /// Number of connections from one address, or of all.
-    fn count(&self, of_ip: Option<IpAddr>) -> usize {
-        match of_ip {
-            None => self.by_number.len(),
-            Some(ip) => self.by_number.values().filter(|connection| connection.is_of(ip)).count(),
-        }
-    }
-
-    /// Closes the connection that has been idle longest, from one address or of all. Returns its address and idle time.
-    fn evict_idle(&mut self, of_ip: Option<IpAddr>) -> Option<(SocketAddr, Duration)> {
+    /// Closes the connection that has been idle longest. Returns its address and idle time.
+    fn evict_idle(&mut self) -> Option<(SocketAddr, Duration)> {
         loop {
-            let candidates = self.by_number.iter().filter(|(_, connection)| {
-                connection.task.is_some() && of_ip.is_none_or(|ip| connection.is_of(ip))
-            });
+            let candidates = self.by_number.iter().filter(|(_, connection)| connection.task.is_some());
             let idle =
                 candidates.filter_map(|(number, connection)| Some((connection.activity.idle()?, *number)));
             let (idle, number) = idle.max_by_key(|(idle, number)| (*idle, std::cmp::Reverse(*number)))?;
@@ -211,6 +207,7 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.quotas.connections.lock().by_number.remove(&self.number);
+        self.quotas.closed.notify_one();
     }
 }
 
@@ -235,56 +232,53 @@ mod tests {
     }
 
     /// Creates a connection whose task does nothing.
-    fn connect(
-        quotas: &Arc<ConnectionQuotas>,
-        host: u8,
-    ) -> Result<(Option<Evicted>, ConnectionSlot), String> {
-        let evicted = quotas.evict_if_full(address(host))?;
+    fn connect(quotas: &Arc<ConnectionQuotas>, host: u8) -> ConnectionSlot {
         let mut entered = None;
         quotas.add(address(host), |slot| {
             entered = Some(slot);
             tokio::spawn(pending::<()>()).abort_handle()
         });
-        Ok((evicted, entered.unwrap()))
-    }
-
-    fn evicted(result: Result<(Option<Evicted>, ConnectionSlot), String>) -> Option<SocketAddr> {
-        result.unwrap().0.map(|evicted| evicted.address)
+        entered.unwrap()
     }
 
     #[tokio::test(start_paused = true)]
     async fn new_connection_replaces_the_longest_idle_one() {
         let quotas = quotas(3, usize::MAX);
-        let slots: Vec<_> = (1..=3).map(|host| connect(&quotas, host).unwrap().1).collect();
+        let slots = [1, 2, 3].map(|host| connect(&quotas, host));
         assert!(
-            connect(&quotas, 4).unwrap_err().contains("max.connections"),
+            timeout(MIN_IDLE / 2, quotas.make_room()).await.is_err(),
             "no connection is idle for long enough"
         );
-        advance(MIN_IDLE).await;
         // The first connection has an unanswered request. The second one was active after the third one was accepted.
         assert!(slots[0].count_request() && slots[1].count_request());
         advance(MIN_IDLE).await;
         slots[1].count_responses(1);
         advance(MIN_IDLE).await;
-        let fourth = connect(&quotas, 4).unwrap();
-        assert_eq!(fourth.0.unwrap().address, address(3));
+        assert_eq!(quotas.make_room().await.unwrap().address, address(3));
         assert!(!slots[2].count_request(), "a request on an evicted connection is not handled");
-        let fifth = connect(&quotas, 5).unwrap();
-        assert_eq!(fifth.0.unwrap().address, address(2));
-        assert!(connect(&quotas, 6).is_err(), "the other connections are busy or new");
+        let _fourth = connect(&quotas, 4);
+        assert_eq!(quotas.make_room().await.unwrap().address, address(2));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn limit_per_ip_does_not_affect_other_addresses() {
+    async fn security_54_new_connection_waits_for_a_busy_one_to_end() {
+        let quotas = quotas(1, usize::MAX);
+        let busy = connect(&quotas, 1);
+        assert!(busy.count_request());
+        let mut room = std::pin::pin!(quotas.make_room());
+        assert!(timeout(100 * MIN_IDLE, &mut room).await.is_err());
+        drop(busy);
+        assert_eq!(timeout(Duration::ZERO, room).await, Ok(None));
+    }
+
+    #[tokio::test]
+    async fn security_54_limit_per_ip_spares_other_addresses() {
         let quotas = quotas(10, 2);
-        let _other = connect(&quotas, 9).unwrap();
-        let slots: Vec<_> = (0..2).map(|_| connect(&quotas, 1).unwrap().1).collect();
-        assert!(connect(&quotas, 1).unwrap_err().contains("max.connections.per.ip"));
-        assert_eq!(evicted(connect(&quotas, 2)), None);
-        advance(MIN_IDLE).await;
-        assert_eq!(evicted(connect(&quotas, 1)), Some(address(1)));
+        let slots = [9, 1, 1].map(|host| connect(&quotas, host));
+        assert!(quotas.check_address(address(1)).unwrap_err().contains("max.connections.per.ip"));
+        assert_eq!(quotas.check_address(address(9)), Ok(()));
         drop(slots);
-        assert_eq!(evicted(connect(&quotas, 1)), None, "a closed connection does not count");
+        assert_eq!(quotas.check_address(address(1)), Ok(()), "a closed connection does not count");
     }
 
     #[test]

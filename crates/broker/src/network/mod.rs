@@ -8,6 +8,8 @@
 //! Dropping the [`SocketServer`] ends its acceptors, and each acceptor ends its connections.
 
 mod acceptor;
+mod admission;
+mod client_quotas;
 mod connection;
 mod connection_quotas;
 mod inter_broker;
@@ -27,6 +29,7 @@ use crate::configs::SocketConfig;
 use crate::tasks::{BoxFuture, ClientMemory, MemoryReservation, TaskGate};
 
 pub(crate) use acceptor::{BoundListener, SocketServer};
+pub(crate) use client_quotas::{ClientQuota, ClientQuotaManager};
 use connection_quotas::ConnectionQuotas;
 pub(crate) use inter_broker::InterBrokerConnection;
 pub(crate) use peer_log::PeerLog;
@@ -68,6 +71,11 @@ pub(crate) trait RequestHandler: Send + Sync + 'static {
         session: Arc<ConnectionSession>,
         frame: Bytes,
     ) -> BoxFuture<'_, Result<Reply, CloseReason>>;
+
+    /// The quotas of the clients, which also limit the rate of their new connections.
+    fn client_quotas(&self) -> Option<&Arc<ClientQuotaManager>> {
+        None
+    }
 }
 
 /// Shared by all connections of a listener.

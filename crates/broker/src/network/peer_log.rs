@@ -39,7 +39,7 @@ impl PeerLog {
     }
 
     /// Returns the number of suppressed lines since the last window, or `None` if this line must be suppressed, too.
-    fn admit(&self, now: Instant) -> Option<u64> {
+    pub(crate) fn admit(&self, now: Instant) -> Option<u64> {
         let mut window = self.window.lock();
         if now.duration_since(window.started) >= WINDOW {
             let suppressed = window.suppressed;

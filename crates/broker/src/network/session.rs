@@ -2,6 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::principal::Principal;
 
@@ -15,11 +19,37 @@ pub(crate) struct ConnectionSession {
     pub(crate) principal: Principal,
     /// Whether the client is a broker of this cluster. No user name and no ACL makes a client one.
     pub(crate) is_broker: bool,
+    pub(crate) mute: ConnectionMute,
 }
 
 impl ConnectionSession {
     /// The session of a client that has not logged in.
     pub(crate) fn anonymous(address: SocketAddr, listener: Arc<str>) -> Self {
-        Self { address, listener, principal: Principal::anonymous(), is_broker: false }
+        Self {
+            address,
+            listener,
+            principal: Principal::anonymous(),
+            is_broker: false,
+            mute: ConnectionMute::default(),
+        }
+    }
+}
+
+/// The time until which the broker reads no request of a throttled connection. Clones share it. Kafka: `ThrottledChannel`.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ConnectionMute(Arc<Mutex<Option<Instant>>>);
+
+impl ConnectionMute {
+    /// Mutes the connection for at least `time` from now.
+    pub(crate) fn extend(&self, time: Duration) {
+        if !time.is_zero() {
+            let mut until = self.0.lock();
+            *until = (*until).max(Some(Instant::now() + time));
+        }
+    }
+
+    /// Returns the end of the mute; `None` if the connection is not muted.
+    pub(super) fn ends_at(&self) -> Option<Instant> {
+        self.0.lock().filter(|until| *until > Instant::now())
     }
 }

@@ -165,8 +165,6 @@ async fn bad_input_34_full_listener_closes_the_oldest_idle_client() {
     silent.write_all(&request(1)[..5]).await.unwrap();
     let mut talks = connect().await;
     assert_eq!(ask(&mut talks).await, Some(1));
-    let mut refused = connect().await;
-    assert!(is_closed(&mut refused).await, "no connection is idle for long enough");
 
     tokio::time::sleep(MIN_IDLE).await;
     assert_eq!(ask(&mut talks).await, Some(1));
@@ -183,7 +181,7 @@ async fn bad_input_34_full_listener_closes_the_oldest_idle_client() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bad_input_34_each_listener_has_its_own_connection_limit() {
+async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let loopback = ListenerConfig::loopback(0);
     let clients = SocketServer::bind(&loopback, &Host::alone(1), true).await.unwrap();
     let brokers = SocketServer::bind(&loopback, &Host::alone(1), false).await.unwrap();
@@ -194,11 +192,14 @@ async fn bad_input_34_each_listener_has_its_own_connection_limit() {
     let config = SocketConfig { max_connections: 1, ..Default::default() };
     let _sockets = SocketServer::start(vec![clients, brokers], config, &handler, &gate);
 
+    // The first client is never idle, because its second request is not answered.
     let mut client = TcpStream::connect(for_clients).await.unwrap();
-    client.write_all(&request(1)).await.unwrap();
+    client.write_all(&[request(1), request(2)].concat()).await.unwrap();
     assert_eq!(answer(&mut client).await, Some(1));
     let mut one_too_many = TcpStream::connect(for_clients).await.unwrap();
-    assert!(is_closed(&mut one_too_many).await);
+    one_too_many.write_all(&request(1)).await.unwrap();
+    let waited = tokio::time::timeout(10 * MIN_IDLE, answer(&mut one_too_many)).await;
+    assert!(waited.is_err(), "the connection is neither served nor closed");
     let mut broker = TcpStream::connect(for_brokers).await.unwrap();
     broker.write_all(&request(3)).await.unwrap();
     assert_eq!(answer(&mut broker).await, Some(3));

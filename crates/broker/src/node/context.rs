@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::data_dir::DataDir;
+use crate::authorizer::{Authorized, Authorizer};
 use crate::configs::{BrokerConfig, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::Controller;
@@ -18,7 +19,7 @@ use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::ProducerIdManager;
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
-use crate::network::InterBrokerConnection;
+use crate::network::{ClientQuotaManager, InterBrokerConnection};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate};
@@ -41,6 +42,8 @@ pub(crate) struct BrokerContext {
     pub(crate) faults: BrokerFaults,
     pub(crate) metadata_cache: Arc<MetadataCache>,
     pub(crate) configs: SharedConfigs,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) quotas: Arc<ClientQuotaManager>,
     pub(crate) replica_manager: Arc<ReplicaManager>,
     pub(crate) registry: Arc<ClusterRegistry>,
     pub(crate) controller: Arc<Controller>,
@@ -64,9 +67,9 @@ impl BrokerContext {
     /// # Errors
     /// Like [`ReplicaManager::partition`]. NOT_LEADER_OR_FOLLOWER if only other brokers have replicas, so that the client
     /// refreshes its metadata.
-    pub(crate) fn partition(&self, topic: &str, number: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let found = self.replica_manager.partition(topic, number);
-        found.map_err(|code| self.error_for_other_replicas(topic, number, code))
+    pub(crate) fn partition(&self, topic: Authorized<'_>, number: i32) -> Result<Arc<Partition>, ErrorCode> {
+        let found = self.replica_manager.partition(topic.name(), number);
+        found.map_err(|code| self.error_for_other_replicas(topic.name(), number, code))
     }
 
     /// Like [`partition`](Self::partition), for the topic with this id.
@@ -75,12 +78,12 @@ impl BrokerContext {
     /// Like [`partition`](Self::partition) and [`ReplicaManager::partition_of`].
     pub(crate) fn partition_of(
         &self,
-        topic: &str,
+        topic: Authorized<'_>,
         id: Uuid,
         number: i32,
     ) -> Result<Arc<Partition>, ErrorCode> {
-        let found = self.replica_manager.partition_of(topic, id, number);
-        found.map_err(|code| self.error_for_other_replicas(topic, number, code))
+        let found = self.replica_manager.partition_of(topic.name(), id, number);
+        found.map_err(|code| self.error_for_other_replicas(topic.name(), number, code))
     }
 
     /// Corrects the error code for a partition that has replicas on other brokers only.

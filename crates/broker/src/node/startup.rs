@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 use super::context::{BrokerContext, LARGE_READS};
 use super::data_dir::{DataDir, LOGS};
 use crate::BrokerError;
+use crate::authorizer::Authorizer;
 use crate::configs::{BrokerConfig, ConfigSnapshot, GroupConfigs};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::{ControlTransport, Controller, ControllerConfig, LeaderRebalance};
@@ -24,6 +25,7 @@ use crate::coordinator::runtime::RuntimeDeps;
 use crate::coordinator::transaction::ProducerIdManager;
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
+use crate::network::ClientQuotaManager;
 use crate::replica_manager::{ReplicaManager, rename_stray_logs};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, MAX_TIMEOUT, TaskGate, random_uuid};
 
@@ -121,6 +123,8 @@ pub(crate) fn create_context(
     }
     let fetch_memory = ClientMemory::new(config.fetch_memory);
     Ok(BrokerContext {
+        authorizer: Authorizer::new(config.authorizer.clone(), configs.clone()),
+        quotas: ClientQuotaManager::new(&config.socket, configs.clone()),
         config,
         info,
         clock,

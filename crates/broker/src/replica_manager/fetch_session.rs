@@ -4,6 +4,7 @@
 //! data. The session registers a waiter with all of its partitions. So a request reads only the partitions that it names, those that
 //! changed since the previous request, and those with more data to return. Idle partitions cost nothing.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::replica::SessionClock;
 use super::{Partition, PartitionProgress, Waiter, WaiterRegistration};
+use crate::principal::Principal;
 
 /// `max.incremental.fetch.session.cache.slots`.
 const MAX_SESSIONS: usize = 1_000;
@@ -42,6 +44,7 @@ pub(crate) struct FetchSessionCache {
     bytes: usize,
     /// Partitions of closed sessions. They are dropped without the cache's lock, because that takes one lock for each partition.
     ended: Vec<CachedPartitions>,
+    hasher: RandomState,
 }
 
 #[derive(Debug)]
@@ -62,6 +65,8 @@ pub(crate) struct FetchClient {
     pub(crate) by_id: bool,
     /// The broker id, if the client is a follower.
     pub(crate) follower: Option<i32>,
+    /// See [`FetchSessionCache::owner`].
+    pub(crate) owner: u64,
 }
 
 /// A fetch request, within a session or without one (Kafka: `FetchContext`).
@@ -103,7 +108,9 @@ impl FetchContext {
         let bytes = partitions.bytes;
         if !is_incremental {
             let mut cache = sessions.lock();
-            cache.remove(request.session_id);
+            if cache.session_of(request.session_id, client).is_some() {
+                cache.remove(request.session_id);
+            }
             cache.remove_older_sessions_of(client);
             if request.session_epoch == INITIAL_EPOCH && bytes > 0 {
                 session_id = cache.create_session(bytes, client, now, random_id);
@@ -126,14 +133,23 @@ impl FetchContext {
 
     /// Builds the response from the last read of each partition, and keeps the session. An incremental response omits unchanged partitions.
     pub(crate) fn finish(mut self, reads: Vec<PartitionRead>) -> Vec<FetchableTopicResponse> {
-        let mut partitions = std::mem::take(&mut self.partitions);
         let follower = self.client.follower.filter(|_| self.session_id != NO_SESSION);
-        let responses = partitions.answered(reads, self.is_incremental, follower);
+        let responses = self.partitions.answered(reads, self.is_incremental, follower);
+        self.keep_session();
+        responses
+    }
+
+    /// Ends a request without reading. Returns the session id for the response: a full fetch that is throttled gets no session.
+    pub(crate) fn finish_throttled(self) -> i32 {
+        if self.is_incremental { self.keep_session() } else { NO_SESSION }
+    }
+
+    fn keep_session(mut self) -> i32 {
         let session_id = std::mem::replace(&mut self.session_id, NO_SESSION);
         if let Some(session) = self.sessions.lock().sessions.get_mut(&session_id) {
-            session.partitions = Some(partitions);
+            session.partitions = Some(std::mem::take(&mut self.partitions));
         }
-        responses
+        session_id
     }
 }
 
@@ -152,6 +168,15 @@ fn drop_ended(sessions: &Mutex<FetchSessionCache>) {
 }
 
 impl FetchSessionCache {
+    /// Returns the number that stands for a principal. Another principal can neither use its sessions nor close them.
+    pub(crate) fn owner(&self, principal: &Principal) -> u64 {
+        self.hasher.hash_one(principal)
+    }
+
+    fn session_of(&mut self, id: i32, client: FetchClient) -> Option<&mut FetchSession> {
+        self.sessions.get_mut(&id).filter(|session| session.client.owner == client.owner)
+    }
+
     /// Lends the partitions of a session to a request.
     fn take_partitions(
         &mut self,
@@ -160,7 +185,7 @@ impl FetchSessionCache {
         now: Duration,
     ) -> Result<CachedPartitions, ErrorCode> {
         let session =
-            self.sessions.get_mut(&request.session_id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+            self.session_of(request.session_id, client).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.next_epoch != request.session_epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
@@ -262,6 +287,8 @@ pub(crate) struct CachedPartitions {
     waiter: Arc<Waiter>,
     /// The time of a follower's last fetch in this session.
     clock: Arc<SessionClock>,
+    /// The version of the client's rights at the last request.
+    rights_version: u64,
 }
 
 /// A partition in a fetch request or session (Kafka: `CachedPartition`).
@@ -366,6 +393,13 @@ impl CachedPartitions {
         {
             partition.is_due = true;
             self.due.push(index);
+        }
+    }
+
+    /// Makes all partitions due if the client's rights have changed, so that idle ones are authorized again, too.
+    pub(crate) fn set_rights_version(&mut self, version: u64) {
+        if std::mem::replace(&mut self.rights_version, version) != version {
+            (0..self.partitions.len()).for_each(|index| self.set_due(index));
         }
     }
 
@@ -505,8 +539,8 @@ mod tests {
     use milena_protocol::messages::FetchTopic;
     use milena_protocol::messages::fetch_request::ForgottenTopic;
 
-    const CONSUMER: FetchClient = FetchClient { by_id: false, follower: None };
-    const FOLLOWER: FetchClient = FetchClient { by_id: false, follower: Some(2) };
+    const CONSUMER: FetchClient = FetchClient { by_id: false, follower: None, owner: 0 };
+    const FOLLOWER: FetchClient = FetchClient { by_id: false, follower: Some(2), owner: 0 };
 
     type Sessions = Arc<Mutex<FetchSessionCache>>;
 
@@ -589,7 +623,7 @@ mod tests {
         finish(first, vec![(data(0, 0, b""), true)]);
         assert_eq!(error(6, 1, CONSUMER), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
         assert_eq!(error(5, 2, CONSUMER), Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
-        let by_id = FetchClient { by_id: true, follower: None };
+        let by_id = FetchClient { by_id: true, follower: None, owner: 0 };
         assert_eq!(error(5, 1, by_id), Some(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR));
         // A full fetch without a session closes the old session.
         let closed = begin(5, -1, CONSUMER).unwrap();

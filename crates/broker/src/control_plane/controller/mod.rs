@@ -37,9 +37,10 @@ pub(crate) use driver::{ControlTransport, Controller, CreatePartitions, LocalBro
 pub use election::{Election, ElectionKind, elect};
 pub use engine::{ControllerConfig, ControllerEngine, LeaderRebalance};
 pub use fence::{ControlFence, ControlStamp};
+pub(crate) use requests::refuse;
 pub use requests::{
     ConfigChange, ConfigOp, ControlBody, ControlRequest, ControllerError, CreateTopic, CreatedTopic, Effect,
     IsrChange, RequestId, TopicSelector,
 };
 pub(crate) use topic_name::{collide, validate_topic_name};
-pub(crate) use topics::apply_config_changes;
+pub(crate) use topics::{MAX_PARTITIONS_PER_REQUEST, apply_config_changes};

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::ControlStamp;
+use crate::authorizer::Denied;
 use crate::metadata_cache::MetadataUpdate;
 use crate::replica_manager::{LeaderAndIsr, StopReplica};
 
@@ -18,7 +19,13 @@ pub struct ControllerError {
     pub message: String,
 }
 
-pub(super) fn refuse<T>(code: ErrorCode, message: impl Into<String>) -> Result<T, ControllerError> {
+impl From<Denied<'_>> for ControllerError {
+    fn from(denied: Denied<'_>) -> Self {
+        Self { code: denied.code(), message: denied.to_string() }
+    }
+}
+
+pub(crate) fn refuse<T>(code: ErrorCode, message: impl Into<String>) -> Result<T, ControllerError> {
     Err(ControllerError { code, message: message.into() })
 }
 

@@ -16,7 +16,7 @@ use super::{
 use crate::cluster_state::{PartitionRegistration, TopicState};
 
 /// Maximum number of new partitions in a request, for all of its topics together (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
-const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
+pub(crate) const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
 
 impl ControllerEngine {
     /// Creates a topic. With `validate_only`, only checks the request.

@@ -29,6 +29,13 @@ impl<T> Responder<T> {
 pub(crate) struct PendingAnswer<T>(oneshot::Receiver<Result<T, ErrorCode>>);
 
 impl<T> PendingAnswer<T> {
+    /// The answer to a request that was not passed to the coordinator.
+    pub(crate) fn failed(error: ErrorCode) -> Self {
+        let (responder, answer) = Responder::new();
+        responder.send(Err(error));
+        answer
+    }
+
     /// Waits for the answer.
     ///
     /// # Errors

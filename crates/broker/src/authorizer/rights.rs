@@ -1,0 +1,158 @@
+//! [`Rights`]: what the client of a request may do.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use milena_protocol::ErrorCode;
+use milena_security::acl::AclOperation;
+use tokio::time::Instant;
+
+use super::decision::AclQuery;
+use super::resource::Resource;
+use crate::configs::{AuthorizerConfig, SharedConfigs};
+use crate::network::{ConnectionSession, PeerLog};
+use crate::principal::Principal;
+
+/// The authorizer of one broker.
+#[derive(Debug)]
+pub(crate) struct Authorizer {
+    config: AuthorizerConfig,
+    configs: SharedConfigs,
+    denials: PeerLog,
+}
+
+impl Authorizer {
+    pub(crate) fn new(config: AuthorizerConfig, configs: SharedConfigs) -> Arc<Self> {
+        Arc::new(Self { config, configs, denials: PeerLog::new() })
+    }
+
+    pub(crate) fn rights_of(self: &Arc<Self>, session: &ConnectionSession) -> Rights {
+        let is_super_user = || self.config.super_users.iter().any(|user| user == session.principal.as_str());
+        if !self.config.enabled || session.is_broker || is_super_user() {
+            return Rights::UNRESTRICTED;
+        }
+        let (principal, address) = (session.principal.clone(), session.address.ip());
+        Rights(Some(RestrictedClient { authorizer: Arc::clone(self), principal, address }))
+    }
+}
+
+/// What a client may do. Each check uses the current ACLs, also in a request that has waited.
+#[derive(Debug, Clone)]
+pub(crate) struct Rights(Option<RestrictedClient>);
+
+#[derive(Debug, Clone)]
+struct RestrictedClient {
+    authorizer: Arc<Authorizer>,
+    principal: Principal,
+    address: IpAddr,
+}
+
+/// The name of a resource that has passed [`Rights::authorize`]. A request can find a partition only with one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Authorized<'a>(&'a str);
+
+/// A denied operation. Its text is the error message for the client.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Denied<'a> {
+    principal: &'a Principal,
+    operation: AclOperation,
+    resource: Resource<'a>,
+}
+
+impl Rights {
+    pub(crate) const UNRESTRICTED: Self = Self(None);
+
+    /// Checks an operation that the client has requested. Logs a denial.
+    pub(crate) fn authorize<'a>(
+        &'a self,
+        operation: AclOperation,
+        resource: Resource<'a>,
+    ) -> Result<Authorized<'a>, Denied<'a>> {
+        let authorized = Authorized(resource.name());
+        let Some(client) = &self.0 else { return Ok(authorized) };
+        client.query(|query| {
+            let Err(rule) = query.decide(operation, resource) else { return Ok(authorized) };
+            let (principal, host) = (&client.principal, client.address);
+            if let Some(suppressed) = client.authorizer.denials.admit(Instant::now()) {
+                let suppressed = Some(suppressed).filter(|count| *count > 0);
+                tracing::warn!(%principal, %host, %operation, %resource, %rule, suppressed, "access denied");
+            }
+            Err(Denied { principal, operation, resource })
+        })
+    }
+
+    /// Checks an operation without logging: for the entries of a list, or if another right is enough, too.
+    pub(crate) fn allows(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
+        self.0.as_ref().is_none_or(|client| client.query(|query| query.decide(operation, resource).is_ok()))
+    }
+
+    pub(crate) fn can_describe_topic(&self, topic: &str) -> bool {
+        self.allows(AclOperation::Describe, Resource::Topic(topic))
+    }
+
+    pub(crate) fn allows_on_any_topic(&self, operation: AclOperation) -> bool {
+        self.0.as_ref().is_none_or(|client| client.query(|query| query.allows_on_any_topic(operation)))
+    }
+
+    /// Checks for CREATE on the cluster or on the topic.
+    pub(crate) fn authorize_creation<'a>(&'a self, topic: &'a str) -> Result<(), Denied<'a>> {
+        if self.allows(AclOperation::Create, Resource::Cluster) {
+            return Ok(());
+        }
+        self.authorize(AclOperation::Create, Resource::Topic(topic)).map(drop)
+    }
+
+    /// Returns the field `authorized_operations` of a response: one bit for the code of each allowed operation (KIP-430).
+    pub(crate) fn authorized_operations(&self, is_requested: bool, resource: Resource<'_>) -> i32 {
+        if !is_requested {
+            return i32::MIN;
+        }
+        if !self.allows(AclOperation::Describe, resource) {
+            return 0;
+        }
+        let allowed =
+            resource.supported_operations().iter().filter(|operation| self.allows(**operation, resource));
+        allowed.map(|operation| 1 << operation.code()).sum()
+    }
+
+    /// Returns a number that changes whenever these rights may have changed.
+    pub(crate) fn version(&self) -> u64 {
+        self.0.as_ref().map_or(0, |client| client.query(|query| query.acls.version))
+    }
+}
+
+impl RestrictedClient {
+    fn query<T>(&self, ask: impl FnOnce(AclQuery<'_>) -> T) -> T {
+        ask(AclQuery {
+            acls: &self.authorizer.configs.load().acls,
+            principal: self.principal.as_str(),
+            address: self.address,
+            allow_if_no_acl: self.authorizer.config.allow_everyone_if_no_acl_found,
+        })
+    }
+}
+
+impl<'a> Authorized<'a> {
+    pub(crate) fn name(self) -> &'a str {
+        self.0
+    }
+}
+
+impl Denied<'_> {
+    pub(crate) fn code(self) -> ErrorCode {
+        self.resource.error_code()
+    }
+}
+
+impl From<Denied<'_>> for ErrorCode {
+    fn from(denied: Denied<'_>) -> Self {
+        denied.code()
+    }
+}
+
+impl fmt::Display for Denied<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} lacks the {} permission on {}.", self.principal, self.operation, self.resource)
+    }
+}

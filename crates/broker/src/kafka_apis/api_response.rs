@@ -1,0 +1,92 @@
+//! [`ApiResponse`]: the fields that the broker sets in the responses of all APIs.
+
+use milena_protocol::messages::*;
+use milena_protocol::{ErrorCode, Message};
+
+pub(super) trait ApiResponse: Message {
+    /// `None` if the API has no such field.
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        None
+    }
+
+    /// Adds the reason to a response that fails the whole request, if the API has a field for it.
+    fn set_error_message(&mut self, _message: &str) {}
+
+    /// Clears the fields that an old version cannot encode.
+    fn fit_to(&mut self, _version: i16) {}
+}
+
+impl ApiResponse for ElectLeadersResponse {
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
+
+    fn fit_to(&mut self, version: i16) {
+        if version == 0 {
+            self.error_code = ErrorCode::NONE;
+        }
+    }
+}
+
+impl ApiResponse for ControlledShutdownResponse {}
+impl ApiResponse for LeaderAndIsrResponse {}
+impl ApiResponse for StopReplicaResponse {}
+impl ApiResponse for UpdateMetadataResponse {}
+
+/// Implements [`ApiResponse`] for responses with `throttle_time_ms`. `.field` is the error message, `[field]` a list whose entries have one.
+macro_rules! throttled {
+    ($($response:ident $(.$message:ident)? $([$entries:ident])?,)+) => {$(
+        impl ApiResponse for $response {
+            fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+                Some(&mut self.throttle_time_ms)
+            }
+
+            $(fn set_error_message(&mut self, message: &str) {
+                self.$message = Some(message.to_owned());
+            })?
+
+            $(fn set_error_message(&mut self, message: &str) {
+                self.$entries.iter_mut().for_each(|entry| entry.error_message = Some(message.to_owned()));
+            })?
+        }
+    )+};
+}
+
+throttled! {
+    AlterClientQuotasResponse[entries],
+    AlterPartitionReassignmentsResponse.error_message,
+    AlterPartitionResponse,
+    ApiVersionsResponse,
+    ConsumerGroupDescribeResponse,
+    ConsumerGroupHeartbeatResponse.error_message,
+    CreateAclsResponse[results],
+    CreatePartitionsResponse,
+    CreateTopicsResponse,
+    DeleteAclsResponse[filter_results],
+    DeleteGroupsResponse,
+    DeleteRecordsResponse,
+    DeleteTopicsResponse,
+    DescribeAclsResponse.error_message,
+    DescribeClientQuotasResponse.error_message,
+    DescribeClusterResponse,
+    DescribeConfigsResponse,
+    DescribeGroupsResponse,
+    DescribeLogDirsResponse,
+    FetchResponse,
+    FindCoordinatorResponse,
+    HeartbeatResponse,
+    IncrementalAlterConfigsResponse,
+    InitProducerIdResponse,
+    JoinGroupResponse,
+    LeaveGroupResponse,
+    ListGroupsResponse,
+    ListOffsetsResponse,
+    ListPartitionReassignmentsResponse.error_message,
+    MetadataResponse,
+    OffsetCommitResponse,
+    OffsetDeleteResponse,
+    OffsetFetchResponse,
+    OffsetForLeaderEpochResponse,
+    ProduceResponse,
+    SyncGroupResponse,
+}

@@ -1,0 +1,40 @@
+//! DescribeAcls (key 29), versions 1 to 3.
+
+use milena_protocol::VersionRange;
+use milena_protocol::messages::{
+    AclDescription, DeleteAclsFilter, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
+};
+
+use super::acls::parse_filter;
+use super::{RequestContext, each, error_fields};
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
+
+pub(super) fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
+    let filter = DeleteAclsFilter {
+        resource_type_filter: request.resource_type_filter,
+        resource_name_filter: request.resource_name_filter,
+        pattern_type_filter: request.pattern_type_filter,
+        principal_filter: request.principal_filter,
+        host_filter: request.host_filter,
+        operation: request.operation,
+        permission_type: request.permission_type,
+    };
+    let filter = parse_filter(context, filter);
+    let configs = context.node.configs.load();
+    let mut acls = configs.acls.all();
+    acls.retain(|acl| filter.as_ref().is_ok_and(|filter| filter.matches(acl)));
+    let resources = acls.chunk_by(|a, b| a.pattern == b.pattern).map(|acls| DescribeAclsResource {
+        resource_type: acls[0].pattern.resource_type.code(),
+        resource_name: acls[0].pattern.name.clone(),
+        pattern_type: acls[0].pattern.pattern_type.code(),
+        acls: each(acls, |acl| AclDescription {
+            principal: acl.principal.clone(),
+            host: acl.host.clone(),
+            operation: acl.operation.code(),
+            permission_type: acl.permission.code(),
+        }),
+    });
+    let (error_code, error_message) = error_fields(&filter);
+    DescribeAclsResponse { error_code, error_message, resources: resources.collect(), ..Default::default() }
+}

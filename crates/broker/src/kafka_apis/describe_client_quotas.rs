@@ -1,0 +1,65 @@
+//! DescribeClientQuotas (key 48), versions 0 and 1.
+
+use milena_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
+use milena_protocol::messages::{ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+use crate::configs::{ClientQuotaEntity, QuotaEntityType, SettingResource, SettingValues};
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+
+/// `DescribeClientQuotasRequest.MATCH_TYPE_*`.
+const EXACT_NAME: i8 = 0;
+const DEFAULT_NAME: i8 = 1;
+const ANY_NAME: i8 = 2;
+
+pub(super) fn handle(
+    context: &RequestContext,
+    request: DescribeClientQuotasRequest,
+) -> DescribeClientQuotasResponse {
+    let (error_code, error_message, entries) = match describe(context, &request) {
+        Ok(entries) => (ErrorCode::NONE, None, Some(entries)),
+        Err(message) => (ErrorCode::INVALID_REQUEST, Some(message), None),
+    };
+    DescribeClientQuotasResponse { error_code, error_message, entries, ..Default::default() }
+}
+
+fn describe(
+    context: &RequestContext,
+    request: &DescribeClientQuotasRequest,
+) -> Result<Vec<EntryData>, String> {
+    let is_valid = |part: &ComponentData| {
+        matches!((part.match_type, &part.r#match), (EXACT_NAME, Some(_)) | (DEFAULT_NAME | ANY_NAME, None))
+    };
+    if !request.components.iter().all(is_valid) {
+        return Err(
+            "Invalid match type: use 0 with a name, or 1 (default) or 2 (any) without one.".to_owned()
+        );
+    }
+    let filter =
+        QuotaEntityType::collect(request.components.iter().map(|part| (part.entity_type.as_str(), part)))?;
+    let matches = |entity: &ClientQuotaEntity| {
+        let has_parts = filter.iter().all(|(entity_type, part)| {
+            entity.get(entity_type).is_some_and(|name| part.match_type == ANY_NAME || *name == part.r#match)
+        });
+        has_parts && (!request.strict || entity.len() == filter.len())
+    };
+    let configs = context.node.configs.load();
+    let entries = configs.settings.iter().filter_map(|(resource, values)| match resource {
+        SettingResource::Quota(entity) if matches(entity) => Some(to_response(entity, values)),
+        _ => None,
+    });
+    Ok(entries.collect())
+}
+
+fn to_response(entity: &ClientQuotaEntity, values: &SettingValues) -> EntryData {
+    let entity = entity.iter().map(|(entity_type, name)| EntityData {
+        entity_type: entity_type.name().to_owned(),
+        entity_name: name.clone(),
+    });
+    let values = values
+        .iter()
+        .filter_map(|(key, value)| Some(ValueData { key: key.clone(), value: value.parse().ok()? }));
+    EntryData { entity: entity.collect(), values: values.collect() }
+}

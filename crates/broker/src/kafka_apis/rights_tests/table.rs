@@ -1,0 +1,218 @@
+//! The rights that each API needs, in all of its versions. Kafka: `AuthorizerIntegrationTest`.
+
+use std::collections::BTreeSet;
+use std::ops::RangeBounds;
+
+use milena_security::acl::{AclPermission, ResourceType};
+
+use super::*;
+use crate::kafka_apis::{APIS, row_of};
+
+struct RightsTable {
+    broker: Broker,
+    unchecked: BTreeSet<(&'static str, i16)>,
+}
+
+fn everything() -> impl Iterator<Item = AclBinding> {
+    ResourceType::VALUES.iter().map(|of| AclBinding::allow("User:*", All, ResourcePattern::new(*of, "*")))
+}
+
+impl RightsTable {
+    /// Returns the response as text.
+    async fn ask<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+        acls: impl IntoIterator<Item = AclBinding>,
+    ) -> String {
+        self.unchecked.remove(&(R::API_KEY.name(), version));
+        set_acls(&self.broker, acls);
+        format!("version {version}: {:?}", call(&self.broker, "alice", version, request).await)
+    }
+
+    /// Checks that the ACLs are enough for the request, and that no other right replaces one of them.
+    async fn needs<R: Request>(&mut self, versions: impl RangeBounds<i16>, request: R, acls: &[AclBinding]) {
+        for version in served::<R>().filter(|version| versions.contains(version)) {
+            for acl in acls {
+                let mut denied = vec![acl.clone()];
+                denied.extend(alternative(acl));
+                let denied =
+                    denied.into_iter().map(|acl| AclBinding { permission: AclPermission::Deny, ..acl });
+                let response = self.ask(version, &request, everything().chain(denied)).await;
+                let error = format!("{}_AUTHORIZATION_FAILED", acl.pattern.resource_type);
+                assert!(response.contains(&error), "without {acl}, {response}");
+            }
+            let alternatives = each(acls, |acl| alternative(acl).unwrap_or(acl.clone()));
+            for acls in [acls.to_vec(), alternatives] {
+                let response = self.ask(version, &request, acls).await;
+                assert!(!response.contains("AUTHORIZATION_FAILED"), "{response}");
+            }
+        }
+    }
+
+    /// Checks that `text` is in the response only with the ACL.
+    async fn hides<R: Request>(&mut self, request: R, text: &str, acl: AclBinding) {
+        for version in served::<R>() {
+            assert!(!self.ask(version, &request, []).await.contains(text), "{}", R::NAME);
+            assert!(self.ask(version, &request, [acl.clone()]).await.contains(text), "{}", R::NAME);
+        }
+    }
+
+    async fn is_for_brokers<R: Request>(&mut self) {
+        for version in served::<R>() {
+            let response = self.ask(version, &R::default(), everything()).await;
+            assert!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), "{response}");
+        }
+    }
+}
+
+fn served<R: Request>() -> impl Iterator<Item = i16> {
+    let versions = row_of(R::API_KEY).unwrap().versions;
+    versions.min..=versions.max
+}
+
+/// The other right that has the same effect.
+fn alternative(acl: &AclBinding) -> Option<AclBinding> {
+    match acl.operation {
+        Create => Some(on_cluster(Create)),
+        IdempotentWrite => Some(on_topic(Write, "*")),
+        _ => None,
+    }
+}
+
+#[tokio::test]
+async fn security_49_each_version_of_each_api_needs_its_rights() {
+    let all = APIS
+        .iter()
+        .flat_map(|row| (row.versions.min..=row.versions.max).map(|version| (row.api.name(), version)));
+    let mut table = RightsTable { broker: start().await, unchecked: all.collect() };
+    Box::pin(records(&mut table)).await;
+    Box::pin(topics(&mut table)).await;
+    Box::pin(offsets(&mut table)).await;
+    Box::pin(groups(&mut table)).await;
+    Box::pin(cluster(&mut table)).await;
+    assert!(table.unchecked.is_empty(), "add these APIs to the table: {:?}", table.unchecked);
+}
+
+async fn records(table: &mut RightsTable) {
+    let on_id = |operation| {
+        AclBinding::allow("User:alice", operation, ResourcePattern::new(ResourceType::TransactionalId, "x"))
+    };
+    let produce = produce(&table.broker, &["t"], 1);
+    table.needs(.., produce.clone(), &[on_topic(Write, "t")]).await;
+    let transactional = ProduceRequest { transactional_id: Some("x".into()), ..produce };
+    table.needs(.., transactional, &[on_id(Write), on_topic(Write, "t")]).await;
+    table
+        .needs(.., message!(InitProducerIdRequest { transactional_id: None }), &[on_cluster(IdempotentWrite)])
+        .await;
+    table
+        .needs(.., message!(InitProducerIdRequest { transactional_id: Some("x".into()) }), &[on_id(Write)])
+        .await;
+    table
+        .needs(1..4, message!(FindCoordinatorRequest { key: "x".into(), key_type: 1 }), &[on_id(Describe)])
+        .await;
+
+    let fetch = fetch(&table.broker, &["t"]);
+    table.needs(.., fetch.clone(), &[on_topic(Read, "t")]).await;
+    table.needs(..15, FetchRequest { replica_id: -2, ..fetch.clone() }, &[on_topic(Read, "t")]).await;
+    let of_follower = table.ask(12, &FetchRequest { replica_id: 2, ..fetch }, [on_topic(All, "t")]).await;
+    assert!(of_follower.contains("CLUSTER_AUTHORIZATION_FAILED"), "{of_follower}");
+
+    let topic = ListOffsetsTopic { name: "t".into(), partitions: vec![Default::default()] };
+    table.needs(.., message!(ListOffsetsRequest { topics: vec![topic] }), &[on_topic(Describe, "t")]).await;
+    let topic = OffsetForLeaderTopic { topic: "t".into(), partitions: vec![Default::default()] };
+    table
+        .needs(.., message!(OffsetForLeaderEpochRequest { topics: vec![topic] }), &[on_topic(Describe, "t")])
+        .await;
+    let topic = DeleteRecordsTopic { name: "t".into(), partitions: vec![Default::default()] };
+    table.needs(.., message!(DeleteRecordsRequest { topics: vec![topic] }), &[on_topic(Delete, "t")]).await;
+}
+
+async fn topics(table: &mut RightsTable) {
+    table.needs(.., metadata(&["t"]), &[on_topic(Describe, "t")]).await;
+    table.needs(12..13, metadata(&["new"]), &[on_topic(Describe, "new"), on_topic(Create, "new")]).await;
+    table.needs(.., create_topic("t", 1), &[on_topic(Create, "t")]).await;
+    table.needs(.., create_partitions("t", 2), &[on_topic(Alter, "t")]).await;
+    let by_id = DeleteTopicState { name: None, topic_id: topic_id(&table.broker, "new") };
+    table.needs(6.., message!(DeleteTopicsRequest { topics: vec![by_id] }), &[on_topic(Delete, "new")]).await;
+    table.needs(..6, delete_topic("new"), &[on_topic(Delete, "new")]).await;
+    for (resource_type, name, acl) in [
+        (2, "t", on_topic(DescribeConfigs, "t")),
+        (4, "1", on_cluster(DescribeConfigs)),
+        (32, "g", on_group(DescribeConfigs)),
+    ] {
+        table
+            .needs(
+                ..,
+                set_retention(resource_type, &[name]),
+                &[AclBinding { operation: AlterConfigs, ..acl.clone() }],
+            )
+            .await;
+        let resource =
+            DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys: None };
+        table.needs(.., message!(DescribeConfigsRequest { resources: vec![resource] }), &[acl]).await;
+    }
+}
+
+async fn offsets(table: &mut RightsTable) {
+    table.needs(.., commit(&table.broker, "g", &["t"]), &[on_group(Read), on_topic(Read, "t")]).await;
+    table.needs(.., delete_offsets("t"), &[on_group(Delete), on_topic(Read, "t")]).await;
+    let describe = [on_group(Describe), on_topic(Describe, "t")];
+    let topic = OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] };
+    table
+        .needs(
+            ..8,
+            message!(OffsetFetchRequest { group_id: "g".into(), topics: Some(vec![topic]) }),
+            &describe,
+        )
+        .await;
+    let topic = OffsetFetchRequestTopics {
+        name: "t".into(),
+        topic_id: topic_id(&table.broker, "t"),
+        partition_indexes: vec![0],
+    };
+    let group = message!(OffsetFetchRequestGroup { group_id: "g".into(), topics: Some(vec![topic]) });
+    table.needs(8.., message!(OffsetFetchRequest { groups: vec![group] }), &describe).await;
+}
+
+async fn groups(table: &mut RightsTable) {
+    let (describe, read) = ([on_group(Describe)], [on_group(Read)]);
+    table.hides(ListGroupsRequest::default(), "\"g\"", on_group(Describe)).await;
+    table.hides(ListGroupsRequest::default(), "hidden", on_cluster(Describe)).await;
+    table.needs(..4, message!(FindCoordinatorRequest { key: "g".into() }), &describe).await;
+    table
+        .needs(4.., message!(FindCoordinatorRequest { coordinator_keys: vec!["g".into()] }), &describe)
+        .await;
+    table.needs(.., message!(DescribeGroupsRequest { groups: vec!["g".into()] }), &describe).await;
+    table.needs(.., message!(JoinGroupRequest { group_id: "g".into() }), &read).await;
+    table.needs(.., message!(SyncGroupRequest { group_id: "g".into() }), &read).await;
+    table.needs(.., message!(HeartbeatRequest { group_id: "g".into() }), &read).await;
+    table.needs(.., message!(LeaveGroupRequest { group_id: "g".into() }), &read).await;
+    table.needs(.., DeleteGroupsRequest { groups_names: vec!["g".into()] }, &[on_group(Delete)]).await;
+    table.needs(.., join_consumer_group(&["t"]), &[on_group(Read), on_topic(Describe, "t")]).await;
+    let description = message!(ConsumerGroupDescribeRequest { group_ids: vec!["g".into()] });
+    table.needs(.., description, &[on_group(Describe), on_topic(Describe, "t")]).await;
+}
+
+async fn cluster(table: &mut RightsTable) {
+    let (describe, alter) = ([on_cluster(Describe)], [on_cluster(Alter)]);
+    table.needs(.., ApiVersionsRequest::default(), &[]).await;
+    table.needs(.., DescribeClusterRequest::default(), &[]).await;
+    table.hides(DescribeLogDirsRequest { topics: None }, "secret", on_cluster(Describe)).await;
+    table.needs(3.., DescribeLogDirsRequest::default(), &describe).await;
+    table.needs(.., ListPartitionReassignmentsRequest::default(), &describe).await;
+    table.needs(.., AlterPartitionReassignmentsRequest::default(), &alter).await;
+    let topic = elect_leaders_request::TopicPartitions { topic: "t".into(), partitions: vec![0] };
+    table.needs(.., message!(ElectLeadersRequest { topic_partitions: Some(vec![topic]) }), &alter).await;
+    table.needs(.., DescribeAclsRequest::default(), &describe).await;
+    table.needs(.., CreateAclsRequest { creations: vec![Default::default()] }, &alter).await;
+    table.needs(.., DeleteAclsRequest { filters: vec![Default::default()] }, &alter).await;
+    table.needs(.., DescribeClientQuotasRequest::default(), &[on_cluster(DescribeConfigs)]).await;
+    let quotas = message!(AlterClientQuotasRequest { entries: vec![Default::default()] });
+    table.needs(.., quotas, &[on_cluster(AlterConfigs)]).await;
+    table.is_for_brokers::<LeaderAndIsrRequest>().await;
+    table.is_for_brokers::<StopReplicaRequest>().await;
+    table.is_for_brokers::<UpdateMetadataRequest>().await;
+    table.is_for_brokers::<ControlledShutdownRequest>().await;
+    table.is_for_brokers::<AlterPartitionRequest>().await;
+}
