@@ -9,7 +9,7 @@ use milena_protocol::HostPort;
 use milena_protocol::host_port::bare_host;
 use milena_storage::fs::SharedFileSystem;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::BrokerError;
 use crate::configs::{BrokerConfig, ListenerConfig};
@@ -17,7 +17,7 @@ use crate::control_plane::registry::ClusterRegistry;
 use crate::faults::{BrokerFaults, Host};
 use crate::kafka_apis::KafkaApis;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo};
-use crate::network::{BoundListener, RequestHandler, SocketServer};
+use crate::network::{BoundListener, BrokerConnector, ListenerSecurity, RequestHandler, SocketServer};
 use crate::node::{
     Background, BrokerContext, DataDir, DataDirState, Membership, RegistryOwner, RunningBroker,
     create_context, start_controlled_shutdown,
@@ -31,6 +31,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a controlled shutdown waits for responses to requests that were already read.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a starting broker waits for the result of its first login. The other broker may be paused.
+const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running broker.
 ///
@@ -140,10 +142,21 @@ impl Broker {
         cluster: RegistryOwner,
         faults: BrokerFaults,
     ) -> Result<Self, BrokerError> {
+        let (security, config) = blocking(move || {
+            let open = |listener: &ListenerConfig| ListenerSecurity::open(&config, &listener.name);
+            Ok((config.listeners.iter().map(open).collect::<Result<Vec<_>, _>>()?, config))
+        })
+        .await?;
+        let connector = BrokerConnector::new(faults.host.clone(), &security);
+        if let RegistryOwner::Shared(registry) = &cluster
+            && connector.has_configured_login()
+        {
+            check_login(&config, registry, &connector).await?;
+        }
         let mut bound = Vec::new();
-        for listener in &config.listeners {
+        for (listener, security) in config.listeners.iter().zip(security) {
             let is_for_clients = config.is_for_clients(&listener.name);
-            bound.push(bind(listener, &faults.host, is_for_clients).await?);
+            bound.push(bind(listener, &faults.host, is_for_clients).await?.secured_by(security));
         }
         let listeners: Vec<BoundAddress> = bound.iter().map(to_bound_address).collect();
         let info = BrokerInfo {
@@ -153,10 +166,18 @@ impl Broker {
         };
         let is_member = matches!(cluster, RegistryOwner::Shared(_));
         let (own, gate) = (info.clone(), TaskGate::new(Handle::current()));
-        let node = blocking(move || create_context(config, data_dir, own, &cluster, gate, faults)).await?;
+        let node = blocking(move || create_context(config, data_dir, own, &cluster, gate, faults, connector))
+            .await?;
         let node = Arc::new(node);
         let handler: Arc<dyn RequestHandler> = Arc::new(KafkaApis::new(node.clone()));
-        let sockets = SocketServer::start(bound, node.config.socket.clone(), &handler, &node.gate);
+        let sockets = SocketServer::start(
+            bound,
+            node.config.socket.clone(),
+            &handler,
+            &node.gate,
+            &node.configs,
+            &node.clock,
+        );
         let background = Background::start(&node);
         // The clients of a broker that was restarted need not ask again.
         node.groups.runtime().wait_until_loaded().await;
@@ -260,6 +281,26 @@ impl Broker {
         tracing::info!("the broker is stopped");
         closed.and(withdrawn)
     }
+}
+
+/// Logs in to another broker before the registration, so that a broker with a wrong password or certificate does not join.
+async fn check_login(
+    config: &BrokerConfig,
+    registry: &ClusterRegistry,
+    connector: &BrokerConnector,
+) -> Result<(), BrokerError> {
+    let view = registry.watch().borrow().clone();
+    for (id, broker) in view.brokers.iter().filter(|(id, _)| **id != config.node_id) {
+        let Some(endpoint) = broker.info.endpoint(config.inter_broker_listener()) else { continue };
+        match timeout(LOGIN_CHECK_TIMEOUT, connector.connect(*id, &endpoint.host, endpoint.port)).await {
+            Ok(Ok(_)) => break,
+            Ok(Err(error)) if error.kind() == std::io::ErrorKind::PermissionDenied => {
+                return Err(BrokerError::InvalidConfig(format!("cannot log in to broker {id}: {error}")));
+            }
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 fn is_disk_full(error: &BrokerError) -> bool {

@@ -40,6 +40,8 @@ mod authorizer;
 mod broker;
 #[cfg(test)]
 mod broker_cluster_tests;
+#[cfg(test)]
+mod broker_login_tests;
 mod cluster;
 mod cluster_state;
 mod configs;
@@ -85,10 +87,12 @@ pub use cluster::{BrokerState, BrokerStatus, ClusterError, EmbeddedCluster, Embe
 pub use configs::{
     AuthorizerConfig, BoundedTime, BrokerConfig, ConsumerGroupAssignor, ConsumerGroupConfig,
     ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
-    SocketConfig,
+    SecurityConfig, SocketConfig,
 };
 pub use error::BrokerError;
 pub use faults::{FaultGuard, Intercept, InterceptAction};
 pub use milena_protocol as protocol;
+pub use milena_security::ClientProperties;
+pub use milena_security::server::{CertificateAuthority, IssuedCertificate};
 pub use milena_storage::{FsyncPolicy, LogConfig};
 pub use node::{DataDirState, RunningBroker, running};

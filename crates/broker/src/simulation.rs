@@ -21,7 +21,7 @@ use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistrySt
 use crate::faults::BrokerFaults;
 use crate::kafka_apis::KafkaApis;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo};
-use crate::network::{ConnectionSession, Reply, RequestHandler};
+use crate::network::{BrokerConnector, ConnectionSession, Reply, RequestHandler};
 use crate::node::{
     Background, BrokerContext, DataDir, HeartbeatOutcome, RegistryOwner, RegistrySession, create_context,
     start_controlled_shutdown,
@@ -129,6 +129,7 @@ impl SimulatedBroker {
             rack: config.rack.clone(),
             endpoints: config.listeners.iter().map(endpoint).collect(),
         };
+        let connector = BrokerConnector::new(faults.host.clone(), &[]);
         let node = create_context(
             config,
             data_dir,
@@ -136,6 +137,7 @@ impl SimulatedBroker {
             &RegistryOwner::Shared(registry.0.clone()),
             gate,
             faults,
+            connector,
         )?;
         let node = Arc::new(node);
         let apis = Arc::new(KafkaApis::new(node.clone()));

@@ -18,13 +18,13 @@ use crate::cluster_state::PartitionRegistration;
 use crate::control_plane::controller::CreateTopic;
 use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistryStore};
 use crate::faults::{BrokerFaults, Host};
-use crate::network::InterBrokerConnection;
+use crate::network::{BrokerConnector, InterBrokerConnection};
 use crate::tasks::Clock;
-use crate::{Broker, BrokerConfig, ListenerConfig};
+use crate::{Broker, BrokerConfig, ListenerConfig, SecurityConfig};
 
 /// Connects to a broker as a client.
 pub(crate) async fn connect(address: SocketAddr) -> io::Result<InterBrokerConnection> {
-    InterBrokerConnection::connect(&Host::alone(-1), 1, &address.ip().to_string(), address.port()).await
+    BrokerConnector::new(Host::alone(-1), &[]).connect(1, &address.ip().to_string(), address.port()).await
 }
 
 /// A batch with one record.
@@ -78,12 +78,14 @@ impl TestCluster {
         let registry = Arc::new(ClusterRegistry::open(store, config).unwrap());
         let (configs, brokers, disks) = Default::default();
         let mut cluster = Self { registry, configs, brokers, disks };
+        let security = SecurityConfig::default();
         for id in ids {
             let internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
             let disk = cluster.disks.entry(id).or_default();
             let mut config = BrokerConfig {
                 node_id: id,
                 file_system: disk.wrap(MemoryFileSystem::shared()),
+                security: security.clone(),
                 listeners: vec![ListenerConfig::loopback(0), internal],
                 inter_broker_listener_name: Some(INTERNAL.to_owned()),
                 default_replication_factor: 3,
@@ -172,6 +174,15 @@ impl TestCluster {
     }
 
     pub(crate) async fn connect(&self, id: i32, listener: &str) -> InterBrokerConnection {
-        connect(self.brokers[&id].listener_address(listener).unwrap()).await.unwrap()
+        let address = self.brokers[&id].listener_address(listener).unwrap();
+        if listener == INTERNAL {
+            return self.brokers[&id]
+                .node()
+                .connector
+                .connect(id, "127.0.0.1", address.port())
+                .await
+                .unwrap();
+        }
+        connect(address).await.unwrap()
     }
 }

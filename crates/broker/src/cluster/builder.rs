@@ -5,10 +5,16 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use milena_protocol::host_port::bare_host;
 use milena_storage::fs::{MemoryFileSystem, RealFileSystem, SharedFileSystem};
 
-use super::{BROKER_DIR, ClusterError, EmbeddedCluster};
-use crate::tasks::open_files::max_connections_of;
+use super::secured::{SecuredSetup, create_private_dir};
+use super::{BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, check_data_dir};
+use crate::broker::lock_with_retries;
+use crate::configs::SecurityConfig;
+use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
+use crate::node::DataDir;
+use crate::tasks::open_files::{log_files, max_connections_of};
 use crate::{BrokerConfig, BrokerError, ListenerConfig};
 
 /// The listener for requests between brokers, including the controller's.
@@ -29,9 +35,10 @@ type Configure = Box<dyn Fn(&mut BrokerConfig) + Send + Sync>;
 pub struct EmbeddedClusterBuilder {
     brokers: i32,
     data_dir: Option<PathBuf>,
-    pub(super) session_timeout: Duration,
+    session_timeout: Duration,
     listen: SocketAddr,
     advertised_host: Option<String>,
+    is_secured: bool,
     configure: Vec<Configure>,
 }
 
@@ -54,6 +61,7 @@ impl EmbeddedClusterBuilder {
             session_timeout: SESSION_TIMEOUT,
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             advertised_host: None,
+            is_secured: false,
             configure: Vec::new(),
         }
     }
@@ -97,8 +105,23 @@ impl EmbeddedClusterBuilder {
         self
     }
 
-    /// Changes the configuration of each broker before its first start. Do not change the id, the data directory or the first two
-    /// listeners: the cluster needs them.
+    /// Makes clients use TLS and log in (SASL_SSL), and checks their rights. The cluster gets:
+    ///
+    /// - a throw-away CA, and a certificate for localhost, 127.0.0.1, ::1 and the advertised host;
+    /// - the super user `admin`, for [`admin_config`](EmbeddedCluster::admin_config);
+    /// - the user `client`, for [`client_config`](EmbeddedCluster::client_config). Its ACLs let it create, write and read all topics,
+    ///   with any group and transactional id. It cannot delete topics, or change settings, ACLs and users.
+    ///
+    /// The passwords are random, and work with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN. A [`data_dir`](Self::data_dir) gets `ca.pem`, and
+    /// `admin.properties` and `client.properties` for Java's tools and `milena -F`, which only their owner can read. Later starts on this
+    /// directory are secured in the same way, also without this call.
+    pub fn secured(mut self) -> Self {
+        self.is_secured = true;
+        self
+    }
+
+    /// Changes the configuration of each broker before its first start. Do not change the id, the data directory or the address of the
+    /// listener `INTERNAL`: the cluster needs them. The first listener is the one of [`bootstrap`](EmbeddedCluster::bootstrap).
     pub fn configure(mut self, change: impl Fn(&mut BrokerConfig) + Send + Sync + 'static) -> Self {
         self.configure.push(Box::new(change));
         self
@@ -124,10 +147,46 @@ impl EmbeddedClusterBuilder {
             let reason = "the session timeout is 0, but must be more".to_owned();
             return Err(BrokerError::InvalidConfig(reason).into());
         }
+        // Before a file is created.
+        (1..=self.brokers).try_for_each(|id| self.address(id).map(drop))?;
         let (fs, dir) = self.location();
-        let config = |id| self.config(id, &fs, dir.join(format!("{BROKER_DIR}{id}")));
-        let configs = (1..=self.brokers).map(config).collect::<Result<_, _>>()?;
-        EmbeddedCluster::start(configs, fs, dir, self.session_timeout).await
+        let data_dir = lock_with_retries(&log_files().wrap(fs.clone()), &dir).await?;
+        let prepared = tokio::task::spawn_blocking(move || self.prepare(&fs, data_dir)).await;
+        // A function of `configure` may have panicked.
+        let prepared = prepared.map_err(|error| {
+            error.try_into_panic().map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
+        });
+        EmbeddedCluster::start(prepared??).await
+    }
+
+    /// Reads or creates the files of the cluster. Blocking.
+    fn prepare(&self, fs: &SharedFileSystem, data_dir: DataDir) -> Result<PreparedCluster, BrokerError> {
+        check_data_dir(&data_dir, self.brokers.try_into().unwrap_or(0))?;
+        let store =
+            RegistryStore::new(data_dir.file_system().clone(), data_dir.path(), CLUSTER_REGISTRY_FILE);
+        let registry =
+            ClusterRegistry::open(store, RegistryConfig { session_timeout: self.session_timeout })?;
+        let host = self
+            .advertised_host
+            .as_deref()
+            .and_then(bare_host)
+            .map_or_else(|| self.listen.ip().to_string(), str::to_owned);
+        let secured = SecuredSetup::open(&data_dir, self.is_secured, host)?;
+        if let Some(secured) = &secured {
+            secured.create_users(&registry)?;
+        }
+        let cluster_secret = SecurityConfig::default().cluster_secret;
+        let mut configs = Vec::new();
+        for id in 1..=self.brokers {
+            let mut config =
+                self.config(id, fs, data_dir.path().join(format!("{BROKER_DIR}{id}")), secured.as_ref())?;
+            config.security.cluster_secret = cluster_secret.clone();
+            if secured.is_some() && self.data_dir.is_some() {
+                create_private_dir(&config.data_dir)?;
+            }
+            configs.push(config);
+        }
+        Ok(PreparedCluster { configs, registry, secured, data_dir })
     }
 
     /// The file system and the directory of the cluster.
@@ -138,7 +197,8 @@ impl EmbeddedClusterBuilder {
         }
     }
 
-    fn config(&self, id: i32, fs: &SharedFileSystem, dir: PathBuf) -> Result<BrokerConfig, BrokerError> {
+    /// The address of a broker for clients.
+    fn address(&self, id: i32) -> Result<SocketAddr, BrokerError> {
         let mut bind = self.listen;
         if bind.port() != 0 {
             let port = u16::try_from(i32::from(bind.port()) + id - 1);
@@ -150,20 +210,39 @@ impl EmbeddedClusterBuilder {
             };
             bind.set_port(port.map_err(|_| BrokerError::InvalidConfig(none()))?);
         }
-        let advertised_host = self.advertised_host.clone();
+        Ok(bind)
+    }
+
+    fn config(
+        &self,
+        id: i32,
+        fs: &SharedFileSystem,
+        dir: PathBuf,
+        secured: Option<&SecuredSetup>,
+    ) -> Result<BrokerConfig, BrokerError> {
+        let (bind, advertised_host) = (self.address(id)?, self.advertised_host.clone());
         let external = ListenerConfig { bind, advertised_host, ..ListenerConfig::loopback(0) };
         let internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
         let mut config = BrokerConfig {
             node_id: id,
             file_system: fs.clone(),
-            listeners: vec![external, internal],
+            listeners: vec![external, internal.clone()],
             inter_broker_listener_name: Some(INTERNAL.to_owned()),
             // Use 3, like clusters in production, if there are enough brokers.
             default_replication_factor: self.brokers.min(3).try_into().unwrap_or(3),
             ..BrokerConfig::new(dir)
         };
+        if let Some(secured) = secured {
+            secured.configure(&mut config)?;
+        }
         for change in &self.configure {
             change(&mut config);
+        }
+        // The setting `listeners` replaces all of them.
+        if config.inter_broker_listener() == INTERNAL
+            && config.listeners.iter().all(|listener| listener.name != INTERNAL)
+        {
+            config.listeners.push(internal);
         }
         // All brokers share the limit of this process for open files.
         let listeners = config.listeners.len() * usize::try_from(self.brokers).unwrap_or(1);

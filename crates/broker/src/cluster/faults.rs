@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_protocol::ApiKey;
+
 use super::{ClusterError, EmbeddedCluster};
 use crate::BrokerError;
 use crate::faults::{FaultGuard, Intercept, InterceptAction, MachineFault, NetFault, Throttle, Undo};
@@ -139,6 +141,13 @@ impl EmbeddedCluster {
     ) -> Result<FaultGuard, ClusterError> {
         if let Some(id) = intercept.on_broker() {
             self.member(id)?;
+        }
+        if matches!(intercept.api(), ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
+            let reason = format!(
+                "{} requests cannot be intercepted: to make logins fail, change the password",
+                intercept.api()
+            );
+            return Err(BrokerError::InvalidConfig(reason).into());
         }
         if !is_served(intercept.api()) {
             let reason = format!(

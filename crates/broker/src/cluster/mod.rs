@@ -8,32 +8,31 @@ mod faults_tests;
 #[cfg(test)]
 mod intercept_tests;
 mod ports;
+mod secured;
 mod status;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
-use milena_storage::fs::{FileSystem, RealFileSystem, SharedFileSystem};
+use milena_security::ClientProperties;
+use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 pub use self::builder::EmbeddedClusterBuilder;
 pub use self::error::ClusterError;
 use self::ports::PortReservation;
+use self::secured::{ADMIN, CLIENT, SecuredSetup};
 pub use self::status::{BrokerState, BrokerStatus};
-use crate::broker::lock_with_retries;
 use crate::control_plane::controller::{Controller, CreateTopic};
-use crate::control_plane::registry::{
-    CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore, SINGLE_BROKER_REGISTRY_FILE,
-};
+use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, SINGLE_BROKER_REGISTRY_FILE};
 use crate::faults::{BrokerFaults, FaultyNetwork, Intercepts};
 use crate::node::{BrokerContext, DataDir, RunningBroker};
-use crate::tasks::open_files;
 use crate::tasks::{TaskGate, random_uuid};
 use crate::{Broker, BrokerConfig, BrokerError, ListenerConfig};
 
@@ -81,7 +80,16 @@ pub struct EmbeddedCluster {
     registry: Arc<ClusterRegistry>,
     network: Arc<FaultyNetwork>,
     intercepts: Arc<Intercepts>,
+    secured: Option<SecuredSetup>,
     /// Locks the directory, so that no other cluster can use it.
+    data_dir: DataDir,
+}
+
+/// A cluster whose brokers have not started yet.
+struct PreparedCluster {
+    configs: Vec<BrokerConfig>,
+    registry: ClusterRegistry,
+    secured: Option<SecuredSetup>,
     data_dir: DataDir,
 }
 
@@ -111,26 +119,13 @@ impl EmbeddedCluster {
             .then(|| i32::try_from(count_brokers(&fs, dir)).unwrap_or(i32::MAX))
     }
 
-    async fn start(
-        configs: Vec<BrokerConfig>,
-        fs: SharedFileSystem,
-        dir: PathBuf,
-        session_timeout: Duration,
-    ) -> Result<Self, ClusterError> {
-        let count = configs.len();
-        let fs = open_files::log_files().wrap(fs);
-        let data_dir = lock_with_retries(&fs, &dir).await?;
-        let opened = tokio::task::spawn_blocking(move || {
-            check_data_dir(&data_dir, count)?;
-            let store = RegistryStore::new(fs, &dir, CLUSTER_REGISTRY_FILE);
-            let registry = ClusterRegistry::open(store, RegistryConfig { session_timeout })?;
-            Ok::<_, BrokerError>((data_dir, Arc::new(registry)))
-        });
-        let (data_dir, registry) = opened.await.map_err(|_| BrokerError::Cancelled)??;
+    async fn start(prepared: PreparedCluster) -> Result<Self, ClusterError> {
+        let PreparedCluster { configs, registry, secured, data_dir } = prepared;
         let mut cluster = Self {
             brokers: Mutex::default(),
             members: BTreeMap::new(),
-            registry,
+            registry: Arc::new(registry),
+            secured,
             network: Arc::default(),
             intercepts: Arc::default(),
             data_dir,
@@ -157,6 +152,9 @@ impl EmbeddedCluster {
             cluster.brokers.lock().insert(id, broker);
         }
         cluster.wait("a controller that every broker knows", Self::all_brokers_known).await?;
+        if let Some(secured) = &cluster.secured {
+            secured.write_client_files(&cluster.data_dir, &cluster.address())?;
+        }
         cluster.data_dir.announce(&cluster.announcement())?;
         Ok(cluster)
     }
@@ -171,6 +169,30 @@ impl EmbeddedCluster {
     pub fn bootstrap(&self) -> String {
         let addresses: Vec<&str> = self.members.values().map(|member| member.bootstrap.as_str()).collect();
         addresses.join(",")
+    }
+
+    /// Returns all that a client needs: `Producer::builder(cluster.client_config())`. In a [`secured`](EmbeddedClusterBuilder::secured)
+    /// cluster, it has the CA and the login of the user `client`.
+    pub fn client_config(&self) -> ClientProperties {
+        self.config_of(CLIENT)
+    }
+
+    /// Like [`client_config`](Self::client_config), with the login of the super user `admin`.
+    pub fn admin_config(&self) -> ClientProperties {
+        self.config_of(ADMIN)
+    }
+
+    /// Returns the CA's certificate in PEM, if the cluster is [`secured`](EmbeddedClusterBuilder::secured).
+    pub fn ca_pem(&self) -> Option<&str> {
+        self.secured.as_ref().map(SecuredSetup::ca_pem)
+    }
+
+    fn config_of(&self, user: &str) -> ClientProperties {
+        self.secured.as_ref().map_or_else(|| self.address(), |secured| secured.log_in(self.address(), user))
+    }
+
+    fn address(&self) -> ClientProperties {
+        ClientProperties::default().set("bootstrap.servers", &self.bootstrap())
     }
 
     /// The description of this cluster that other processes find in the data directory.

@@ -9,6 +9,7 @@ use milena_storage::{FsyncPolicy, LogConfig};
 
 use super::authorizer_config::AuthorizerConfig;
 use super::group_configs::GroupConfig;
+use super::security_config::SecurityConfig;
 use crate::BrokerError;
 use crate::tasks::open_files;
 
@@ -36,7 +37,7 @@ pub struct BrokerConfig {
     /// `listeners` and `advertised.listeners`: at least one.
     pub listeners: Vec<ListenerConfig>,
     /// `inter.broker.listener.name`: the listener for requests between brokers, and the only one that accepts the controller's requests.
-    /// `None`: brokers use the first listener, and no listener accepts the controller's requests.
+    /// Only brokers can log in on it. `None`: brokers use the first listener, and no listener accepts the controller's requests.
     pub inter_broker_listener_name: Option<String>,
     /// `auto.create.topics.enable`.
     pub auto_create_topics: bool,
@@ -95,6 +96,8 @@ pub struct BrokerConfig {
     /// When responses have waited for a second, the broker closes the connection of a client that has read nothing for 250 ms, or less than
     /// 8 MiB per second.
     pub fetch_memory: usize,
+    /// TLS and SASL of the listeners. Change it with [`set`](Self::set).
+    pub security: SecurityConfig,
     /// Limits of the sockets.
     pub socket: SocketConfig,
 }
@@ -135,6 +138,7 @@ impl BrokerConfig {
             replica_lag_time_max: DEFAULT_REPLICA_LAG_TIME_MAX,
             replica_selector: ReplicaSelector::default(),
             fetch_memory: 64 << 20,
+            security: SecurityConfig::default(),
             socket: SocketConfig::default(),
         }
     }
@@ -180,6 +184,10 @@ impl BrokerConfig {
         {
             return invalid(format!("inter.broker.listener.name is {name}, but no listener has that name"));
         }
+        self.security.validate(
+            &self.listeners.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>(),
+            self.inter_broker_listener_name.as_deref(),
+        )?;
         if self.num_partitions < 1 {
             return invalid(format!("num.partitions is {}, but must be at least 1", self.num_partitions));
         }
@@ -272,6 +280,12 @@ pub struct SocketConfig {
     pub quota_window_size: Duration,
     /// `connections.max.idle.ms`: a connection without requests and pending responses is closed after this time.
     pub connections_max_idle: Duration,
+    /// Time limit for the TLS handshake and the login of a new connection. Kafka has none.
+    ///
+    /// At most 128 connections of a listener are in this state, with at most 48 MiB together. While more are waiting, the limit is 1 s.
+    pub login_timeout: Duration,
+    /// `connection.failed.authentication.delay.ms`: a failed login is answered after this time.
+    pub failed_authentication_delay: Duration,
     /// A connection is closed if the client reads nothing of a response for this long.
     pub write_timeout: Duration,
     /// Number of requests of one connection that are read before the first one is answered.
@@ -291,6 +305,8 @@ impl Default for SocketConfig {
             quota_window_num: 11,
             quota_window_size: Duration::from_secs(1),
             connections_max_idle: Duration::from_mins(10),
+            login_timeout: Duration::from_secs(10),
+            failed_authentication_delay: Duration::from_millis(100),
             write_timeout: Duration::from_secs(30),
             max_pipelined_requests: 64,
             max_pipelined_bytes: 4 * 1024 * 1024,

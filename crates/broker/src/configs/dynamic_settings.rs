@@ -22,6 +22,8 @@ pub(crate) enum SettingResource {
     Acl { resource_type: i8, pattern_type: i8, name: String },
     /// The clients that have a quota.
     Quota(ClientQuotaEntity),
+    /// Values that the cluster creates for itself. No API returns them.
+    ClusterSecrets,
     /// A group, which does not have to exist.
     Group(String),
     /// A user. The name of a setting is a SCRAM mechanism, its value a credential.

@@ -2,8 +2,10 @@
 //!
 //! - `broker_config`: [`BrokerConfig`], the configuration of a broker.
 //! - `group_configs`: the settings of groups, and their overrides for individual groups.
+//! - `listeners`, `security_config`: the addresses of the listeners, and their TLS and SASL.
 //! - `settings`: the table of broker settings for `server.properties` and DescribeConfigs.
 //! - `dynamic_settings`: the table of the settings that clients change. The registry saves it.
+//! - `scram_users`: the credentials in that table.
 //! - `snapshot`: what requests read of that table, and of the settings of topics.
 //! - `acl_index`, `quota_index`: the ACLs and the quotas in a snapshot.
 //! - `authorizer_config`: the settings of the authorizer.
@@ -13,7 +15,10 @@ mod authorizer_config;
 mod broker_config;
 mod dynamic_settings;
 mod group_configs;
+mod listeners;
 mod quota_index;
+mod scram_users;
+mod security_config;
 mod settings;
 mod snapshot;
 
@@ -27,5 +32,6 @@ pub use group_configs::{
 };
 pub(crate) use group_configs::{GroupConfigs, GroupSetting};
 pub(crate) use quota_index::{ClientQuotaEntity, QuotaEntityType, QuotaType};
+pub use security_config::SecurityConfig;
 pub(crate) use settings::BrokerSetting;
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};

@@ -8,6 +8,7 @@ use milena_storage::{ConfigKey, ConfigType};
 use super::authorizer_config::{STANDARD_AUTHORIZER, parse_super_users};
 use super::broker_config::{BrokerConfig, ReplicaSelector, broker_name};
 use super::group_configs::{ConsumerGroupAssignor, ConsumerGroupMigrationPolicy};
+use super::listeners::set_listeners;
 use crate::BrokerError;
 
 /// A setting of the broker. Settings that a topic can override are [`ConfigKey`]s.
@@ -50,6 +51,9 @@ impl BrokerConfig {
     /// # Errors
     /// [`BrokerError::InvalidConfig`] for an unknown setting or an invalid value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), BrokerError> {
+        if set_listeners(self, name, value)? || self.security.set(name, value)? {
+            return Ok(());
+        }
         let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
             return set_for_topics(self, name, value);
         };
@@ -194,6 +198,15 @@ static SETTINGS: &[BrokerSetting] = &[
         |rack: &Option<String>| rack.clone().unwrap_or_default(),
         "a name",
         "The broker's rack."
+    ),
+    parsed!(
+        "connection.failed.authentication.delay.ms",
+        Int,
+        socket.failed_authentication_delay,
+        |value| at_least(value, 0).map(|millis: u32| Duration::from_millis(millis.into())),
+        |delay: &Duration| delay.as_millis().to_string(),
+        "a number of milliseconds, 0 or more",
+        "Milliseconds after which a failed login is answered."
     ),
     millis!(
         "connections.max.idle.ms",

@@ -52,7 +52,7 @@ impl ConfigSnapshot {
             SettingResource::Group(id) => {
                 Arc::make_mut(&mut self.groups).insert(id.as_str().into(), Arc::new(values.clone()));
             }
-            SettingResource::ScramUser(_) => {}
+            SettingResource::ScramUser(_) | SettingResource::ClusterSecrets => {}
         }
     }
 

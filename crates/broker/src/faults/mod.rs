@@ -35,8 +35,8 @@ pub(crate) use self::listener::FaultyListener;
 pub(crate) use self::machine::{BrokerMachine, MachineFault};
 pub(crate) use self::make_response::{InterceptedCall, MakeResponse, make_response};
 pub(crate) use self::network::{FaultyNetwork, NetFault, Throttle};
+pub(crate) use self::stream::FaultyStream;
 use self::stream::LinkState;
-pub(crate) use self::stream::{FaultyStream, ReadHalf, WriteHalf};
 
 /// The faults of one broker. They stay when the broker restarts.
 #[derive(Debug, Clone)]

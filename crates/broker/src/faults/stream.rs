@@ -161,6 +161,10 @@ impl FaultyStream {
         self.socket.as_ref().map_or(Ok(()), |socket| socket.set_nodelay(nodelay))
     }
 
+    pub(crate) fn local_addr(&self) -> io::Result<std::net::SocketAddr> {
+        self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?.local_addr()
+    }
+
     /// Splits the connection for reading and writing. `None` only while it is being dropped.
     pub(crate) fn split(&mut self) -> Option<(ReadHalf<'_>, WriteHalf<'_>)> {
         let (read, write) = self.socket.as_mut()?.split();
@@ -333,10 +337,22 @@ impl AsyncRead for FaultyStream {
 
 impl AsyncWrite for FaultyStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(buf)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
         match self.get_mut().split() {
-            Some((_, mut write)) => Pin::new(&mut write).poll_write(context, buf),
+            Some((_, mut write)) => Pin::new(&mut write).poll_write_vectored(context, slices),
             None => Poll::Ready(Ok(0)),
         }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -30,6 +30,8 @@ impl ApiResponse for ElectLeadersResponse {
 
 impl ApiResponse for ControlledShutdownResponse {}
 impl ApiResponse for LeaderAndIsrResponse {}
+impl ApiResponse for SaslAuthenticateResponse {}
+impl ApiResponse for SaslHandshakeResponse {}
 impl ApiResponse for StopReplicaResponse {}
 impl ApiResponse for UpdateMetadataResponse {}
 
@@ -56,10 +58,12 @@ throttled! {
     AlterClientQuotasResponse[entries],
     AlterPartitionReassignmentsResponse.error_message,
     AlterPartitionResponse,
+    AlterUserScramCredentialsResponse[results],
     ApiVersionsResponse,
     ConsumerGroupDescribeResponse,
     ConsumerGroupHeartbeatResponse.error_message,
     CreateAclsResponse[results],
+    CreateDelegationTokenResponse,
     CreatePartitionsResponse,
     CreateTopicsResponse,
     DeleteAclsResponse[filter_results],
@@ -70,8 +74,11 @@ throttled! {
     DescribeClientQuotasResponse.error_message,
     DescribeClusterResponse,
     DescribeConfigsResponse,
+    DescribeDelegationTokenResponse,
     DescribeGroupsResponse,
     DescribeLogDirsResponse,
+    DescribeUserScramCredentialsResponse.error_message,
+    ExpireDelegationTokenResponse,
     FetchResponse,
     FindCoordinatorResponse,
     HeartbeatResponse,
@@ -88,5 +95,6 @@ throttled! {
     OffsetFetchResponse,
     OffsetForLeaderEpochResponse,
     ProduceResponse,
+    RenewDelegationTokenResponse,
     SyncGroupResponse,
 }

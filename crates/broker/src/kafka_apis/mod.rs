@@ -10,6 +10,7 @@ mod acls;
 mod alter_client_quotas;
 mod alter_partition;
 mod alter_partition_reassignments;
+mod alter_user_scram_credentials;
 mod api_response;
 mod api_row;
 mod api_versions;
@@ -21,6 +22,7 @@ mod controlled_shutdown;
 mod create_acls;
 mod create_partitions;
 mod create_topics;
+mod delegation_tokens;
 mod delete_acls;
 mod delete_groups;
 mod delete_records;
@@ -31,6 +33,7 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
+mod describe_user_scram_credentials;
 mod elect_leaders;
 #[cfg(test)]
 mod error_response_tests;
@@ -58,6 +61,8 @@ mod offset_for_leader_epoch;
 mod produce;
 #[cfg(test)]
 mod rights_tests;
+mod sasl_authenticate;
+mod sasl_handshake;
 mod stop_replica;
 mod sync_group;
 mod throttling;
@@ -153,6 +158,14 @@ static APIS: &[ApiRow] = &[
     row!(AlterPartitionRequest, alter_partition, waits, [brokers], error_code),
     row!(DescribeClusterRequest, describe_cluster, inline, [rights], error_code),
     row!(OffsetDeleteRequest, offset_delete, replies, [Delete on group, rights], error_code),
+    row!(SaslHandshakeRequest, sasl_handshake, inline, [anyone], error_code),
+    row!(SaslAuthenticateRequest, sasl_authenticate, inline, [anyone], error_code),
+    row!(DescribeUserScramCredentialsRequest, describe_user_scram_credentials, blocking, [Describe on cluster], error_code),
+    row!(AlterUserScramCredentialsRequest, alter_user_scram_credentials, waits, [Alter on cluster], alter_user_scram_credentials::error_response),
+    row!(CreateDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
+    row!(RenewDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
+    row!(ExpireDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
+    row!(DescribeDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
 ];
 
 /// The row of an API; `None` if it is not supported.

@@ -4,17 +4,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::connection::serve;
 use super::connection_quotas::ConnectionQuotas;
-use super::{ConnectionSession, ListenerContext, PeerLog, RequestHandler, stopped};
+use super::pending_logins::PendingLogins;
+use super::{ConnectionSession, ListenerContext, ListenerSecurity, PeerLog, RequestHandler, stopped};
 use crate::BrokerError;
-use crate::configs::{ListenerConfig, SocketConfig};
+use crate::configs::{ListenerConfig, SharedConfigs, SocketConfig};
 use crate::faults::{FaultyListener, FaultyStream, Host};
 use crate::tasks::open_files::max_connections_of;
-use crate::tasks::{ClientMemory, TaskGate};
+use crate::tasks::{ClientMemory, Clock, TaskGate};
 
 /// Pause after an error of `accept`. Usually the process has no file descriptors left, and trying again at once would only use CPU time.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -25,6 +26,13 @@ pub(crate) struct BoundListener {
     pub(crate) address: SocketAddr,
     is_for_clients: bool,
     socket: FaultyListener,
+    security: ListenerSecurity,
+}
+
+impl BoundListener {
+    pub(crate) fn secured_by(self, security: ListenerSecurity) -> Self {
+        Self { security, ..self }
+    }
 }
 
 /// Accepts connections for a broker. Dropping it closes all connections.
@@ -45,7 +53,13 @@ impl SocketServer {
             |source| BrokerError::Bind { listener: config.name.clone(), address: config.bind, source };
         let socket = host.bind(&config.name, config.bind, is_for_clients).await.map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
-        Ok(BoundListener { config: config.clone(), address, is_for_clients, socket })
+        Ok(BoundListener {
+            config: config.clone(),
+            address,
+            is_for_clients,
+            socket,
+            security: ListenerSecurity::default(),
+        })
     }
 
     /// Starts to accept connections.
@@ -54,12 +68,14 @@ impl SocketServer {
         mut config: SocketConfig,
         handler: &Arc<dyn RequestHandler>,
         gate: &TaskGate,
+        configs: &SharedConfigs,
+        clock: &Clock,
     ) -> Self {
         let limit = max_connections_of(listeners.len());
         config.max_connections = config.max_connections.min(limit);
         let (stop, stopping) = watch::channel(false);
         let of_clients = ClientMemory::new(config.queued_max_request_bytes);
-        let start = |listener: BoundListener| {
+        let start = |mut listener: BoundListener| {
             // Each listener has its own limit, so that clients cannot block connections from other brokers (KIP-402).
             let shared = Arc::new(ListenerContext {
                 handler: handler.clone(),
@@ -71,6 +87,10 @@ impl SocketServer {
                     false => ClientMemory::new(usize::MAX),
                 },
                 quotas: Arc::new(ConnectionQuotas::new(&config)),
+                security: std::mem::take(&mut listener.security),
+                pending_logins: PendingLogins::new(config.login_timeout),
+                configs: configs.clone(),
+                clock: clock.clone(),
                 stopping: stopping.clone(),
                 gate: gate.clone(),
             });
@@ -115,10 +135,14 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
                         () = stopped(&mut stopping) => break,
                     };
                     let Some(delay) = admitted else { continue };
-                    let anonymous = ConnectionSession::anonymous(address, name.clone());
-                    let session = Arc::new(ConnectionSession { is_broker: !listener.is_for_clients, ..anonymous });
+                    let pending_login = match shared.security.has_handshake() {
+                        // When the broker stops, all pending logins end, so this wait ends too.
+                        true => shared.pending_logins.admit().await,
+                        false => None,
+                    };
+                    let session = ConnectionSession::anonymous(address, name.clone());
                     session.mute.extend(delay);
-                    spawn_connection(&shared, &mut connections, stream, session);
+                    spawn_connection(&shared, &mut connections, stream, session, pending_login);
                 }
                 Err(error) => {
                     tracing::warn!(listener = %name, %error, "cannot accept connections");
@@ -137,7 +161,8 @@ fn spawn_connection(
     shared: &Arc<ListenerContext>,
     connections: &mut JoinSet<()>,
     stream: FaultyStream,
-    session: Arc<ConnectionSession>,
+    session: ConnectionSession,
+    pending_login: Option<OwnedSemaphorePermit>,
 ) {
     // Send small responses at once, without Nagle's algorithm.
     if let Err(error) = stream.set_nodelay(true) {
@@ -146,6 +171,8 @@ fn spawn_connection(
     let shared = shared.clone();
     let gate = shared.gate.clone();
     shared.quotas.clone().add(session.address, |place| {
-        connections.spawn(gate.guard(async move { serve(&shared, stream, session, place).await }))
+        place.set_logging_in(pending_login.is_some());
+        connections
+            .spawn(gate.guard(async move { serve(&shared, stream, session, place, pending_login).await }))
     });
 }

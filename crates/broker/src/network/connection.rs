@@ -8,21 +8,24 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use milena_protocol::{Frame, FrameReader};
+use milena_security::server::LoginStep;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::connection_quotas::ConnectionSlot;
+use super::login::{Login, response_and_failure, take_secret_frame};
+use super::transport::{ConnectionEnd, ReadHalf, Transport, WriteHalf, read_until_closed};
+use super::write_batch::WriteBatch;
 use super::{Answer, CloseReason, ConnectionSession, ListenerContext, Reply, stopped};
-use crate::faults::{FaultyStream, ReadHalf, WriteHalf};
+use crate::faults::FaultyStream;
+use crate::principal::Principal;
 use crate::tasks::{BoxFuture, MemoryReservation};
 
 /// Size of a request up to which it needs no reserved memory. Most requests are smaller, and a length field alone proves nothing.
 const UNRESERVED_BYTES: usize = 64 * 1024;
 /// How long a connection keeps the buffer of a large request for the next one. An idle client must not occupy memory.
 pub(super) const LARGE_BUFFER_KEPT_FOR: Duration = Duration::from_secs(1);
-/// How long the broker continues to read after it has closed its side because of an error.
-const LINGER: Duration = Duration::from_secs(1);
 /// Responses that are ready together are written together, up to about this size.
 const WRITE_BATCH: usize = 256 * 1024;
 /// Maximum number of buffers in one write. No operating system has a lower limit.
@@ -32,61 +35,45 @@ const WRITE_BUFFERS: usize = 64;
 pub(super) async fn serve(
     shared: &Arc<ListenerContext>,
     mut stream: FaultyStream,
-    session: Arc<ConnectionSession>,
+    stranger: ConnectionSession,
     slot: ConnectionSlot,
+    pending_login: Option<OwnedSemaphorePermit>,
 ) {
-    let Some((mut read, write)) = stream.split() else { return };
-    let (replies, queue) = mpsc::channel(shared.config.max_pipelined_requests.max(1));
-    let connection = Connection {
-        shared,
-        session: &session,
-        slot,
-        memory: Arc::new(Semaphore::new(shared.config.max_pipelined_bytes.clamp(1, Semaphore::MAX_PERMITS))),
+    let mut stopping = shared.stopping.clone();
+    let memory = Arc::new(Semaphore::new(shared.config.max_pipelined_bytes.clamp(1, Semaphore::MAX_PERMITS)));
+    let mut connection = Connection { shared, session: Arc::new(stranger), slot, memory };
+    let must_linger = match tokio::select! {
+        biased;
+        opened = Box::pin(connection.open(&mut stream)) => opened,
+        reason = shared.pending_logins.overdue() => Err(ConnectionEnd::Overdue(reason)),
+        () = stopped(&mut stopping) => Err(ConnectionEnd::Gone),
+    } {
+        Ok(opened) => {
+            drop(pending_login);
+            connection.serve_requests(opened).await
+        }
+        Err(end) => {
+            let is_fault = matches!(end, ConnectionEnd::Fault(_));
+            connection.log_end(&Err(end));
+            is_fault
+        }
     };
-    let mut writer = pin!(connection.write_responses(write, queue));
-    let end = tokio::select! {
-        end = connection.read_requests(&mut read, replies) => end,
-        written = &mut writer => return connection.log_end(&written.map(drop)),
-    };
-    connection.log_end(&end);
-    if matches!(end, Err(ConnectionEnd::Gone | ConnectionEnd::Overdue(_))) {
-        return;
-    }
-    // The client has closed its side, the broker is stopping, or a request was invalid. Answer the requests before it, but do not wait for
-    // a slow client for too long.
-    match timeout(shared.config.write_timeout, writer).await.unwrap_or(Err(ConnectionEnd::Gone)) {
-        Ok(write) if end.is_err() => connection.read_until_closed(read, write).await,
-        Ok(_) => {}
-        Err(end) => connection.log_end(&Err(end)),
+    if must_linger {
+        read_until_closed(shared, &mut stream).await;
     }
 }
 
-/// Why a connection ends early.
-enum ConnectionEnd {
-    /// The client or the network closed it. Not worth a warning.
-    Gone,
-    /// The client sent an invalid request.
-    Fault(CloseReason),
-    /// The client is slow, and other requests wait for the memory that it uses.
-    Overdue(CloseReason),
-}
-
-impl From<CloseReason> for ConnectionEnd {
-    fn from(reason: CloseReason) -> Self {
-        Self::Fault(reason)
-    }
-}
-
-impl From<io::Error> for ConnectionEnd {
-    fn from(error: io::Error) -> Self {
-        tracing::debug!(%error, "a connection broke");
-        Self::Gone
-    }
+/// A connection after its TLS handshake and its login.
+struct OpenedConnection<'a, 's> {
+    transport: Transport<'s>,
+    login: Option<Login<'a>>,
+    /// Requests that arrived together with the login.
+    buffer: BytesMut,
 }
 
 struct Connection<'a> {
     shared: &'a Arc<ListenerContext>,
-    session: &'a Arc<ConnectionSession>,
+    session: Arc<ConnectionSession>,
     slot: ConnectionSlot,
     /// One permit for each byte of `max_pipelined_bytes`. Used by requests that are being handled, and by waiting responses.
     memory: Arc<Semaphore>,
@@ -104,9 +91,63 @@ struct RequestMemory {
     reservation: Option<MemoryReservation>,
 }
 
-impl Connection<'_> {
+impl<'a> Connection<'a> {
+    /// Runs the TLS handshake and the login, as far as the listener has them, and sets the principal.
+    async fn open<'s>(
+        &mut self,
+        stream: &'s mut FaultyStream,
+    ) -> Result<OpenedConnection<'a, 's>, ConnectionEnd> {
+        self.wait_while_muted().await;
+        let mut transport = Transport::accept(self.shared, stream).await?;
+        let mut login = Login::new(self.shared, self.session.address);
+        let mut buffer = BytesMut::new();
+        let user = match &mut login {
+            Some(login) => Some(
+                login.run(&mut *transport.read, &mut *transport.write, &mut buffer, &self.session).await?,
+            ),
+            None => transport.user.take(),
+        };
+        if let Some(user) = user {
+            let session = Arc::make_mut(&mut self.session);
+            session.principal = Principal::user(&user);
+            session.is_broker = self.shared.security.is_for_brokers();
+            tracing::debug!(peer = %session.address, user, "the client has logged in");
+        }
+        self.slot.set_logging_in(false);
+        Ok(OpenedConnection { transport, login, buffer })
+    }
+
+    /// Returns true if the connection ends with an error, and the client may not have read the last responses yet.
+    async fn serve_requests(&self, opened: OpenedConnection<'_, '_>) -> bool {
+        let OpenedConnection { mut transport, login, buffer } = opened;
+        let (replies, queue) = mpsc::channel(self.shared.config.max_pipelined_requests.max(1));
+        let (end, written) = {
+            let mut writer = pin!(self.write_responses(&mut *transport.write, queue));
+            let end = tokio::select! {
+                end = self.read_requests(&mut *transport.read, buffer, login, replies) => end,
+                written = &mut writer => {
+                    self.log_end(&written);
+                    return false;
+                }
+            };
+            self.log_end(&end);
+            if matches!(end, Err(ConnectionEnd::Gone | ConnectionEnd::Overdue(_))) {
+                return false;
+            }
+            // The client has closed its side, the broker is stopping, or a request was invalid. Answer the requests before it, but do
+            // not wait for a slow client for too long.
+            (end, timeout(self.shared.config.write_timeout, writer).await.unwrap_or(Err(ConnectionEnd::Gone)))
+        };
+        if written.is_err() {
+            self.log_end(&written);
+            return false;
+        }
+        transport.close().await;
+        end.is_err()
+    }
+
     fn log_end(&self, end: &Result<(), ConnectionEnd>) {
-        let ConnectionSession { address, listener, .. } = &**self.session;
+        let ConnectionSession { address, listener, .. } = &*self.session;
         match end {
             Ok(()) | Err(ConnectionEnd::Gone) => tracing::debug!(peer = %address, "the connection has ended"),
             Err(ConnectionEnd::Fault(reason) | ConnectionEnd::Overdue(reason)) => {
@@ -117,11 +158,11 @@ impl Connection<'_> {
 
     async fn read_requests(
         &self,
-        read: &mut ReadHalf<'_>,
+        read: ReadHalf<'_>,
+        mut buffer: BytesMut,
+        mut login: Option<Login<'_>>,
         replies: mpsc::Sender<QueuedReply>,
     ) -> Result<(), ConnectionEnd> {
-        let frames = FrameReader::new(self.shared.config.request_max_bytes);
-        let mut buffer = BytesMut::new();
         let mut stopping = self.shared.stopping.clone();
         // The memory for a large request that is being received.
         let mut request_memory: Option<RequestMemory> = None;
@@ -130,14 +171,19 @@ impl Connection<'_> {
         loop {
             // A large request that has its memory is not delayed: other connections may wait for that memory.
             while (request_memory.is_some() || self.wait_while_muted().await)
-                && let Some(frame) =
-                    frames.next_frame(&mut buffer).map_err(|error| CloseReason(error.to_string()))?
+                && let Some(frame) = self.next_frame(&mut buffer, login.as_ref())?
             {
                 if !self.slot.count_request() {
                     return Ok(());
                 }
                 if request_memory.is_some() {
                     large_request_at = Some(Instant::now());
+                }
+                if let Some(login) = &mut login
+                    && self.reauthenticate(login, &frame, &replies).await?
+                {
+                    request_memory = None;
+                    continue;
                 }
                 let Some(queued) = self.handle(frame, request_memory.take()).await? else { return Ok(()) };
                 if replies.send(queued).await.is_err() {
@@ -184,6 +230,38 @@ impl Connection<'_> {
         true
     }
 
+    fn next_frame(
+        &self,
+        buffer: &mut BytesMut,
+        login: Option<&Login<'_>>,
+    ) -> Result<Option<Bytes>, CloseReason> {
+        if let Some(limit) = login.and_then(Login::frame_limit) {
+            return take_secret_frame(buffer, limit);
+        }
+        let frames = FrameReader::new(self.shared.config.request_max_bytes);
+        frames.next_frame(buffer).map_err(|error| CloseReason(error.to_string()))
+    }
+
+    /// Answers a frame of a repeated login (KIP-368). Returns false for a normal request within the session.
+    async fn reauthenticate(
+        &self,
+        login: &mut Login<'_>,
+        frame: &Bytes,
+        replies: &mpsc::Sender<QueuedReply>,
+    ) -> Result<bool, ConnectionEnd> {
+        let (response, failure) = match login.receive(frame).await {
+            LoginStep::Serve => return Ok(false),
+            step => response_and_failure(step),
+        };
+        let memory =
+            self.reserve(response.as_ref().map_or(0, Frame::len)).await.ok_or(ConnectionEnd::Gone)?;
+        replies
+            .send(QueuedReply { reply: Reply::Now(response), memory })
+            .await
+            .map_err(|_| ConnectionEnd::Gone)?;
+        failure.map_or(Ok(true), |reason| Err(reason.into()))
+    }
+
     /// Reserves the memory for a large request. The memory shared with other connections comes last, so that the request holds it only
     /// while it waits for its client.
     async fn reserve_for_large_request(&self, bytes: usize) -> Option<RequestMemory> {
@@ -226,7 +304,7 @@ impl Connection<'_> {
     }
 
     /// Reads available data. Returns false at the end of the stream.
-    async fn read_more(&self, read: &mut ReadHalf<'_>, buffer: &mut BytesMut) -> Result<bool, ConnectionEnd> {
+    async fn read_more(&self, read: ReadHalf<'_>, buffer: &mut BytesMut) -> Result<bool, ConnectionEnd> {
         let max_idle = self.shared.config.connections_max_idle;
         loop {
             match timeout(max_idle, read.read_buf(buffer)).await {
@@ -238,6 +316,10 @@ impl Connection<'_> {
                     .into());
                 }
                 Ok(Ok(_)) => return Ok(true),
+                // Many clients end TLS without close_notify.
+                Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof && buffer.is_empty() => {
+                    return Ok(false);
+                }
                 Ok(Err(error)) => return Err(error.into()),
                 // A client that waits for a response is not idle.
                 Err(_) if self.slot.has_unanswered_requests() => {}
@@ -255,29 +337,12 @@ impl Connection<'_> {
         }
     }
 
-    /// Closes a connection after an error, when the client may have sent more requests. The operating system resets a socket that is closed
-    /// with unread data, and the client could lose responses. So the broker reads on until the client closes its side, for at most
-    /// [`LINGER`].
-    async fn read_until_closed(&self, mut read: ReadHalf<'_>, mut write: WriteHalf<'_>) {
-        let mut stopping = self.shared.stopping.clone();
-        let mut discarded = vec![0; 16 * 1024];
-        let closed = async {
-            if write.shutdown().await.is_ok() {
-                while matches!(read.read(&mut discarded).await, Ok(1..)) {}
-            }
-        };
-        tokio::select! {
-            _in_time = timeout(LINGER, closed) => {}
-            () = stopped(&mut stopping) => {}
-        }
-    }
-
     /// Writes the responses in order, until there are no more.
-    async fn write_responses<'w>(
+    async fn write_responses(
         &self,
-        mut write: WriteHalf<'w>,
+        write: WriteHalf<'_>,
         mut queue: mpsc::Receiver<QueuedReply>,
-    ) -> Result<WriteHalf<'w>, ConnectionEnd> {
+    ) -> Result<(), ConnectionEnd> {
         let mut batch = WriteBatch::default();
         while let Some(QueuedReply { reply, memory }) = queue.recv().await {
             batch.memory.push(memory);
@@ -286,17 +351,17 @@ impl Connection<'_> {
                 Reply::Later(later) => batch.add(later.await?),
                 Reply::InTurn(later) => batch.add_large(later.await?),
             }
-            self.add_ready_responses(&mut batch, &mut write, &mut queue).await?;
-            self.write(&mut batch, &mut write).await?;
+            self.add_ready_responses(&mut batch, write, &mut queue).await?;
+            self.write(&mut batch, write).await?;
         }
-        Ok(write)
+        Ok(())
     }
 
     /// Adds more responses that are ready. If the next one is not ready, writes the others before waiting for it.
     async fn add_ready_responses(
         &self,
         batch: &mut WriteBatch,
-        write: &mut WriteHalf<'_>,
+        write: WriteHalf<'_>,
         queue: &mut mpsc::Receiver<QueuedReply>,
     ) -> Result<(), ConnectionEnd> {
         while batch.bytes < WRITE_BATCH {
@@ -320,8 +385,9 @@ impl Connection<'_> {
         Ok(())
     }
 
-    async fn write(&self, batch: &mut WriteBatch, write: &mut WriteHalf<'_>) -> Result<(), ConnectionEnd> {
+    async fn write(&self, batch: &mut WriteBatch, write: WriteHalf<'_>) -> Result<(), ConnectionEnd> {
         let limit = self.shared.config.write_timeout;
+        let not_reading = || CloseReason(format!("the client read no data of a response for {limit:?}"));
         while batch.has_remaining() {
             let mut slices = [io::IoSlice::new(&[]); WRITE_BUFFERS];
             let count = batch.chunks_vectored(&mut slices);
@@ -335,14 +401,13 @@ impl Connection<'_> {
                 Ok(Ok(0)) => return Err(ConnectionEnd::Gone),
                 Ok(Ok(written)) => batch.advance(written),
                 Ok(Err(error)) => return Err(error.into()),
-                Err(_) => {
-                    let reason = format!("the client read no data of a response for {limit:?}");
-                    return Err(CloseReason(reason).into());
-                }
+                Err(_) => return Err(not_reading().into()),
             }
         }
-        self.slot.count_responses(batch.responses);
-        *batch = WriteBatch::default();
+        let responses = std::mem::take(batch).responses;
+        // TLS may still have the end of the last response.
+        timeout(limit, write.flush()).await.map_err(|_| not_reading())??;
+        self.slot.count_responses(responses);
         Ok(())
     }
 }
@@ -381,61 +446,4 @@ async fn poll_once(later: &mut BoxFuture<'static, Answer>) -> Option<Answer> {
         Poll::Pending => Poll::Ready(None),
     })
     .await
-}
-
-/// Responses that are written together.
-#[derive(Default)]
-struct WriteBatch {
-    chunks: std::collections::VecDeque<Bytes>,
-    bytes: usize,
-    responses: usize,
-    memory: Vec<OwnedSemaphorePermit>,
-    /// The memory of the large response at the start, if there is one.
-    reservation: Option<MemoryReservation>,
-}
-
-impl WriteBatch {
-    fn add_large(&mut self, (frame, reservation): (Frame, Option<MemoryReservation>)) {
-        self.reservation = reservation;
-        self.add(Some(frame));
-    }
-
-    fn add(&mut self, answer: Option<Frame>) {
-        self.responses += 1;
-        if let Some(frame) = answer {
-            self.bytes += frame.len();
-            self.chunks.extend(frame.into_chunks());
-        }
-    }
-}
-
-impl Buf for WriteBatch {
-    fn remaining(&self) -> usize {
-        self.bytes
-    }
-
-    fn chunk(&self) -> &[u8] {
-        self.chunks.front().map_or(&[], |chunk| chunk)
-    }
-
-    fn chunks_vectored<'b>(&'b self, slices: &mut [io::IoSlice<'b>]) -> usize {
-        let mut count = 0;
-        for (slice, chunk) in slices.iter_mut().zip(&self.chunks) {
-            *slice = io::IoSlice::new(chunk);
-            count += 1;
-        }
-        count
-    }
-
-    fn advance(&mut self, mut written: usize) {
-        self.bytes = self.bytes.saturating_sub(written);
-        while let Some(front) = self.chunks.front_mut() {
-            if written < front.len() {
-                front.advance(written);
-                return;
-            }
-            written -= front.len();
-            self.chunks.pop_front();
-        }
-    }
 }

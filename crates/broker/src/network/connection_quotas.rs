@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -53,6 +53,7 @@ struct Activity {
     active_after_ms: AtomicU64,
     /// Number of requests without a response.
     unanswered: AtomicUsize,
+    is_logging_in: AtomicBool,
 }
 
 /// Counts a connection until it is dropped.
@@ -117,6 +118,7 @@ impl ConnectionQuotas {
             accepted_at: Instant::now(),
             active_after_ms: AtomicU64::new(0),
             unanswered: AtomicUsize::new(0),
+            is_logging_in: AtomicBool::new(false),
         });
         let number = {
             let mut connections = self.connections.lock();
@@ -139,7 +141,13 @@ impl Connections {
     /// Closes the connection that has been idle longest. Returns its address and idle time.
     fn evict_idle(&mut self) -> Option<(SocketAddr, Duration)> {
         loop {
-            let candidates = self.by_number.iter().filter(|(_, connection)| connection.task.is_some());
+            // Strangers must not be able to close the connections of users, one after the other.
+            let is_stranger =
+                |connection: &TrackedConnection| connection.activity.is_logging_in.load(Ordering::Relaxed);
+            let has_strangers = self.by_number.values().any(is_stranger);
+            let candidates = self.by_number.iter().filter(|(_, connection)| {
+                connection.task.is_some() && is_stranger(connection) == has_strangers
+            });
             let idle =
                 candidates.filter_map(|(number, connection)| Some((connection.activity.idle()?, *number)));
             let (idle, number) = idle.max_by_key(|(idle, number)| (*idle, std::cmp::Reverse(*number)))?;
@@ -187,6 +195,12 @@ impl ConnectionSlot {
         let before = self.activity.unanswered.fetch_add(1, Ordering::AcqRel);
         self.activity.record_activity();
         before & EVICTED == 0
+    }
+
+    /// Marks the start or the end of the TLS handshake and the login.
+    pub(super) fn set_logging_in(&self, is_logging_in: bool) {
+        self.activity.record_activity();
+        self.activity.is_logging_in.store(is_logging_in, Ordering::Relaxed);
     }
 
     /// Records that more data of a large request has arrived.

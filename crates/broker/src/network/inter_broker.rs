@@ -6,7 +6,6 @@ use bytes::BytesMut;
 use milena_protocol::{Decoder, FrameReader, Message, Request, decode_response_header, encode_request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::faults::Host;
 use crate::tasks::Stream;
 
 /// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes` plus one batch that may exceed it.
@@ -22,11 +21,9 @@ pub(crate) struct InterBrokerConnection {
 }
 
 impl InterBrokerConnection {
-    /// Connects `own` to the broker `id`.
-    pub(crate) async fn connect(own: &Host, id: i32, host: &str, port: u16) -> io::Result<Self> {
-        let stream = open(own, id, host, port).await?;
+    pub(super) fn new(stream: Box<dyn Stream>) -> Self {
         let frames = FrameReader::new(MAX_RESPONSE_BYTES);
-        Ok(Self { stream, received: BytesMut::new(), frames, next_correlation_id: 0 })
+        Self { stream, received: BytesMut::new(), frames, next_correlation_id: 0 }
     }
 
     /// Sends a request and waits for its response. After an error, the connection cannot be used any more.
@@ -38,6 +35,7 @@ impl InterBrokerConnection {
         for chunk in frame.chunks() {
             self.stream.write_all(chunk).await?;
         }
+        self.stream.flush().await?;
         let mut decoder = loop {
             match self.frames.next_frame(&mut self.received).map_err(invalid)? {
                 Some(frame) => break Decoder::new(frame),
@@ -53,18 +51,6 @@ impl InterBrokerConnection {
         }
         R::Response::decode(&mut decoder, version).map_err(invalid)
     }
-}
-
-async fn open(own: &Host, id: i32, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
-    #[cfg(feature = "simulation")]
-    if let Some(connecting) =
-        crate::tasks::world::current().map(|(world, from)| world.connect(from, host, port))
-    {
-        return connecting.await;
-    }
-    let stream = own.connect(id, host, port).await?;
-    stream.set_nodelay(true)?;
-    Ok(Box::new(stream))
 }
 
 fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {

@@ -5,19 +5,29 @@
 //!                                                              └ writer ◄─ bounded queue, in order ◄────────┘
 //! ```
 //!
+//! Before its first request, a connection passes TLS (`transport`) and SASL (`login`), within the limits of `pending_logins`.
+//! `broker_connector` is the other end, for connections between brokers.
+//!
 //! Dropping the [`SocketServer`] ends its acceptors, and each acceptor ends its connections.
 
 mod acceptor;
 mod admission;
+mod broker_connector;
+mod broker_login;
 mod client_quotas;
 mod connection;
 mod connection_quotas;
 mod inter_broker;
+mod listener_security;
+mod login;
 mod peer_log;
+mod pending_logins;
 mod response_timeout;
 mod session;
 #[cfg(test)]
 mod tests;
+mod transport;
+mod write_batch;
 
 use std::sync::Arc;
 
@@ -25,14 +35,17 @@ use bytes::Bytes;
 use milena_protocol::Frame;
 use tokio::sync::watch;
 
-use crate::configs::SocketConfig;
-use crate::tasks::{BoxFuture, ClientMemory, MemoryReservation, TaskGate};
+use crate::configs::{SharedConfigs, SocketConfig};
+use crate::tasks::{BoxFuture, ClientMemory, Clock, MemoryReservation, TaskGate};
 
 pub(crate) use acceptor::{BoundListener, SocketServer};
+pub(crate) use broker_connector::BrokerConnector;
 pub(crate) use client_quotas::{ClientQuota, ClientQuotaManager};
 use connection_quotas::ConnectionQuotas;
 pub(crate) use inter_broker::InterBrokerConnection;
+pub(crate) use listener_security::ListenerSecurity;
 pub(crate) use peer_log::PeerLog;
+use pending_logins::PendingLogins;
 pub(crate) use response_timeout::ResponseTimeout;
 pub(crate) use session::ConnectionSession;
 
@@ -86,6 +99,11 @@ pub(crate) struct ListenerContext {
     /// Shared by all listeners for clients.
     request_memory: Arc<ClientMemory>,
     quotas: Arc<ConnectionQuotas>,
+    security: ListenerSecurity,
+    pending_logins: PendingLogins,
+    /// For the SCRAM users.
+    configs: SharedConfigs,
+    clock: Clock,
     gate: TaskGate,
     /// True when no more requests may be read.
     stopping: watch::Receiver<bool>,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::principal::Principal;
 
-/// The client of a connection. A login replaces it; a request keeps the one that it arrived with.
+/// The client of a connection. It does not change after the first login.
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionSession {
     /// The client's address.

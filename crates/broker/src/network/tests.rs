@@ -68,7 +68,17 @@ async fn serve_with(
     let listener = SocketServer::bind(&ListenerConfig::loopback(0), &Host::alone(1), true).await.unwrap();
     let address = listener.address;
     let gate = TaskGate::new(tokio::runtime::Handle::current());
-    (SocketServer::start(vec![listener], config, &handler, &gate), address)
+    (
+        SocketServer::start(
+            vec![listener],
+            config,
+            &handler,
+            &gate,
+            &Default::default(),
+            &Default::default(),
+        ),
+        address,
+    )
 }
 
 async fn serve(config: SocketConfig, answer_padding: usize) -> Server {
@@ -190,7 +200,14 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let handler: Arc<dyn RequestHandler> = Arc::new(Echo { release, answer_padding: 0, handled });
     let gate = TaskGate::new(tokio::runtime::Handle::current());
     let config = SocketConfig { max_connections: 1, ..Default::default() };
-    let _sockets = SocketServer::start(vec![clients, brokers], config, &handler, &gate);
+    let _sockets = SocketServer::start(
+        vec![clients, brokers],
+        config,
+        &handler,
+        &gate,
+        &Default::default(),
+        &Default::default(),
+    );
 
     // The first client is never idle, because its second request is not answered.
     let mut client = TcpStream::connect(for_clients).await.unwrap();
@@ -425,7 +442,14 @@ async fn bad_input_34_unread_responses_give_way_to_other_clients() {
     let handler: Arc<dyn RequestHandler> =
         Arc::new(Large { memory: ClientMemory::new(12 << 20), large_ones: large_ones.clone() });
     let gate = TaskGate::new(tokio::runtime::Handle::current());
-    let _sockets = SocketServer::start(vec![listener], SocketConfig::default(), &handler, &gate);
+    let _sockets = SocketServer::start(
+        vec![listener],
+        SocketConfig::default(),
+        &handler,
+        &gate,
+        &Default::default(),
+        &Default::default(),
+    );
     let ask = async |ids: &[i32]| {
         let mut stream = TcpStream::connect(address).await.unwrap();
         let requests: Vec<u8> = ids.iter().flat_map(|id| request(*id).to_vec()).collect();

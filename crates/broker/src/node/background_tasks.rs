@@ -65,7 +65,7 @@ impl Background {
             metadata_cache: node.metadata_cache.clone(),
             listener: node.config.inter_broker_listener().to_owned(),
             gate: node.gate.clone(),
-            faults: node.faults.clone(),
+            connector: node.connector.clone(),
         });
         Self { tasks, _replication }
     }

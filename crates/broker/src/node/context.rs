@@ -19,7 +19,7 @@ use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::ProducerIdManager;
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
-use crate::network::{ClientQuotaManager, InterBrokerConnection};
+use crate::network::{BrokerConnector, ClientQuotaManager};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate};
@@ -40,6 +40,7 @@ pub(crate) struct BrokerContext {
     /// All tasks of this broker are spawned through it.
     pub(crate) gate: TaskGate,
     pub(crate) faults: BrokerFaults,
+    pub(crate) connector: BrokerConnector,
     pub(crate) metadata_cache: Arc<MetadataCache>,
     pub(crate) configs: SharedConfigs,
     pub(crate) authorizer: Arc<Authorizer>,
@@ -112,9 +113,7 @@ impl BrokerContext {
         };
         let (id, endpoint) = found.ok_or_else(|| io::Error::other("no controller is known"))?;
         let exchange = async {
-            let own = &self.faults.host;
-            let mut connection =
-                InterBrokerConnection::connect(own, id, &endpoint.host, endpoint.port).await?;
+            let mut connection = self.connector.connect(id, &endpoint.host, endpoint.port).await?;
             connection.call(version, request).await
         };
         timeout(CONTROLLER_TIMEOUT, exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))

@@ -26,4 +26,4 @@ pub use data_dir::{DataDirState, RunningBroker, running};
 pub(crate) use membership::Membership;
 #[cfg(feature = "simulation")]
 pub(crate) use membership::{HeartbeatOutcome, RegistrySession};
-pub(crate) use startup::{RegistryOwner, create_context};
+pub(crate) use startup::{RegistryOwner, create_context, to_broker_error};

@@ -25,7 +25,7 @@ use crate::coordinator::runtime::RuntimeDeps;
 use crate::coordinator::transaction::ProducerIdManager;
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
-use crate::network::ClientQuotaManager;
+use crate::network::{BrokerConnector, ClientQuotaManager};
 use crate::replica_manager::{ReplicaManager, rename_stray_logs};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, MAX_TIMEOUT, TaskGate, random_uuid};
 
@@ -50,6 +50,7 @@ pub(crate) fn create_context(
     cluster: &RegistryOwner,
     gate: TaskGate,
     faults: BrokerFaults,
+    connector: BrokerConnector,
 ) -> Result<BrokerContext, BrokerError> {
     let clock = faults.machine.clock.clone();
     let mut disk_reserve = DiskReserve::new(data_dir.file_system().clone(), data_dir.path());
@@ -97,7 +98,7 @@ pub(crate) fn create_context(
     ));
     let delivery = match cluster {
         RegistryOwner::Alone => ControlTransport::Local(control_requests.clone()),
-        RegistryOwner::Shared(_) => ControlTransport::Wire(gate.clone(), faults.host.clone()),
+        RegistryOwner::Shared(_) => ControlTransport::Wire(gate.clone(), connector.clone()),
     };
     let controller = Controller::new(controller_config(&config), registry.clone(), delivery);
     if matches!(cluster, RegistryOwner::Alone) {
@@ -130,6 +131,7 @@ pub(crate) fn create_context(
         clock,
         gate,
         faults,
+        connector,
         metadata_cache,
         configs,
         replica_manager,
@@ -160,7 +162,7 @@ fn controller_config(config: &BrokerConfig) -> ControllerConfig {
     }
 }
 
-fn to_broker_error(error: ClusterRegistryError) -> BrokerError {
+pub(crate) fn to_broker_error(error: ClusterRegistryError) -> BrokerError {
     match error {
         ClusterRegistryError::Disk(error) => error,
         // A registry with a single broker has no other controller.

@@ -17,9 +17,8 @@ use tokio::time::sleep;
 use super::ReplicaManager;
 use super::local_logs::LocalLogs;
 use super::replication_queues::{AlterPartitionItem, FetchCommand, ReplicationQueues};
-use crate::faults::BrokerFaults;
 use crate::metadata_cache::MetadataCache;
-use crate::network::{InterBrokerConnection, ResponseTimeout};
+use crate::network::{BrokerConnector, InterBrokerConnection, ResponseTimeout};
 use crate::replica_manager::replica::{
     AlterPartitionResult, FetcherConfig, FetcherRequest, FollowedPartition, ReplicaFetcher,
 };
@@ -41,7 +40,7 @@ pub(crate) struct ReplicationDeps {
     /// The listener for requests between brokers (`inter.broker.listener.name`).
     pub(crate) listener: String,
     pub(crate) gate: TaskGate,
-    pub(crate) faults: BrokerFaults,
+    pub(crate) connector: BrokerConnector,
 }
 
 /// Handles of the tasks. They end on drop.
@@ -309,7 +308,7 @@ async fn connect<'a>(
                 let reason = format!("no endpoint known for broker {broker} on listener {}", deps.listener);
                 return Err(std::io::Error::new(std::io::ErrorKind::NotFound, reason));
             };
-            InterBrokerConnection::connect(&deps.faults.host, broker, &endpoint.host, endpoint.port).await?
+            deps.connector.connect(broker, &endpoint.host, endpoint.port).await?
         }
     };
     Ok(connection.insert(made))

@@ -18,9 +18,8 @@ use super::wire::{
 };
 use super::{ControlBody, ControlRequest, RequestId};
 use crate::control_plane::registry::RegisteredBroker;
-use crate::faults::Host;
 use crate::metadata_cache::BrokerEndpoint;
-use crate::network::{InterBrokerConnection, ResponseTimeout};
+use crate::network::{BrokerConnector, InterBrokerConnection, ResponseTimeout};
 use crate::replica_manager::LeaderAndIsr;
 use crate::tasks::{BoxFuture, TaskGate};
 
@@ -49,7 +48,7 @@ pub(super) struct ControllerChannelManager {
     listener: String,
     events: Weak<dyn ControllerEvents>,
     gate: TaskGate,
-    host: Host,
+    connector: BrokerConnector,
     channels: BTreeMap<i32, BrokerChannel>,
 }
 
@@ -72,9 +71,9 @@ impl ControllerChannelManager {
         listener: String,
         events: Weak<dyn ControllerEvents>,
         gate: TaskGate,
-        host: Host,
+        connector: BrokerConnector,
     ) -> Self {
-        Self { listener, events, gate, host, channels: BTreeMap::new() }
+        Self { listener, events, gate, connector, channels: BTreeMap::new() }
     }
 
     /// Opens channels to new brokers, and closes those to dead ones.
@@ -95,8 +94,8 @@ impl ControllerChannelManager {
             };
             let (queue, inbox) = unbounded_channel();
             let (events, broker_epoch) = (Weak::clone(&self.events), broker.epoch);
-            let host = self.host.clone();
-            let task = RequestSendTask { events, host, broker: *id, endpoint, connection: None };
+            let connector = self.connector.clone();
+            let task = RequestSendTask { events, connector, broker: *id, endpoint, connection: None };
             let task = self.gate.spawn(task.run(inbox)).abort_handle();
             self.channels.insert(*id, BrokerChannel { broker_epoch, queue, task });
         }
@@ -113,7 +112,7 @@ impl ControllerChannelManager {
 /// Sends requests to one broker (Kafka: `RequestSendThread`).
 struct RequestSendTask {
     events: Weak<dyn ControllerEvents>,
-    host: Host,
+    connector: BrokerConnector,
     broker: i32,
     endpoint: BrokerEndpoint,
     connection: Option<InterBrokerConnection>,
@@ -174,7 +173,7 @@ impl RequestSendTask {
             Some(connection) => connection,
             None => {
                 let BrokerEndpoint { host, port, .. } = &self.endpoint;
-                InterBrokerConnection::connect(&self.host, self.broker, host, *port).await?
+                self.connector.connect(self.broker, host, *port).await?
             }
         };
         let connection = self.connection.insert(connection);

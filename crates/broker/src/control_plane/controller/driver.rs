@@ -21,7 +21,7 @@ use crate::configs::DynamicSettings;
 use crate::control_plane::registry::{
     ClusterRegistry, ClusterRegistryError, ControllerInfo, RegistryError, RegistryView,
 };
-use crate::faults::Host;
+use crate::network::BrokerConnector;
 use crate::tasks::{BoxFuture, TaskGate, blocking};
 
 /// Pause before a failed timer task, such as the leader rebalance, runs again.
@@ -50,7 +50,7 @@ pub(crate) enum ControlTransport {
     /// To this broker only. It handles each request before the controller continues.
     Local(Arc<dyn LocalBroker>),
     /// Over the network, to each broker's inter-broker listener.
-    Wire(TaskGate, Host),
+    Wire(TaskGate, BrokerConnector),
 }
 
 /// The controller for one broker.
@@ -168,11 +168,11 @@ impl Controller {
     fn channels(&self) -> Option<ControllerChannelManager> {
         match &self.delivery {
             ControlTransport::Local(_) => None,
-            ControlTransport::Wire(gate, host) => Some(ControllerChannelManager::new(
+            ControlTransport::Wire(gate, connector) => Some(ControllerChannelManager::new(
                 self.config.inter_broker_listener.clone(),
                 self.own.clone(),
                 gate.clone(),
-                host.clone(),
+                connector.clone(),
             )),
         }
     }
@@ -237,8 +237,8 @@ impl Controller {
 
     /// Waits until the registry can be reached. Without it, a controller must not decide anything.
     async fn wait_until_reachable(&self) {
-        if let ControlTransport::Wire(_, host) = &self.delivery {
-            host.wait_until_reachable().await;
+        if let ControlTransport::Wire(_, connector) = &self.delivery {
+            connector.host.wait_until_reachable().await;
         }
     }
 

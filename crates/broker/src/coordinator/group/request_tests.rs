@@ -30,7 +30,7 @@ use crate::configs::DEFAULT_LISTENER;
 use crate::faults::BrokerFaults;
 use crate::kafka_apis::KafkaApis;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo, OFFSETS_TOPIC};
-use crate::network::{ConnectionSession, Reply, RequestHandler};
+use crate::network::{BrokerConnector, ConnectionSession, Reply, RequestHandler};
 use crate::node::{DataDir, RegistryOwner, create_context};
 use crate::replica_manager::LeaderAppend;
 use crate::simulation::{Stream, World, enter};
@@ -80,7 +80,16 @@ impl Requests {
         let info = BrokerInfo { id: config.node_id, rack: None, endpoints: vec![endpoint] };
         let (gate, faults) = (TaskGate::new(Handle::current()), BrokerFaults::none(config.node_id));
         Self(KafkaApis::new(Arc::new(
-            create_context(config, data_dir, info, &RegistryOwner::Alone, gate, faults).unwrap(),
+            create_context(
+                config,
+                data_dir,
+                info,
+                &RegistryOwner::Alone,
+                gate,
+                faults.clone(),
+                BrokerConnector::new(faults.host, &[]),
+            )
+            .unwrap(),
         )))
     }
 

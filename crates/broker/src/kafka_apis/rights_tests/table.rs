@@ -210,6 +210,16 @@ async fn cluster(table: &mut RightsTable) {
     table.needs(.., DescribeClientQuotasRequest::default(), &[on_cluster(DescribeConfigs)]).await;
     let quotas = message!(AlterClientQuotasRequest { entries: vec![Default::default()] });
     table.needs(.., quotas, &[on_cluster(AlterConfigs)]).await;
+    table.needs(.., DescribeUserScramCredentialsRequest::default(), &describe).await;
+    table
+        .needs(.., message!(AlterUserScramCredentialsRequest { deletions: vec![Default::default()] }), &alter)
+        .await;
+    table.needs(.., SaslHandshakeRequest::default(), &[]).await;
+    table.needs(.., SaslAuthenticateRequest::default(), &[]).await;
+    table.needs(.., CreateDelegationTokenRequest::default(), &[]).await;
+    table.needs(.., DescribeDelegationTokenRequest::default(), &[]).await;
+    table.needs(.., ExpireDelegationTokenRequest::default(), &[]).await;
+    table.needs(.., RenewDelegationTokenRequest::default(), &[]).await;
     table.is_for_brokers::<LeaderAndIsrRequest>().await;
     table.is_for_brokers::<StopReplicaRequest>().await;
     table.is_for_brokers::<UpdateMetadataRequest>().await;

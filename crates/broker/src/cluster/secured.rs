@@ -1,0 +1,216 @@
+//! [`SecuredSetup`]: the certificates, users and ACLs of [`secured`](super::EmbeddedClusterBuilder::secured).
+
+use std::io;
+use std::path::Path;
+
+use milena_security::acl::{AclBinding, AclOperation, ResourcePattern, ResourceType};
+use milena_security::hash::{Hash, random_text};
+use milena_security::server::{CertificateAuthority, IssuedCertificate, ScramCredential};
+use milena_security::{ClientProperties, Secret, SecretBytes};
+use milena_storage::fs::{OpenMode, read_file, write_copies_atomically};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::configs::{BrokerConfig, SettingResource};
+use crate::control_plane::registry::ClusterRegistry;
+use crate::error::BrokerError;
+use crate::node::{DataDir, to_broker_error};
+
+pub(super) const ADMIN: &str = "admin";
+pub(super) const CLIENT: &str = "client";
+
+const SETUP_FILE: &str = "secured.json";
+const MAX_SETUP_BYTES: usize = 1024 * 1024;
+/// A setting of the cluster: the id of the setup whose users and ACLs it has received.
+const SETUP_ID: &str = "secured.setup.id";
+
+const CLIENT_RIGHTS: [(AclOperation, ResourceType); 6] = [
+    (AclOperation::Read, ResourceType::Topic),
+    (AclOperation::Write, ResourceType::Topic),
+    (AclOperation::Create, ResourceType::Topic),
+    (AclOperation::DescribeConfigs, ResourceType::Topic),
+    (AclOperation::Read, ResourceType::Group),
+    (AclOperation::Write, ResourceType::TransactionalId),
+];
+
+/// What a secured cluster keeps in its directory. The CA's key is not kept, so it cannot be misused.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SecuredSetup {
+    id: String,
+    #[serde(serialize_with = "write_secret", deserialize_with = "read_secret")]
+    admin_password: Secret,
+    #[serde(serialize_with = "write_secret", deserialize_with = "read_secret")]
+    client_password: Secret,
+    tls: BrokerCertificate,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct BrokerCertificate {
+    hosts: Vec<String>,
+    ca: String,
+    certificate: String,
+    #[serde(serialize_with = "write_secret", deserialize_with = "read_secret")]
+    key: Secret,
+}
+
+impl BrokerCertificate {
+    fn issue(mut hosts: Vec<String>) -> Result<Self, BrokerError> {
+        hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+        hosts.sort();
+        hosts.dedup();
+        let failed = |error| BrokerError::InvalidConfig(format!("cannot secure the cluster: {error}"));
+        let ca = CertificateAuthority::new().map_err(failed)?;
+        let names: Vec<&str> = hosts.iter().map(String::as_str).collect();
+        let IssuedCertificate { certificate, key } = ca.issue("CN=Milena broker", &names).map_err(failed)?;
+        Ok(Self { hosts, ca: ca.certificate().to_owned(), certificate, key })
+    }
+}
+
+impl SecuredSetup {
+    /// Reads the setup of a directory, or creates it if `is_wanted`. `host` is the one that clients connect to. Blocking.
+    pub(super) fn open(dir: &DataDir, is_wanted: bool, host: String) -> Result<Option<Self>, BrokerError> {
+        let setup = match Self::read(dir)? {
+            None if !is_wanted => return Ok(None),
+            Some(setup) if setup.tls.hosts.contains(&host) => return Ok(Some(setup)),
+            Some(setup) => {
+                tracing::warn!(
+                    host,
+                    "the certificate lacks this host, so there is a new CA: give clients the new files"
+                );
+                Self { tls: BrokerCertificate::issue([setup.tls.hosts, vec![host]].concat())?, ..setup }
+            }
+            None => Self {
+                id: random_text(),
+                admin_password: random_text().into(),
+                client_password: random_text().into(),
+                tls: BrokerCertificate::issue(vec![host])?,
+            },
+        };
+        let json =
+            serde_json::to_vec_pretty(&setup).map_err(|error| BrokerError::io(SETUP_FILE)(error.into()))?;
+        write(dir, SETUP_FILE, OpenMode::CreatePrivate, SecretBytes::new(json).expose())?;
+        Ok(Some(setup))
+    }
+
+    fn read(dir: &DataDir) -> Result<Option<Self>, BrokerError> {
+        let path = dir.path().join(SETUP_FILE);
+        let json = match read_file(&**dir.file_system(), &path, MAX_SETUP_BYTES) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => SecretBytes::new(read.map_err(BrokerError::io(&path))?.into()),
+        };
+        serde_json::from_slice(json.expose()).map(Some).map_err(|error| {
+            // The parser's text may quote a password.
+            let reason = format!(
+                "line {} is invalid: delete the file and start secured, for new passwords",
+                error.line()
+            );
+            BrokerError::CorruptState { path, reason }
+        })
+    }
+
+    /// Creates the users and ACLs, but only once: later changes must survive a restart. Blocking.
+    pub(super) fn create_users(&self, registry: &ClusterRegistry) -> Result<(), BrokerError> {
+        let created = registry.alter_settings(|settings| {
+            if settings.get(&SettingResource::ClusterSecrets, SETUP_ID) == Some(&self.id) {
+                return;
+            }
+            settings.set(&SettingResource::ClusterSecrets, SETUP_ID, Some(self.id.clone()));
+            for user in [ADMIN, CLIENT] {
+                for hash in [Hash::Sha256, Hash::Sha512] {
+                    settings.set_credential(
+                        user,
+                        hash,
+                        Some(&ScramCredential::from_password(hash, self.password(user))),
+                    );
+                }
+            }
+            for (operation, resource_type) in CLIENT_RIGHTS {
+                settings.add_acl(&AclBinding::allow(
+                    format!("User:{CLIENT}"),
+                    operation,
+                    ResourcePattern::new(resource_type, "*"),
+                ));
+            }
+        });
+        created.map_err(to_broker_error)
+    }
+
+    fn password(&self, user: &str) -> &Secret {
+        if user == ADMIN { &self.admin_password } else { &self.client_password }
+    }
+
+    /// Turns TLS, SASL and the authorizer of a broker on.
+    pub(super) fn configure(&self, config: &mut BrokerConfig) -> Result<(), BrokerError> {
+        if let Some(listener) = config.listeners.first_mut() {
+            "SASL_SSL".clone_into(&mut listener.name);
+        }
+        config.authorizer.enabled = true;
+        config.authorizer.super_users.push(format!("User:{ADMIN}"));
+        config.set("ssl.keystore.key", self.tls.key.expose())?;
+        config.set("ssl.keystore.certificate.chain", &self.tls.certificate)?;
+        config.set("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN")
+    }
+
+    pub(super) fn ca_pem(&self) -> &str {
+        &self.tls.ca
+    }
+
+    /// Adds TLS and the login of [`ADMIN`] or [`CLIENT`].
+    pub(super) fn log_in(&self, properties: ClientProperties, user: &str) -> ClientProperties {
+        let start = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"";
+        let jaas = Secret::new([start, user, "\" password=\"", self.password(user).expose(), "\";"].concat());
+        properties
+            .set("security.protocol", "SASL_SSL")
+            .set("sasl.mechanism", "SCRAM-SHA-256")
+            .set("sasl.jaas.config", jaas.expose())
+            .set("ssl.truststore.type", "PEM")
+            .set("ssl.truststore.certificates", self.ca_pem().trim_end())
+    }
+
+    /// Writes `ca.pem`, `admin.properties` and `client.properties`. Blocking.
+    pub(super) fn write_client_files(
+        &self,
+        dir: &DataDir,
+        address: &ClientProperties,
+    ) -> Result<(), BrokerError> {
+        for user in [ADMIN, CLIENT] {
+            let properties = self.log_in(address.clone(), user);
+            let mut parts = Vec::new();
+            for (key, value) in properties.iter() {
+                // A line break in a value is `\n`, and a backslash continues the value in the next line.
+                let separators = ["="].into_iter().chain(std::iter::repeat("\\n\\\n  "));
+                parts.push(key);
+                parts.extend(separators.zip(value.lines()).flat_map(<[&str; 2]>::from));
+                parts.push("\n");
+            }
+            write(
+                dir,
+                &format!("{user}.properties"),
+                OpenMode::CreatePrivate,
+                Secret::new(parts.concat()).as_ref(),
+            )?;
+        }
+        write(dir, "ca.pem", OpenMode::CreateEmpty, self.ca_pem().as_bytes())
+    }
+}
+
+/// Creates a broker's directory on disk, closed to other users of the machine: ACLs do not protect the files of a log. Blocking.
+pub(super) fn create_private_dir(path: &Path) -> Result<(), BrokerError> {
+    std::fs::create_dir_all(path).map_err(BrokerError::io(path))?;
+    #[cfg(unix)]
+    std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o700))
+        .map_err(BrokerError::io(path))?;
+    Ok(())
+}
+
+fn write(dir: &DataDir, name: &str, mode: OpenMode, content: &[u8]) -> Result<(), BrokerError> {
+    let path = dir.path().join(name);
+    write_copies_atomically(&**dir.file_system(), &[&path], mode, content).map_err(BrokerError::io(&path))
+}
+
+fn write_secret<S: Serializer>(secret: &Secret, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(secret.expose())
+}
+
+fn read_secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Secret, D::Error> {
+    String::deserialize(deserializer).map(Secret::new)
+}

@@ -1,0 +1,42 @@
+//! The SCRAM credentials in the table of settings.
+
+use milena_security::SecretBytes;
+use milena_security::hash::{Hash, random_text};
+use milena_security::sasl::Mechanism;
+use milena_security::server::{CredentialStore, ScramCredential};
+
+use super::dynamic_settings::{DynamicSettings, SettingResource};
+
+const DECOY_KEY: &str = "scram.decoy.key";
+
+impl DynamicSettings {
+    /// Sets the credential of a user. `None` removes it.
+    pub(crate) fn set_credential(&mut self, user: &str, hash: Hash, credential: Option<&ScramCredential>) {
+        // Before the first user, there is no user to hide.
+        if self.get(&SettingResource::ClusterSecrets, DECOY_KEY).is_none() {
+            self.set(&SettingResource::ClusterSecrets, DECOY_KEY, Some(random_text()));
+        }
+        let resource = SettingResource::ScramUser(user.to_owned());
+        self.set(&resource, Mechanism::Scram(hash).name(), credential.map(ScramCredential::encode));
+    }
+
+    /// Returns all users with a credential, in order.
+    pub(crate) fn scram_users(&self) -> impl Iterator<Item = &str> {
+        self.iter().filter_map(|(resource, _)| match resource {
+            SettingResource::ScramUser(user) => Some(user.as_str()),
+            _ => None,
+        })
+    }
+}
+
+impl CredentialStore for DynamicSettings {
+    fn credential(&self, user: &str, hash: Hash) -> Option<ScramCredential> {
+        ScramCredential::parse(
+            self.get(&SettingResource::ScramUser(user.to_owned()), Mechanism::Scram(hash).name())?,
+        )
+    }
+
+    fn decoy_key(&self) -> SecretBytes {
+        self.get(&SettingResource::ClusterSecrets, DECOY_KEY).unwrap_or_default().as_bytes().to_vec().into()
+    }
+}

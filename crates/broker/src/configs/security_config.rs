@@ -1,0 +1,143 @@
+//! [`SecurityConfig`]: TLS and SASL of a broker's listeners.
+
+use std::collections::BTreeMap;
+
+use milena_security::hash::random_bytes;
+use milena_security::sasl::Mechanism;
+use milena_security::server::ListenerSettings;
+use milena_security::{Secret, SecretBytes, SecurityError, SecurityProtocol};
+
+use crate::BrokerError;
+
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+const LISTENER_PREFIX: &str = "listener.name.";
+
+/// TLS and SASL of a broker's listeners. [`BrokerConfig::set`](crate::BrokerConfig::set) takes Kafka's settings:
+///
+/// - `listener.security.protocol.map`. A listener that is named like a protocol needs no entry.
+/// - `ssl.keystore.*`, `ssl.truststore.*`, `ssl.client.auth`, `ssl.principal.mapping.rules` and the other `ssl.*` settings.
+/// - `sasl.enabled.mechanisms`, `sasl.oauthbearer.*`, `sasl.server.max.receive.size`, `connections.max.reauth.ms`.
+/// - Each of them for one listener, after `listener.name.NAME.`.
+/// - `listener.name.NAME.MECHANISM.sasl.jaas.config`. Without it, PLAIN takes the passwords of the SCRAM users.
+/// - `sasl.mechanism.inter.broker.protocol`. Without it, brokers log in to each other with a random secret of their cluster.
+///
+/// ```
+/// let mut config = milena_broker::BrokerConfig::new("data");
+/// config.set("listeners", "PUBLIC://:9093")?;
+/// config.set("listener.security.protocol.map", "PUBLIC:SASL_SSL")?;
+/// config.set("ssl.keystore.location", "broker.pem")?;
+/// config.set("sasl.enabled.mechanisms", "PLAIN")?;
+/// config.set("listener.name.public.plain.sasl.jaas.config", "PlainLoginModule required user_ada=secret;")?;
+/// # Ok::<_, milena_broker::BrokerError>(())
+/// ```
+#[derive(Debug, Clone)]
+pub struct SecurityConfig {
+    /// By listener name in capitals.
+    protocols: BTreeMap<String, SecurityProtocol>,
+    /// By listener name in capitals and setting. Settings for all listeners have no listener name, and sort first.
+    settings: BTreeMap<(Option<String>, String), Secret>,
+    pub(crate) inter_broker_mechanism: Option<Mechanism>,
+    /// The same for all brokers of a cluster. It never leaves the process.
+    pub(crate) cluster_secret: SecretBytes,
+}
+
+impl Default for SecurityConfig {
+    fn default() -> Self {
+        let cluster_secret = Secret::new(random_bytes::<32>().to_vec());
+        Self {
+            protocols: BTreeMap::new(),
+            settings: BTreeMap::new(),
+            inter_broker_mechanism: None,
+            cluster_secret,
+        }
+    }
+}
+
+impl SecurityConfig {
+    /// Returns false if `name` is not a security setting.
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
+        let invalid = |error: SecurityError| BrokerError::InvalidConfig(format!("`{name}`: {error}"));
+        match name {
+            PROTOCOL_MAP => {
+                self.protocols =
+                    value.split(',').map(parse_protocol).collect::<Result<_, _>>().map_err(invalid)?;
+            }
+            "sasl.mechanism.inter.broker.protocol" => {
+                self.inter_broker_mechanism = Some(value.trim().parse().map_err(invalid)?);
+            }
+            _ => {
+                let prefixed = name.strip_prefix(LISTENER_PREFIX).and_then(|rest| rest.split_once('.'));
+                let (listener, setting) = prefixed
+                    .map_or((None, name), |(listener, setting)| (Some(listener.to_uppercase()), setting));
+                if !ListenerSettings::default().set(setting, value).map_err(invalid)? {
+                    return Ok(false);
+                }
+                self.settings.insert((listener, setting.to_owned()), value.into());
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the protocol of a listener.
+    pub(crate) fn protocol(&self, listener: &str) -> SecurityProtocol {
+        self.named_protocol(listener).unwrap_or(SecurityProtocol::Plaintext)
+    }
+
+    fn named_protocol(&self, listener: &str) -> Option<SecurityProtocol> {
+        self.protocols.get(&listener.to_uppercase()).copied().or_else(|| listener.parse().ok())
+    }
+
+    /// Returns the settings for all listeners, overridden by those of this listener.
+    pub(crate) fn of_listener(&self, listener: &str) -> Result<ListenerSettings, SecurityError> {
+        let mut settings = ListenerSettings::default();
+        for ((owner, name), value) in &self.settings {
+            let applies = match owner {
+                Some(owner) => *owner == listener.to_uppercase(),
+                // KIP-684.
+                None => name != "ssl.client.auth" || !self.protocol(listener).has_sasl(),
+            };
+            if applies {
+                settings.set(name, value.expose())?;
+            }
+        }
+        Ok(settings)
+    }
+
+    /// Rejects settings that no listener uses: after a typing error, a listener must not be open to all.
+    pub(super) fn validate(&self, listeners: &[&str], inter_broker: Option<&str>) -> Result<(), BrokerError> {
+        let invalid = |reason| Err(BrokerError::InvalidConfig(reason));
+        let lacks_protocol =
+            |listener: &&&str| Some(**listener) != inter_broker && self.named_protocol(listener).is_none();
+        let is_in_use = !self.protocols.is_empty() || !self.settings.is_empty();
+        if is_in_use && let Some(listener) = listeners.iter().find(lacks_protocol) {
+            return invalid(format!("listener {listener} has no protocol: add it to {PROTOCOL_MAP}"));
+        }
+        if let Some(listener) = inter_broker.filter(|listener| listeners.first() == Some(listener)) {
+            return invalid(format!(
+                "the first listener is for clients, but only brokers can use {listener}: add another one before it"
+            ));
+        }
+        for (owner, name) in self.settings.keys() {
+            let is_for_tls = name.starts_with("ssl.");
+            let uses_it = |listener: &&str| {
+                let protocol = self.protocol(listener);
+                owner.as_ref().is_none_or(|owner| *owner == listener.to_uppercase())
+                    && if is_for_tls { protocol.has_tls() } else { protocol.has_sasl() }
+            };
+            if !listeners.iter().any(uses_it) {
+                let named = owner.as_ref().map(|owner| format!(" named {owner}")).unwrap_or_default();
+                let layer = if is_for_tls { "TLS" } else { "SASL" };
+                return invalid(format!(
+                    "{name} is set, but no listener{named} has {layer}: check listeners and {PROTOCOL_MAP}"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn parse_protocol(entry: &str) -> Result<(String, SecurityProtocol), SecurityError> {
+    let expected = || SecurityError::new("expected a list such as PUBLIC:SASL_SSL,LOCAL:PLAINTEXT");
+    let (listener, protocol) = entry.split_once(':').ok_or_else(expected)?;
+    Ok((listener.trim().to_uppercase(), protocol.trim().parse()?))
+}

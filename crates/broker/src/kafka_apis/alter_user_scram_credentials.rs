@@ -1,0 +1,125 @@
+//! AlterUserScramCredentials (key 51), version 0 (KIP-554).
+//!
+//! Each user succeeds or fails alone. A change counts on all brokers from the next login on; open connections stay.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use milena_protocol::messages::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
+    ScramCredentialUpsertion,
+};
+use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::hash::Hash;
+use milena_security::sasl::scram::{MECHANISM_CODES, ScramKeys};
+use milena_security::server::{CredentialStore, ScramCredential};
+
+use super::RequestContext;
+use crate::configs::DynamicSettings;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+
+const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
+/// The salt is sent to clients that have not logged in.
+const SALT_BYTES: RangeInclusive<usize> = 1..=1_024;
+
+type UserResult<T> = Result<T, (ErrorCode, &'static str)>;
+/// A new credential, or `None` for a deletion.
+type CredentialChange = (Hash, Option<ScramCredential>);
+
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: AlterUserScramCredentialsRequest,
+) -> AlterUserScramCredentialsResponse {
+    let deletions = request
+        .deletions
+        .iter()
+        .map(|deletion| (&deletion.name, hash_of(deletion.mechanism).map(|hash| (hash, None))));
+    let upsertions = request.upsertions.iter().map(|upsertion| (&upsertion.name, to_change(upsertion)));
+    let mut changes = BTreeMap::new();
+    for (user, change) in deletions.chain(upsertions) {
+        let duplicate = Err((
+            ErrorCode::DUPLICATE_RESOURCE,
+            "A user credential cannot be altered twice in the same request.",
+        ));
+        changes.entry(user.clone()).and_modify(|change| *change = duplicate).or_insert(change);
+    }
+    let altered = context.node.controller.alter_settings(move |settings| {
+        let result = |(user, change): (String, UserResult<_>)| {
+            let (error_code, message) =
+                change.and_then(|change| apply(settings, &user, change)).err().unzip();
+            AlterUserScramCredentialsResult {
+                user,
+                error_code: error_code.unwrap_or(ErrorCode::NONE),
+                error_message: message.map(str::to_owned),
+            }
+        };
+        changes.into_iter().map(result).collect()
+    });
+    match altered.await {
+        Ok(results) => AlterUserScramCredentialsResponse { results, ..Default::default() },
+        Err(error) => refuse_all(&request, error.code, Some(&error.message)),
+    }
+}
+
+fn hash_of(mechanism: i8) -> UserResult<Hash> {
+    let hash = MECHANISM_CODES.into_iter().find_map(|(code, hash)| (code == mechanism).then_some(hash));
+    hash.ok_or((
+        ErrorCode::UNSUPPORTED_SASL_MECHANISM,
+        "Unknown SCRAM mechanism: use SCRAM-SHA-256 or SCRAM-SHA-512.",
+    ))
+}
+
+fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChange> {
+    let unacceptable = |message| Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
+    let hash = hash_of(upsertion.mechanism)?;
+    let Some(iterations) = upsertion.iterations.try_into().ok().filter(|count| ITERATIONS.contains(count))
+    else {
+        return unacceptable("The iterations must be from 4096 to 16384.");
+    };
+    if !SALT_BYTES.contains(&upsertion.salt.len()) {
+        return unacceptable("The salt must have 1 to 1024 bytes.");
+    }
+    if upsertion.salted_password.len() != hash.size() {
+        return unacceptable("The salted password must have the size of the mechanism's hash.");
+    }
+    let keys = ScramKeys::from_salted_password(hash, &upsertion.salted_password);
+    Ok((hash, Some(ScramCredential::new(keys, &upsertion.salt, iterations))))
+}
+
+fn apply(settings: &mut DynamicSettings, user: &str, (hash, credential): CredentialChange) -> UserResult<()> {
+    if user.is_empty() {
+        return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The user name must not be empty."));
+    }
+    if credential.is_none() && settings.credential(user, hash).is_none() {
+        return Err((ErrorCode::RESOURCE_NOT_FOUND, "The user has no credential for this mechanism."));
+    }
+    settings.set_credential(user, hash, credential.as_ref());
+    Ok(())
+}
+
+/// Creates the response with the same error for all users.
+pub(super) fn error_response(
+    request: &AlterUserScramCredentialsRequest,
+    code: ErrorCode,
+) -> AlterUserScramCredentialsResponse {
+    refuse_all(request, code, None)
+}
+
+fn refuse_all(
+    request: &AlterUserScramCredentialsRequest,
+    error_code: ErrorCode,
+    message: Option<&str>,
+) -> AlterUserScramCredentialsResponse {
+    let mut users: BTreeSet<_> = request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
+    users.extend(request.upsertions.iter().map(|upsertion| upsertion.name.clone()));
+    let result = |user| AlterUserScramCredentialsResult {
+        user,
+        error_code,
+        error_message: message.map(str::to_owned),
+    };
+    AlterUserScramCredentialsResponse {
+        results: users.into_iter().map(result).collect(),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,17 @@
+//! SaslAuthenticate (key 36), versions 0 to 2, outside of a login. `network::login` answers those of a login.
+
+use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+
+pub(super) fn handle(_: &RequestContext, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
+    let message = "No login is under way: the listener has no SASL, or the SaslHandshake is missing.";
+    SaslAuthenticateResponse {
+        error_code: ErrorCode::ILLEGAL_SASL_STATE,
+        error_message: Some(message.to_owned()),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,98 @@
+//! [`Transport`]: the stream of an accepted connection, with or without TLS.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+use super::{CloseReason, ListenerContext, stopped};
+use crate::faults::FaultyStream;
+
+/// How long the broker continues to read after it has closed its side because of an error.
+const LINGER: Duration = Duration::from_secs(1);
+
+pub(super) type ReadHalf<'a> = &'a mut (dyn AsyncRead + Send + Unpin);
+pub(super) type WriteHalf<'a> = &'a mut (dyn AsyncWrite + Send + Unpin);
+
+/// Why a connection ends early.
+pub(super) enum ConnectionEnd {
+    /// The client or the network closed it. Not worth a warning.
+    Gone,
+    /// The client sent an invalid request.
+    Fault(CloseReason),
+    /// The client is slow, and other clients wait for the resources that it uses.
+    Overdue(CloseReason),
+}
+
+impl From<CloseReason> for ConnectionEnd {
+    fn from(reason: CloseReason) -> Self {
+        Self::Fault(reason)
+    }
+}
+
+impl From<io::Error> for ConnectionEnd {
+    fn from(error: io::Error) -> Self {
+        // Only rustls returns this kind.
+        if error.kind() == io::ErrorKind::InvalidData {
+            return CloseReason(format!("TLS failed: {error}")).into();
+        }
+        tracing::debug!(%error, "a connection broke");
+        Self::Gone
+    }
+}
+
+/// Both halves of a connection. TLS lies on top of the faults, so all of them work with it. Kafka: `TransportLayer`.
+pub(super) struct Transport<'a> {
+    pub(super) read: Box<dyn AsyncRead + Send + Unpin + 'a>,
+    pub(super) write: Box<dyn AsyncWrite + Send + Unpin + 'a>,
+    /// The user of the client's certificate, on a listener without SASL.
+    pub(super) user: Option<String>,
+}
+
+impl<'a> Transport<'a> {
+    /// Runs the TLS handshake, if the listener has TLS.
+    pub(super) async fn accept(
+        shared: &ListenerContext,
+        stream: &'a mut FaultyStream,
+    ) -> Result<Self, ConnectionEnd> {
+        let Some(tls) = &shared.security.tls else {
+            let (read, write) = stream.split().ok_or(ConnectionEnd::Gone)?;
+            return Ok(Self { read: Box::new(read), write: Box::new(write), user: None });
+        };
+        let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
+        let user = match shared.security.sasl {
+            None => tls.user_of(stream.get_ref().1).map_err(|error| CloseReason(error.to_string()))?,
+            Some(_) => None,
+        };
+        let (read, write) = tokio::io::split(stream);
+        Ok(Self { read: Box::new(read), write: Box::new(write), user })
+    }
+
+    /// Sends close_notify if that is possible without waiting.
+    pub(super) async fn close(&mut self) {
+        tokio::select! {
+            biased;
+            _sent = self.write.shutdown() => {}
+            () = std::future::ready(()) => {}
+        }
+    }
+}
+
+/// Closes a connection after an error, when the client may have sent more requests. The operating system resets a socket that is closed
+/// with unread data, and the client could lose responses. So the broker reads on until the client closes its side, for at most
+/// [`LINGER`].
+pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut FaultyStream) {
+    let mut stopping = shared.stopping.clone();
+    let mut discarded = vec![0; 16 * 1024];
+    let closed = async {
+        // It fails if this side is closed already.
+        let _closed = stream.shutdown().await;
+        while matches!(stream.read(&mut discarded).await, Ok(1..)) {}
+    };
+    tokio::select! {
+        _in_time = timeout(LINGER, closed) => {}
+        () = stopped(&mut stopping) => {}
+    }
+}

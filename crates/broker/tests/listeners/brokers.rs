@@ -1,0 +1,75 @@
+//! Brokers that log in to each other with Kafka's settings.
+
+use milena_broker::{CertificateAuthority, ClusterError, EmbeddedCluster};
+use milena_protocol::ErrorCode;
+
+use crate::support::{Client, batch};
+
+/// Starts two brokers with SASL_SSL between them. Broker 2 gets one more setting.
+async fn start(
+    mechanism: &str,
+    module: &str,
+    of_second: (&str, &str),
+) -> Result<EmbeddedCluster, ClusterError> {
+    let ca = CertificateAuthority::new().unwrap();
+    let identity = ca.issue("CN=broker", &["127.0.0.1"]).unwrap();
+    let settings = [
+        ("listener.security.protocol.map", "INTERNAL:SASL_SSL"),
+        ("ssl.keystore.key", identity.key.expose()),
+        ("ssl.keystore.certificate.chain", &identity.certificate),
+        ("ssl.truststore.certificates", ca.certificate()),
+        ("listener.name.internal.ssl.client.auth", "required"),
+        ("sasl.mechanism.inter.broker.protocol", mechanism),
+        (
+            &format!("listener.name.internal.{}.sasl.jaas.config", mechanism.to_lowercase()),
+            &format!("{module} required username=b password=right;"),
+        ),
+        of_second,
+    ]
+    .map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let builder = EmbeddedCluster::builder().brokers(2).session_timeout(crate::support::SOON).configure(
+        move |config| {
+            for (name, value) in &settings[..settings.len() - usize::from(config.node_id == 1)] {
+                config.set(name, value).unwrap();
+            }
+        },
+    );
+    builder.start().await
+}
+
+#[tokio::test]
+async fn security_55_brokers_replicate_over_sasl_ssl() {
+    for (mechanism, module) in [("PLAIN", "PlainLoginModule"), ("SCRAM-SHA-512", "ScramLoginModule")] {
+        let cluster = start(mechanism, module, ("ssl.enabled.protocols", "TLSv1.2")).await.unwrap();
+        cluster.create_topic_with("t", 1, 2, &[("min.insync.replicas", "2")]).await.unwrap();
+        let leader = cluster
+            .bootstrap()
+            .split(',')
+            .nth(cluster.leader("t", 0).unwrap() as usize - 1)
+            .unwrap()
+            .parse()
+            .unwrap();
+        let response = Client::connect(leader).await.produce("t", 0, batch(&[&"x".repeat(900_000)])).await;
+        assert_eq!(response.error_code, ErrorCode::NONE, "{mechanism}");
+    }
+}
+
+#[tokio::test]
+async fn security_55_broker_with_a_wrong_login_does_not_start() {
+    let other_ca = CertificateAuthority::new().unwrap();
+    for (name, value, expected) in [
+        (
+            "listener.name.internal.plain.sasl.jaas.config",
+            "PlainLoginModule required username=b password=wrong;",
+            "Invalid username or password",
+        ),
+        ("ssl.truststore.certificates", other_ca.certificate(), "certificate"),
+    ] {
+        let error = start("PLAIN", "PlainLoginModule", (name, value)).await.unwrap_err().to_string();
+        assert!(
+            error.starts_with("broker 2: invalid configuration: cannot log in to broker 1")
+                && error.contains(expected),
+            "{error}"
+        );
+    }
+}
