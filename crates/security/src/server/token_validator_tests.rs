@@ -120,7 +120,7 @@ fn security_39_unknown_key_id_reads_the_keys_again() {
     let (_, file, listener) = provider();
     let second = ProviderKey::new("second");
     second.publish(&file);
-    TestConnection::to(&listener).bearer(&second.sign(&claims())).unwrap();
+    assert_eq!(TestConnection::to(&listener).bearer(&second.sign(&claims())), Ok(86_400_000));
 }
 
 #[test]
