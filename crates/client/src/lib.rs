@@ -169,7 +169,8 @@ mod transport;
 
 pub use admin::{
     Admin, AdminBuilder, AdminFuture, AdminRequest, ConfigEntry, CreatedTopic, GroupDescription,
-    GroupListing, MemberDescription, NewTopic, OffsetSpec, PartitionDescription, PerItem, TopicDescription,
+    GroupListing, MemberDescription, NewTopic, OffsetSpec, PartitionDescription, PerItem, QuotaAlteration,
+    QuotaEntity, TopicDescription,
 };
 pub use client_config::ClientConfig;
 pub use consumer::{
@@ -193,6 +194,9 @@ pub use milena_core::{
 pub use milena_protocol::{
     Uuid,
     records::{Compression, Header, HeaderIter, HeaderKey, Headers, RecordHeader, TimestampType},
+};
+pub use milena_security::acl::{
+    AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 pub use producer::{
     BoxError, Deliveries, Delivery, HeaderSink, Partitioner, Producer, ProducerBuilder, ProducerInterceptor,

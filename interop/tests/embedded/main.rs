@@ -4,6 +4,7 @@ mod console;
 mod groups;
 mod kcat;
 mod producers;
+mod rights;
 mod segments;
 #[path = "../support/mod.rs"]
 mod support;

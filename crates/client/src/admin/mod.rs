@@ -3,10 +3,13 @@
 //! | file | what it is |
 //! |---|---|
 //! | `request.rs` | [`AdminRequest`], a request that is sent when it is awaited, and [`PerItem`] |
+//! | `acls.rs`, `quotas.rs` | the calls for ACLs and for client quotas |
 //! | `groups.rs` | the calls for groups and their offsets |
 //! | `topic.rs` | [`NewTopic`], [`TopicDescription`] and their parts |
 
+mod acls;
 mod groups;
+mod quotas;
 mod request;
 mod topic;
 
@@ -28,6 +31,7 @@ use milena_protocol::{
         MetadataResponse,
     },
 };
+pub use quotas::{QuotaAlteration, QuotaEntity};
 pub use request::{AdminFuture, AdminRequest, PerItem};
 use request::{Call, Versioned};
 pub use topic::{ConfigEntry, CreatedTopic, NewTopic, PartitionDescription, TopicDescription};

@@ -155,6 +155,17 @@ impl<K: Ord + fmt::Display, T> PerItem<K, T> {
 }
 
 impl<K, T> PerItem<K, T> {
+    /// For an answer that has its results in the order of the request, without the items.
+    pub(super) fn by_position(
+        asked: Vec<K>,
+        results: impl ExactSizeIterator<Item = Result<T>>,
+    ) -> Result<Self> {
+        if results.len() != asked.len() {
+            return Err(Error::incomplete("a result for each item"));
+        }
+        Ok(Self(asked.into_iter().zip(results).collect()))
+    }
+
     /// Returns the values of all items.
     ///
     /// # Errors

@@ -198,6 +198,16 @@ impl Error {
         Err(Details::of_code(code, text).topic(&topic.into()).into())
     }
 
+    /// The error that a broker returned for a request or one of its entries, if `code` is one.
+    pub(crate) fn check_response(code: ErrorCode, message: Option<String>) -> Result<()> {
+        if code.is_ok() {
+            return Ok(());
+        }
+        let message = message.filter(|message| !message.is_empty());
+        Err(Details::of_code(code, format!("{code}: {}", message.as_deref().unwrap_or(code.message())))
+            .into())
+    }
+
     /// The error that a broker returned for a partition, if `code` is one.
     pub(crate) fn check_partition(partition: &TopicPartition, code: ErrorCode) -> Result<()> {
         if code.is_ok() {

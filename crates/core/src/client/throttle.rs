@@ -32,14 +32,19 @@ const fn first_version(api: ApiKey) -> Option<i16> {
         | ApiKey::ListGroups
         | ApiKey::OffsetForLeaderEpoch
         | ApiKey::SyncGroup => Some(2),
-        ApiKey::CreatePartitions
+        ApiKey::CreateAcls
+        | ApiKey::CreatePartitions
+        | ApiKey::DeleteAcls
         | ApiKey::DeleteGroups
         | ApiKey::DeleteRecords
+        | ApiKey::DescribeAcls
         | ApiKey::DescribeLogDirs
         | ApiKey::InitProducerId => Some(1),
-        ApiKey::AlterPartitionReassignments
+        ApiKey::AlterClientQuotas
+        | ApiKey::AlterPartitionReassignments
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ConsumerGroupHeartbeat
+        | ApiKey::DescribeClientQuotas
         | ApiKey::DescribeCluster
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions
