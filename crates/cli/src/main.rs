@@ -1,9 +1,10 @@
 //! The `milena` command.
 //!
 //! Start with [`args`] (the command line) and [`cluster`] (the cluster that a command uses). Each command has its own module: [`produce`],
-//! [`consume`], [`topics`], [`groups`], [`mirror`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`incident`].
+//! [`consume`], [`topics`], [`groups`], [`acls`], [`quotas`], [`mirror`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`incident`].
 #![forbid(unsafe_code)]
 
+mod acls;
 mod args;
 mod broker_cmd;
 mod client;
@@ -18,6 +19,7 @@ mod mirror;
 mod offsets;
 mod output;
 mod produce;
+mod quotas;
 mod settings;
 mod signals;
 mod silence;
@@ -85,6 +87,8 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Consume(args) => consume::run(&global, &args).await,
         Command::Topics(command) => topics::run(&global, &command).await,
         Command::Groups(command) => groups::run(&global, &command).await,
+        Command::Acls(command) => acls::run(&global, &command).await,
+        Command::Quotas(args) => quotas::run(&global, args.into_command()).await,
         Command::Mirror(args) => mirror::run(&global, &args).await,
         Command::Metadata(args) => metadata_cmd::run(&global, &args).await,
         Command::Broker(args) => broker_cmd::run(&global, &args).await,

@@ -1,5 +1,6 @@
 //! The command line arguments with their help texts and checks.
 
+pub(crate) mod acls;
 mod broker;
 mod cluster;
 mod consume;
@@ -8,6 +9,7 @@ mod metadata;
 mod mirror;
 mod produce;
 mod property;
+pub(crate) mod quotas;
 mod topics;
 
 use std::path::PathBuf;
@@ -137,6 +139,9 @@ pub(crate) enum Command {
     Topics(TopicsCommand),
     #[command(subcommand)]
     Groups(groups::GroupsCommand),
+    #[command(subcommand)]
+    Acls(acls::AclsCommand),
+    Quotas(quotas::QuotasArgs),
     Mirror(MirrorArgs),
     Metadata(MetadataArgs),
     Broker(BrokerArgs),

@@ -12,6 +12,7 @@ mod incident;
 mod kcat;
 mod mirror;
 mod produce;
+mod rights;
 mod settings;
 mod support;
 mod topics;
