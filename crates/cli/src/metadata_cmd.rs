@@ -27,7 +27,9 @@ pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<
     Cluster::with(global, async |cluster| {
         let admin =
             client::admin(cluster, overrides, if args.watch { Scope::Watched } else { Scope::Shown })?;
+        let metadata = admin.metadata();
         let shown = tokio::select! {
+            error = metadata.authentication_failed() => Err(error.into()),
             shown = show(&admin, args, client::api_timeout(cluster, overrides)) => shown,
             () = stop.asked(1) => Ok(()),
         };

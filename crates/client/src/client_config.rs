@@ -8,7 +8,12 @@ use milena_core::{
     consumer::{ConsumerConfig, group::GroupConfig},
 };
 
-use crate::{admin::Admin, error::Result};
+use crate::{
+    admin::Admin,
+    error::{Error, Result},
+    security::{Sasl, SecuritySettings, Tls},
+    transport::{ChannelBuilder, TcpConnector},
+};
 
 /// The address of a cluster, and the settings that all its clients have in common.
 ///
@@ -39,6 +44,20 @@ impl ClientConfig {
         self.set("client.id", id)
     }
 
+    /// Encrypts all connections. `ssl.*` settings from [`set`](Self::set) are applied on top of `tls`.
+    #[must_use]
+    pub fn tls(mut self, tls: Tls) -> Self {
+        self.settings.security.tls = Some(tls);
+        self
+    }
+
+    /// Logs in on all connections. security.protocol follows from this and [`tls`](Self::tls).
+    #[must_use]
+    pub fn sasl(mut self, sasl: Sasl) -> Self {
+        self.settings.security.sasl = Some(sasl);
+        self
+    }
+
     /// Sets a setting that every client has by its Kafka name, such as `request.timeout.ms`. Building a client returns the first
     /// error.
     #[must_use]
@@ -54,7 +73,7 @@ impl ClientConfig {
         self
     }
 
-    /// Checks that the cluster can be reached, for example when a service starts. Dropping the future has no effect.
+    /// Checks that the cluster can be reached and accepts the login, for example when a service starts. Dropping the future has no effect.
     ///
     /// # Errors
     /// A setting is invalid, or each address has failed once. The text contains the last cause.
@@ -99,25 +118,32 @@ impl From<&Self> for ClientConfig {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Settings<C> {
     pub(crate) config: C,
+    security: Box<SecuritySettings>,
     error: Option<ConfigError>,
 }
 
 impl<C> Settings<C> {
     /// Converts the settings into those of another kind of client.
     pub(crate) fn map<D>(self, of: impl FnOnce(C) -> D) -> Settings<D> {
-        Settings { config: of(self.config), error: self.error }
-    }
-
-    pub(crate) fn finish(self) -> Result<C> {
-        self.error.map_or(Ok(self.config), |error| Err(error.into()))
+        Settings { config: of(self.config), security: self.security, error: self.error }
     }
 }
 
 impl<C: SetByName> Settings<C> {
     pub(crate) fn set(&mut self, key: &str, value: &str) {
-        if self.error.is_none() {
+        if self.error.is_none() && !self.security.set(key, value) {
             self.error = self.config.set_by_name(key, value).err();
         }
+    }
+
+    /// Returns the settings for the core and for the driver. Reads the certificates.
+    pub(crate) fn finish(mut self) -> Result<(C, ChannelBuilder)> {
+        self.error.map_or(Ok(()), Err)?;
+        let security = self.security.finish().map_err(Error::of_security)?;
+        for (key, value) in security.core_settings() {
+            self.config.set_by_name(key, value)?;
+        }
+        Ok((self.config, ChannelBuilder { connector: TcpConnector, security }))
     }
 }
 

@@ -5,17 +5,20 @@ use std::{
     future::poll_fn,
     io::{self, IoSlice},
     mem,
+    net::SocketAddr,
     pin::{Pin, pin},
     task::{Context, Poll, ready},
 };
 
 use bytes::{Buf, Bytes, BytesMut};
 use milena_core::{engine::Event, network::ConnectionId};
-use milena_protocol::frame::{Frame, FrameReader};
+use milena_protocol::frame::FrameReader;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
     sync::mpsc,
 };
+
+use crate::transport::{ChannelBuilder, Connector, alert_or};
 
 /// The maximum number of slices in one vectored write.
 const MAX_SLICES: usize = 64;
@@ -24,35 +27,42 @@ const READ_CHUNK: usize = 64 << 10;
 
 /// A frame to write, as the driver queues it.
 pub(crate) struct Outgoing {
-    pub(crate) frame: Frame,
+    pub(crate) chunks: Vec<Bytes>,
     /// Whether to report when the frame is written completely.
     pub(crate) notify: bool,
 }
 
-/// Waits for the stream, then writes and reads frames until either side closes the connection. Reports everything to `events`.
+/// Connects, then writes and reads frames until either side closes the connection. Reports everything to `events`.
 ///
 /// The task ends when the core closes `frames`, or when the stream fails.
-pub(crate) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
+pub(crate) async fn run(
     connection: ConnectionId,
-    stream: impl Future<Output = io::Result<S>>,
-    frames: mpsc::UnboundedReceiver<Outgoing>,
+    channels: &ChannelBuilder<impl Connector>,
+    (host, address): (&str, SocketAddr),
+    mut frames: mpsc::UnboundedReceiver<Outgoing>,
     events: mpsc::Sender<Event>,
     max_frame: usize,
 ) {
-    let reason = match stream.await {
-        Ok(stream) => {
-            if events.send(Event::Connected { connection }).await.is_err() {
-                return;
-            }
-            match Connection::new(connection, stream, &events).run(frames, max_frame).await {
-                Ok(()) => return,
-                Err(error) => error.to_string(),
-            }
+    let serve = async {
+        let stream = channels.connector.connect(host, address).await?;
+        // Before TLS, or the core would start more connections to a broker whose handshakes are already slow.
+        report(&events, Event::Connected { connection }).await?;
+        let Some(tls) = &channels.security.tls else {
+            return Connection::new(connection, stream, &events).run(&mut frames, max_frame).await;
+        };
+        let mut stream = channels.start_tls(tls, stream, host, address).await?;
+        match Connection::new(connection, &mut stream, &events).run(&mut frames, max_frame).await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(alert_or(error, &mut stream).await),
         }
-        Err(error) => error.to_string(),
+    };
+    let Err(error) = serve.await else { return };
+    let event = match channels.explain_tls_failure(&error) {
+        Some(reason) => Event::TlsFailed { connection, reason },
+        None => Event::Disconnected { connection, reason: error.to_string() },
     };
     // Ignore the error: the driver may already have ended.
-    let _ = events.send(Event::Disconnected { connection, reason }).await;
+    let _ = events.send(event).await;
 }
 
 /// An open stream with its buffers.
@@ -89,12 +99,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     /// Returns `Ok` if the driver has closed the connection.
     async fn run(
         mut self,
-        mut frames: mpsc::UnboundedReceiver<Outgoing>,
+        frames: &mut mpsc::UnboundedReceiver<Outgoing>,
         max_frame: usize,
     ) -> io::Result<()> {
         let reader = FrameReader::new(max_frame);
         loop {
-            match poll_fn(|cx| self.poll_progress(&mut frames, cx)).await? {
+            match poll_fn(|cx| self.poll_progress(frames, cx)).await? {
                 Progress::Transmitted(count) => {
                     for _ in 0..count {
                         report(self.events, Event::Transmitted { connection: self.id }).await?;
@@ -163,13 +173,17 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.inbox.reserve(READ_CHUNK);
         // The future has no state, so it can be created again for each poll.
-        match ready!(pin!(self.stream.read_buf(&mut self.inbox)).poll(cx))? {
-            0 => {
-                let reason = "the broker closed the connection";
-                Poll::Ready(Err(io::Error::new(io::ErrorKind::UnexpectedEof, reason)))
-            }
-            _ => Poll::Ready(Ok(())),
+        match ready!(pin!(self.stream.read_buf(&mut self.inbox)).poll(cx)) {
+            Ok(0) => {}
+            // TLS without close_notify. Frames have a length, so an attacker cannot shorten one unnoticed.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
+            result => return Poll::Ready(result.map(drop)),
         }
+        let when = if self.inbox.is_empty() { "" } else { " in the middle of a response" };
+        Poll::Ready(Err(io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            format!("the broker closed the connection{when}"),
+        )))
     }
 }
 
@@ -202,8 +216,7 @@ impl Outbox {
     }
 
     fn push(&mut self, outgoing: Outgoing) {
-        self.chunks
-            .extend(outgoing.frame.into_chunks().into_iter().map(|bytes| Chunk { bytes, notify: false }));
+        self.chunks.extend(outgoing.chunks.into_iter().map(|bytes| Chunk { bytes, notify: false }));
         if let Some(last) = self.chunks.back_mut() {
             last.notify = outgoing.notify;
         }
@@ -248,11 +261,11 @@ mod tests {
             };
             milena_protocol::encode_request(&request, 3, 1, None).expect("encodes")
         });
-        let total: usize = frames.iter().map(Frame::len).sum();
+        let total: usize = frames.iter().map(milena_protocol::Frame::len).sum();
         let first = frames[0].len();
         let mut outbox = Outbox::default();
         for frame in frames {
-            outbox.push(Outgoing { frame, notify: true });
+            outbox.push(Outgoing { chunks: frame.into_chunks(), notify: true });
         }
         assert_eq!(outbox.advance(first - 1), 0, "one byte is missing");
         assert_eq!(outbox.advance(1), 1);

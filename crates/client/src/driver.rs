@@ -14,7 +14,9 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use milena_core::{
+    authentication::SaslCommand,
     engine::{Command, Engine, Event},
     network::{ConnectionId, NodeId},
     signal::Signal,
@@ -30,7 +32,8 @@ use crate::{
     clock::Clock,
     connection::{self, Outgoing},
     error::{Error, Result},
-    transport::Connector,
+    security::SaslExchange,
+    transport::{ChannelBuilder, Connector},
 };
 
 /// The maximum number of events that wait for the driver. When the queue is full, connections stop reading.
@@ -69,7 +72,7 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     engine: E,
     signal: Arc<Signal>,
     clock: Arc<Clock>,
-    connector: C,
+    channels: ChannelBuilder<C>,
     max_frame: usize,
 ) -> Result<DriverHandle> {
     let failed = |error| Error::of_driver(&error);
@@ -79,7 +82,7 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     let drive = move || {
         let _life = life;
         if let Some(runtime) = &runtime.0 {
-            runtime.block_on(Driver::new(engine, signal, clock, connector, max_frame).run());
+            runtime.block_on(Driver::new(engine, signal, clock, channels, max_frame).run());
         }
     };
     thread::Builder::new().name(name.to_owned()).spawn(drive).map_err(failed)?;
@@ -103,7 +106,7 @@ struct Driver<E, C> {
     engine: E,
     signal: Arc<Signal>,
     clock: Arc<Clock>,
-    connector: Arc<C>,
+    channels: Arc<ChannelBuilder<C>>,
     max_frame: usize,
     connections: HashMap<ConnectionId, Handle>,
     events: mpsc::Receiver<Event>,
@@ -117,17 +120,41 @@ struct Driver<E, C> {
 struct Handle {
     /// The queue is unbounded, because the engine limits the requests in flight for each node.
     frames: mpsc::UnboundedSender<Outgoing>,
-    task: AbortHandle,
+    _task: OwnedTask,
+    host: Arc<str>,
+    /// The task of the last login, and its queue for the broker's replies.
+    login: Option<(OwnedTask, mpsc::Sender<Bytes>)>,
+}
+
+/// A task that is aborted when this is dropped.
+struct OwnedTask(AbortHandle);
+
+impl OwnedTask {
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self(tokio::spawn(task).abort_handle())
+    }
+}
+
+impl Drop for OwnedTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 impl<E: Engine, C: Connector> Driver<E, C> {
-    fn new(engine: E, signal: Arc<Signal>, clock: Arc<Clock>, connector: C, max_frame: usize) -> Self {
+    fn new(
+        engine: E,
+        signal: Arc<Signal>,
+        clock: Arc<Clock>,
+        channels: ChannelBuilder<C>,
+        max_frame: usize,
+    ) -> Self {
         let (report, events) = mpsc::channel(EVENT_QUEUE);
         Self {
             engine,
             signal,
             clock,
-            connector: Arc::new(connector),
+            channels: Arc::new(channels),
             max_frame,
             connections: HashMap::new(),
             events,
@@ -138,6 +165,9 @@ impl<E: Engine, C: Connector> Driver<E, C> {
     }
 
     async fn run(mut self) {
+        let authenticator = self.channels.security.authenticator.clone();
+        let _refreshes = authenticator
+            .map(|authenticator| OwnedTask::spawn(async move { authenticator.keep_fresh().await }));
         loop {
             let now = self.clock.now();
             self.engine.poll(now);
@@ -187,7 +217,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         let now = self.clock.now();
         let rest = std::iter::from_fn(|| self.events.try_recv().ok());
         for event in first.into_iter().chain(rest).take(EVENTS_PER_TURN) {
-            if let Event::Disconnected { connection, .. } = &event {
+            if let Event::Disconnected { connection, .. } | Event::TlsFailed { connection, .. } = &event {
                 self.connections.remove(connection);
             }
             self.engine.handle_event(event, now);
@@ -199,27 +229,18 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             Command::Resolve { node, host, port } => self.resolve(node, host, port),
             Command::Connect { connection, host, address, .. } => {
                 let (frames, queue) = mpsc::unbounded_channel();
-                let connector = Arc::clone(&self.connector);
-                let stream = async move { connector.connect(&host, address).await };
-                let task = connection::run(connection, stream, queue, self.report.clone(), self.max_frame);
-                let task = tokio::spawn(task).abort_handle();
-                self.connections.insert(connection, Handle { frames, task });
+                let (channels, name) = (Arc::clone(&self.channels), Arc::clone(&host));
+                let (report, max_frame) = (self.report.clone(), self.max_frame);
+                let _task = OwnedTask::spawn(async move {
+                    connection::run(connection, &channels, (&name, address), queue, report, max_frame).await;
+                });
+                self.connections.insert(connection, Handle { frames, _task, host, login: None });
             }
             Command::Transmit { connection, frame, notify } => {
-                let Some(handle) = self.connections.get(&connection) else { return };
-                if handle.frames.send(Outgoing { frame, notify }).is_err() {
-                    // The task has ended. Its event is in the queue, unless the task has panicked.
-                    tracing::debug!(?connection, "the connection's task has ended");
-                    self.connections.remove(&connection);
-                    let reason = "the connection has ended".to_owned();
-                    self.found.push(Event::Disconnected { connection, reason });
-                }
+                self.transmit(connection, Outgoing { chunks: frame.into_chunks(), notify });
             }
-            Command::Close { connection } => {
-                if let Some(handle) = self.connections.remove(&connection) {
-                    handle.task.abort();
-                }
-            }
+            Command::Sasl { connection, command } => self.continue_login(connection, command),
+            Command::Close { connection } => drop(self.connections.remove(&connection)),
             Command::Run(mut job) => {
                 let (report, codecs) = (self.report.clone(), Arc::clone(&self.codecs));
                 tokio::spawn(async move {
@@ -238,6 +259,43 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         }
     }
 
+    fn transmit(&mut self, connection: ConnectionId, outgoing: Outgoing) {
+        let Some(handle) = self.connections.get(&connection) else { return };
+        if handle.frames.send(outgoing).is_err() {
+            // The task has ended. Its event is in the queue, unless the task has panicked.
+            tracing::debug!(?connection, "the connection's task has ended");
+            self.connections.remove(&connection);
+            let reason = "the connection has ended".to_owned();
+            self.found.push(Event::Disconnected { connection, reason });
+        }
+    }
+
+    fn continue_login(&mut self, connection: ConnectionId, command: SaslCommand) {
+        let Some(handle) = self.connections.get_mut(&connection) else { return };
+        match command {
+            SaslCommand::Start => {
+                let Some(authenticator) = self.channels.security.authenticator.clone() else { return };
+                let (sender, replies) = mpsc::channel(1);
+                let exchange = SaslExchange { connection, events: self.report.clone(), replies };
+                let host = Arc::clone(&handle.host);
+                let task = OwnedTask::spawn(async move { authenticator.log_in(&host, exchange).await });
+                handle.login = Some((task, sender));
+            }
+            SaslCommand::Reply(reply) => {
+                if let Some((_, replies)) = &handle.login {
+                    // This fails only after a panic of the login. The handshake then times out.
+                    let _ = replies.try_send(reply.0);
+                }
+            }
+            SaslCommand::Transmit(parts) => {
+                self.transmit(
+                    connection,
+                    Outgoing { chunks: parts.map(|part| part.0).into(), notify: false },
+                );
+            }
+        }
+    }
+
     /// Resolves a host name without blocking the driver (unhealthy_39). Tokio runs the system's resolver on
     /// another thread.
     fn resolve(&self, node: NodeId, host: Arc<str>, port: u16) {
@@ -249,14 +307,6 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             };
             let _ = report.send(Event::Resolved { node, host, result }).await;
         });
-    }
-}
-
-impl<E, C> Drop for Driver<E, C> {
-    fn drop(&mut self) {
-        for handle in self.connections.values() {
-            handle.task.abort();
-        }
     }
 }
 
@@ -403,7 +453,14 @@ mod tests {
             report,
             closed: false,
         };
-        let _driver = spawn("milena-test", engine, Arc::default(), clock, TcpConnector, 1 << 20)?;
+        let _driver = spawn(
+            "milena-test",
+            engine,
+            Arc::default(),
+            clock,
+            ChannelBuilder::plaintext(TcpConnector),
+            1 << 20,
+        )?;
         let (mut peer, _) = listener.accept()?;
         peer.read_exact(&mut [0; 8])?;
         peer.write_all(&[0, 0, 0, 4, 0, 0, 0, 1])?;
@@ -417,8 +474,14 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let engine = Burst::new(listener.local_addr()?)?;
         let expected = engine.frame.to_bytes().repeat(Burst::FRAMES);
-        let driver =
-            spawn("milena-test", engine, Arc::default(), Arc::new(Clock::new()), TcpConnector, 1 << 20)?;
+        let driver = spawn(
+            "milena-test",
+            engine,
+            Arc::default(),
+            Arc::new(Clock::new()),
+            ChannelBuilder::plaintext(TcpConnector),
+            1 << 20,
+        )?;
         let (mut peer, _) = listener.accept().await?;
         let mut received = vec![0; expected.len()];
         peer.read_exact(&mut received).await?;

@@ -165,6 +165,7 @@ mod error;
 mod group_consumer;
 mod metadata;
 mod producer;
+mod security;
 mod transport;
 
 pub use admin::{
@@ -202,3 +203,4 @@ pub use producer::{
     BoxError, Deliveries, Delivery, HeaderSink, Partitioner, Producer, ProducerBuilder, ProducerInterceptor,
     RecordInfo, Serializer, TypedProducer,
 };
+pub use security::{AwsCredentials, AwsCredentialsProvider, Sasl, Tls, Token, TokenProvider};

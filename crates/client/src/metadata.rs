@@ -1,8 +1,10 @@
 //! Access to the cluster's metadata.
 
-use std::sync::Arc;
+use std::{future::poll_fn, sync::Arc};
 
-use milena_core::metadata::{MetadataError, MetadataHandle, MetadataView, RefreshReason, RefreshReport};
+use milena_core::metadata::{
+    AuthenticationWatch, MetadataError, MetadataHandle, MetadataView, RefreshReason, RefreshReport,
+};
 
 use crate::{
     clock::Clock,
@@ -41,6 +43,16 @@ impl MetadataWatch {
         self.handle.take_refreshes()
     }
 
+    /// Waits until TLS or the login fails at all brokers, and returns the error. Dropping the future has no effect.
+    pub async fn authentication_failed(&self) -> Error {
+        let mut watch = AuthenticationWatch::new(&self.handle);
+        let failure = match self.handle.authentication_failure() {
+            Some(failure) => failure,
+            None => poll_fn(|cx| watch.poll_failure(cx)).await,
+        };
+        Error::of_authentication(&failure)
+    }
+
     /// Waits until any broker has answered.
     ///
     /// # Errors
@@ -55,6 +67,9 @@ impl MetadataWatch {
             }
             if !view.cluster.is_bootstrap() {
                 return Ok(());
+            }
+            if let Some(failure) = self.handle.authentication_failure() {
+                return Err(Error::of_authentication(&failure));
             }
             if view.connection_failures.len() >= view.cluster.nodes().len() {
                 return Err(Error::unreachable(view.connection_failures.values()));

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use milena_core::{
     admin::AdminConfig,
-    config::{ConfigError, ProducerConfig},
+    config::{ConfigError, ProducerConfig, is_security_setting},
     consumer::{ConsumerConfig, group::GroupConfig},
 };
 
@@ -49,7 +49,7 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
                 | ConfigError::Unsupported { .. }
                 | ConfigError::Renamed { .. }
                 | ConfigError::OnlyLibrdkafka { .. }),
-            ) => errors.push(error),
+            ) if !is_security_setting(key) => errors.push(error),
             _ => clients.push(kind),
         }
     }

@@ -9,7 +9,11 @@ use std::{any::Any, fmt::Debug, net::SocketAddr, sync::Arc};
 use bytes::Bytes;
 use milena_protocol::frame::Frame;
 
-use crate::{cluster::NodeId, time::Instant};
+use crate::{
+    authentication::{SaslCommand, SaslStep},
+    cluster::NodeId,
+    time::Instant,
+};
 
 /// The error if an engine is dropped without `close`.
 pub(crate) const DRIVER_LOST: &str =
@@ -50,6 +54,13 @@ pub enum Command {
         frame: Frame,
         /// Report [`Event::Transmitted`] when the frame is written. This is for requests without a response (acks=0).
         notify: bool,
+    },
+    /// Continue the login of a connection. Only for clients with SASL.
+    Sasl {
+        /// The connection.
+        connection: ConnectionId,
+        /// What to do.
+        command: SaslCommand,
     },
     /// Close a connection. It causes no further events, and events that were sent before are ignored.
     Close {
@@ -95,6 +106,20 @@ pub enum Event {
         connection: ConnectionId,
         /// The error text. The engine adds the node and the address.
         reason: String,
+    },
+    /// The connection has ended with a certificate error or a TLS alert, or because only one side uses TLS.
+    TlsFailed {
+        /// The connection.
+        connection: ConnectionId,
+        /// The error text. The engine adds the address.
+        reason: String,
+    },
+    /// The result of [`Command::Sasl`].
+    Sasl {
+        /// The connection.
+        connection: ConnectionId,
+        /// The next step of the mechanism.
+        step: SaslStep,
     },
     /// A job has ended.
     JobEnded(Box<dyn Job>),

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 pub mod admin;
+pub mod authentication;
 pub mod backoff;
 pub mod client;
 pub mod cluster;

@@ -10,7 +10,7 @@ use crate::secret::Secret;
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
 /// The login module of a sasl.jaas.config: `CLASS required key="value";`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoginModule {
     /// The class without its package, because some vendors rename the package.
     pub name: String,

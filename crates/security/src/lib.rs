@@ -8,6 +8,7 @@
 //! | [`tls`] | the `ssl.*` settings, keys and certificates |
 //! | [`http`] | requests to an identity provider |
 //! | [`jwt`] | JSON Web Tokens |
+//! | [`login`] | where a client gets its tokens and tickets |
 //! | [`sasl`] | the messages and steps of each mechanism |
 //! | `server` | the broker's side, with the feature `server` |
 //!
@@ -20,6 +21,7 @@ pub mod hash;
 pub mod http;
 pub mod jaas;
 pub mod jwt;
+pub mod login;
 pub mod sasl;
 mod secret;
 mod security_protocol;

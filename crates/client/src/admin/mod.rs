@@ -42,7 +42,6 @@ use crate::{
     driver::{self, DriverHandle},
     error::{Error, Result},
     metadata::MetadataWatch,
-    transport::TcpConnector,
 };
 
 /// Kafka's `ConfigResource.Type.TOPIC`.
@@ -108,14 +107,13 @@ impl AdminBuilder {
     /// # Errors
     /// A setting is invalid, the bootstrap list is empty, or the system cannot start a thread.
     pub fn build(self) -> Result<Admin> {
-        let config = self.settings.finish()?;
+        let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());
         let (engine, handle) = AdminEngine::new(&config.client, self.topics, rand::random(), clock.now());
         let signal = Arc::clone(handle.signal());
         let max_frame = config.client.max_response_size;
-        let driver =
-            driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), TcpConnector, max_frame)?;
+        let driver = driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         let (timeout, request_timeout) = (config.api_timeout, config.client.request_timeout);
         Ok(Admin(Arc::new(Client { handle, clock, driver, timeout, request_timeout })))
     }

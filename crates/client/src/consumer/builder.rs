@@ -13,7 +13,6 @@ use crate::{
     driver,
     error::Result,
     group_consumer::GroupConsumerBuilder,
-    transport::TcpConnector,
 };
 
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
@@ -72,14 +71,14 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
     /// # Errors
     /// A setting is invalid, the bootstrap list is empty, or the system cannot start a thread.
     pub fn build(self) -> Result<C> {
-        let config = self.settings.finish()?;
+        let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());
         let (engine, handle) = ConsumerEngine::new(&config, rand::random(), clock.now());
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.max_response_size();
         let driver =
-            driver::spawn("milena-consumer", engine, signal, Arc::clone(&clock), TcpConnector, max_frame)?;
+            driver::spawn("milena-consumer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         Ok(Consumer { handle, clock, driver, timeout: config.api_timeout, out_of_range: None }.into())
     }
 }

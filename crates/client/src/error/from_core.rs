@@ -4,6 +4,7 @@ use std::io;
 
 use milena_core::{
     admin::{AdminError, ItemError, Target},
+    authentication::AuthenticationFailure,
     cluster::TopicPartition,
     config::ConfigError,
     consumer::{
@@ -15,6 +16,7 @@ use milena_core::{
     producer::{AppendError, ProduceError, Undelivered},
 };
 use milena_protocol::{DecodeError, ErrorCode, records::RecordsError};
+use milena_security::SecurityError;
 
 use super::{Details, Error, ErrorKind, Fault};
 
@@ -49,11 +51,22 @@ impl From<AppendError> for Error {
 }
 
 impl Error {
+    /// The error of an invalid setting of TLS or SASL.
+    pub(crate) fn of_security(error: SecurityError) -> Self {
+        Self::new(ErrorKind::Config, Fault::Caller, error)
+    }
+
+    /// The error if no broker accepts the client.
+    pub(crate) fn of_authentication(failure: &AuthenticationFailure) -> Self {
+        of_authentication(failure).into()
+    }
+
     /// The error of a record that was sent `attempts` times without success.
     pub(crate) fn of_delivery(error: &ProduceError, attempts: u32) -> Self {
         let is_unknown = match error {
             ProduceError::TimedOut { .. }
             | ProduceError::Disconnected { .. }
+            | ProduceError::Authentication { .. }
             | ProduceError::DriverLost
             | ProduceError::Closed => attempts > 0,
             // The leader has written the batch, and its followers may still replicate it.
@@ -95,6 +108,7 @@ impl Error {
             MetadataError::PartitionOutOfRange { topic, partition, .. } => {
                 details(ErrorKind::UnknownPartition, Fault::Caller).partition(topic, *partition)
             }
+            MetadataError::Authentication(failure) => of_authentication(failure),
             MetadataError::Closed => details(ErrorKind::Closed, Fault::Caller),
             // If the client has ended without `close`, it has a bug. Otherwise it cannot work with these brokers.
             MetadataError::Fatal(_) if view.closed => {
@@ -258,6 +272,10 @@ fn no_offset(partition: &TopicPartition, offset: i64, range: Option<(i64, i64)>)
     Details { offset: Some(offset), ..Details::new(ErrorKind::OffsetOutOfRange, Fault::Caller, cause) }
 }
 
+fn of_authentication(failure: &AuthenticationFailure) -> Details {
+    Details { code: failure.code, ..Details::new(ErrorKind::Authentication, Fault::Caller, failure.clone()) }
+}
+
 fn of_produce(error: &ProduceError) -> Details {
     let kind = match error {
         ProduceError::Refused { code, .. }
@@ -268,6 +286,7 @@ fn of_produce(error: &ProduceError) -> Details {
         ProduceError::Disconnected { .. } => ErrorKind::Unreachable,
         ProduceError::Encoding { fault: Fault::Caller, .. } => ErrorKind::Config,
         ProduceError::Encoding { .. } | ProduceError::DriverLost => ErrorKind::Bug,
+        ProduceError::Authentication { .. } => ErrorKind::Authentication,
         ProduceError::Closed => ErrorKind::Closed,
         // The broker and the client have no common version, or the broker does not support idempotence.
         _ => ErrorKind::Unsupported,
@@ -284,6 +303,7 @@ fn of_produce(error: &ProduceError) -> Details {
         | ProduceError::BatchMate { topic, partition, .. }
         | ProduceError::TimedOut { topic, partition, .. }
         | ProduceError::Disconnected { topic, partition, .. }
+        | ProduceError::Authentication { topic, partition, .. }
         | ProduceError::Unusable { topic, partition, .. }
         | ProduceError::Encoding { topic, partition, .. } => details.partition(topic, *partition),
         _ => details,
@@ -309,6 +329,7 @@ fn of_failure(error: RequestFailure, view: Option<&MetadataView>) -> Details {
                 format!("the broker's answer cannot be read: {error}"),
             );
         }
+        RequestFailure::Authentication(failure) => return of_authentication(failure),
         RequestFailure::Closed => (ErrorKind::Closed, Fault::Caller, false),
     };
     Details { is_retriable, ..Details::new(kind, fault, error) }

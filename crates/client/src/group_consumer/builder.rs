@@ -7,7 +7,7 @@ use milena_core::consumer::{ConsumerEngine, OffsetReset, group::GroupConfig};
 use super::{
     GroupConsumer, GroupControl, PartitionSource, RebalanceListener, rebalance_listener::AnyListener,
 };
-use crate::{client_config::Settings, clock::Clock, driver, error::Result, transport::TcpConnector};
+use crate::{client_config::Settings, clock::Clock, driver, error::Result};
 
 /// Collects the settings of a [`GroupConsumer`].
 pub struct GroupConsumerBuilder {
@@ -55,15 +55,14 @@ impl GroupConsumerBuilder {
     /// # Errors
     /// A setting is invalid, settings contradict each other, or the system cannot start a thread.
     pub fn build(self) -> Result<GroupConsumer> {
-        let config = self.settings.finish()?;
+        let (config, channels) = self.settings.finish()?;
         config.consumer.client.validate()?;
         config.validate()?;
         let clock = Arc::new(Clock::new());
         let (engine, handle) = ConsumerEngine::new_member(&config, rand::random(), clock.now());
         let signal = Arc::clone(handle.consumer().client().signal());
         let max_frame = config.consumer.max_response_size();
-        let driver =
-            driver::spawn("milena-group", engine, signal, Arc::clone(&clock), TcpConnector, max_frame)?;
+        let driver = driver::spawn("milena-group", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         let control = GroupControl { handle, clock, timeout: config.consumer.api_timeout };
         Ok(GroupConsumer { control, driver, listener: self.listener, source: PartitionSource::None })
     }

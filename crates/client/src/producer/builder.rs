@@ -14,7 +14,7 @@ use crate::{
     clock::Clock,
     driver::{self, DriverHandle},
     error::Result,
-    transport::{Connector, TcpConnector},
+    transport::{ChannelBuilder, Connector},
 };
 
 /// Collects the settings of a [`Producer`]: by methods, or by their Kafka names with [`set`](Self::set).
@@ -117,9 +117,9 @@ impl<P: From<Producer>> ProducerBuilder<P> {
     /// # Errors
     /// A setting is invalid, settings contradict each other, or the system cannot start a thread.
     pub fn build(self) -> Result<P> {
-        let config = self.settings.finish()?;
+        let (config, channels) = self.settings.finish()?;
         config.validate()?;
-        let producer = Producer::start(config, TcpConnector)?;
+        let producer = Producer::start(config, channels)?;
         let Extensions { partitioner, interceptors } = &self.extensions;
         if !interceptors.is_empty() {
             producer.shared.accumulator().set_observer(Arc::new(interceptors.clone()));
@@ -131,13 +131,13 @@ impl<P: From<Producer>> ProducerBuilder<P> {
 }
 
 impl Producer {
-    pub(crate) fn start(config: ProducerConfig, connector: impl Connector) -> Result<Self> {
+    pub(crate) fn start(config: ProducerConfig, channels: ChannelBuilder<impl Connector>) -> Result<Self> {
         let clock = Arc::new(Clock::new());
         let max_frame = config.client.max_response_size;
         let (engine, shared) = ProducerEngine::new(config, rand::random(), clock.now());
         let signal = Arc::clone(shared.signal());
         let driver =
-            driver::spawn("milena-producer", engine, signal, Arc::clone(&clock), connector, max_frame)?;
+            driver::spawn("milena-producer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         Ok(Self::new(shared, clock, driver))
     }
 

@@ -360,7 +360,11 @@ mod tests {
     };
 
     use super::*;
-    use crate::{blocking::wait, driver, transport::TcpConnector};
+    use crate::{
+        blocking::wait,
+        driver,
+        transport::{ChannelBuilder, TcpConnector},
+    };
 
     /// An engine that panics once `now` is set, to simulate a bug.
     struct Panics {
@@ -412,7 +416,14 @@ mod tests {
         let (engine, shared) = ProducerEngine::new(config, 1, clock.now());
         let (signal, now) = (Arc::clone(shared.signal()), Arc::<AtomicBool>::default());
         let engine = Panics { engine, now: Arc::clone(&now) };
-        let driver = driver::spawn("milena-test", engine, signal, Arc::clone(&clock), TcpConnector, 1 << 20)?;
+        let driver = driver::spawn(
+            "milena-test",
+            engine,
+            signal,
+            Arc::clone(&clock),
+            ChannelBuilder::plaintext(TcpConnector),
+            1 << 20,
+        )?;
         let producer = Producer::new(shared, clock, driver);
 
         let record = Record::to("t").value("v");

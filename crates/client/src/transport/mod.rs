@@ -2,13 +2,31 @@
 //! work with any stream.
 //!
 //! - `tcp`: plain TCP sockets (`security.protocol=PLAINTEXT`).
+//! - `tls`: TLS on top of such a stream.
 
 mod tcp;
+mod tls;
 
 use std::{io, net::SocketAddr};
 
 pub(crate) use tcp::TcpConnector;
+pub(crate) use tls::alert_or;
 use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::security::Security;
+
+/// All that a client needs for a new connection.
+pub(crate) struct ChannelBuilder<C = TcpConnector> {
+    pub(crate) connector: C,
+    pub(crate) security: Security,
+}
+
+#[cfg(test)]
+impl<C> ChannelBuilder<C> {
+    pub(crate) fn plaintext(connector: C) -> Self {
+        Self { connector, security: Security::default() }
+    }
+}
 
 /// Opens the streams of a client.
 pub(crate) trait Connector: Send + Sync + 'static {
@@ -69,7 +87,7 @@ mod tests {
             config.set("acks", acks)?;
             config.set("enable.idempotence", "false")?;
             let connector = MemoryConnector::default();
-            let producer = Producer::start(config, connector.clone())?;
+            let producer = Producer::start(config, ChannelBuilder::plaintext(connector.clone()))?;
             // Larger than the pipe and than the buffer of `BufWriter`.
             let value = "v".repeat(20_000);
             let placed = producer.send(Record::to(acks).value(&value)).await?.await?;

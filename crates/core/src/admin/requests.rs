@@ -17,7 +17,7 @@ use crate::{
     client::{ClientEngine, ClientHandle, Completion, RequestManager, Target, Turn, UnsentRequest},
     config::ClientConfig,
     metadata::{MetadataHandle, MetadataTopics},
-    network::{OutboundRequest, RequestToken},
+    network::{NodeStateChange, OutboundRequest, RequestToken},
     signal::Signal,
     time::Instant,
 };
@@ -185,6 +185,10 @@ impl RequestManager<()> for AdminRequests {
             next_at.is_some()
         });
         poll_at
+    }
+
+    fn handle_node(&mut self, change: &NodeStateChange, turn: &mut Turn<'_, ()>) {
+        turn.client.fail_unauthenticated(change);
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ()>) {

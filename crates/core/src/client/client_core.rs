@@ -17,6 +17,7 @@ use crate::{
     metadata::{Metadata, MetadataTopics, MetadataUpdater},
     network::{
         ClientRequest, NetworkClient, NodeLane, NodeStateChange, RequestFailure, RequestOwner, RequestToken,
+        StateChange,
     },
     signal::Signal,
     time::Instant,
@@ -122,6 +123,22 @@ impl ClientCore {
         self.unsent.cancel(token);
     }
 
+    /// After an authentication failure: fails the manager's submitted requests that no other broker can answer.
+    pub(crate) fn fail_unauthenticated(&mut self, change: &NodeStateChange) {
+        let of_all = self.network.refusal_of_all_nodes(change);
+        let is_everywhere = of_all.is_some();
+        let Some(failure) = of_all.or_else(|| change.authentication_failure()) else { return };
+        let is_affected = |token: RequestToken, target: &Target| {
+            let node = match target {
+                Target::Coordinator(key) => self.coordinators.known(key),
+                target => target.node_in(self.metadata.cluster()),
+            };
+            token.owner == RequestOwner::Manager(self.caller)
+                && (is_everywhere || node == Some(change.node.id))
+        };
+        self.unsent.fail_waiting(is_affected, &RequestFailure::Authentication(failure));
+    }
+
     /// Decodes a response. Closes the connection if the response is malformed. throttle_time_ms was already handled, except for Produce.
     ///
     /// # Errors
@@ -201,6 +218,11 @@ impl ClientCore {
     /// The next state change of a connection. The metadata has already handled it.
     pub(super) fn poll_node_change(&mut self) -> Option<NodeStateChange> {
         let change = self.network.poll_state_change()?;
+        if let Some(failure) = self.network.refusal_of_all_nodes(&change) {
+            self.metadata.fail_authentication(failure);
+        } else if change.change == StateChange::Ready {
+            self.metadata.clear_authentication_failure();
+        }
         self.updater.handle_state_change(&change, &mut self.metadata);
         Some(change)
     }

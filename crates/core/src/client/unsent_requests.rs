@@ -189,15 +189,24 @@ impl UnsentRequests {
 
     /// Fails all requests for a coordinator that cannot be found.
     pub(super) fn fail_coordinator(&mut self, key: &CoordinatorKey, code: ErrorCode) {
-        let waits = |_: &RequestToken, submitted: &mut SubmittedRequest| {
-            matches!(&submitted.target, Target::Coordinator(wanted) if wanted == key)
-                && submitted.attempts.is_empty()
+        let failure = RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
+        self.fail_waiting(
+            |_, target| matches!(target, Target::Coordinator(wanted) if wanted == key),
+            &failure,
+        );
+    }
+
+    /// Fails the affected requests that are not in flight.
+    pub(super) fn fail_waiting(
+        &mut self,
+        is_affected: impl Fn(RequestToken, &Target) -> bool,
+        failure: &RequestFailure,
+    ) {
+        let waits = |token: &RequestToken, submitted: &mut SubmittedRequest| {
+            submitted.attempts.is_empty() && is_affected(*token, &submitted.target)
         };
-        let failed: Vec<SubmittedRequest> =
-            self.requests.extract_if(.., waits).map(|(_, submitted)| submitted).collect();
-        for submitted in failed {
-            let failure = RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
-            self.end(submitted, None, Err(failure));
+        for (_, submitted) in self.requests.extract_if(.., waits).collect::<Vec<_>>() {
+            self.end(submitted, None, Err(failure.clone()));
         }
     }
 

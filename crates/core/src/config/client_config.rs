@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     ConfigError,
     setting::settings,
-    value::{INT_MAX, between, boolean, bootstrap, millis, recovery_strategy, text},
+    value::{INT_MAX, between, boolean, bootstrap, millis, recovery_strategy, security_protocol, text},
 };
 
 settings! {
@@ -16,6 +16,10 @@ settings! {
     "bootstrap.servers" bootstrap: Vec<(String, u16)> = Vec::new(), bootstrap;
     /// The name of the client in the logs, metrics and quotas of brokers.
     "client.id" client_id: String = "milena".to_owned(), text;
+    /// Whether connections have TLS and a login. The driver has the other settings of TLS and SASL.
+    "security.protocol" security_protocol: &'static str = "PLAINTEXT", security_protocol;
+    /// The mechanism of the login.
+    "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), text;
     /// If a request has no answer after this time, the client closes the connection.
     "request.timeout.ms" request_timeout: Duration = Duration::from_secs(30), millis;
     /// The first pause before a request is retried.

@@ -48,7 +48,7 @@ const KAFKA: &str = "\
     transaction.two.phase.commit.enable transactional.id value.deserializer value.serializer";
 
 /// librdkafka's names of settings for which Kafka has another name.
-const LIBRDKAFKA: [(&str, &str); 17] = [
+const LIBRDKAFKA: &[(&str, &str)] = &[
     ("compression.codec", "compression.type"),
     ("fetch.message.max.bytes", "max.partition.fetch.bytes"),
     ("fetch.wait.max.ms", "fetch.max.wait.ms"),
@@ -60,11 +60,23 @@ const LIBRDKAFKA: [(&str, &str); 17] = [
     ("queue.buffering.max.kbytes", "buffer.memory"),
     ("queue.buffering.max.ms", "linger.ms"),
     ("request.required.acks", "acks"),
+    ("sasl.kerberos.keytab", "sasl.jaas.config"),
+    ("sasl.kerberos.principal", "sasl.jaas.config"),
     ("sasl.mechanisms", "sasl.mechanism"),
+    ("sasl.oauthbearer.client.id", "sasl.oauthbearer.client.credentials.client.id"),
+    ("sasl.oauthbearer.client.secret", "sasl.oauthbearer.client.credentials.client.secret"),
+    ("sasl.oauthbearer.config", "sasl.jaas.config"),
+    ("sasl.oauthbearer.extensions", "sasl.jaas.config"),
+    ("sasl.oauthbearer.grant.type", "sasl.oauthbearer.jwt.retriever.class"),
     ("socket.receive.buffer.bytes", "receive.buffer.bytes"),
     ("socket.send.buffer.bytes", "send.buffer.bytes"),
     ("socket.timeout.ms", "request.timeout.ms"),
     ("ssl.ca.location", "ssl.truststore.location"),
+    ("ssl.ca.pem", "ssl.truststore.certificates"),
+    ("ssl.certificate.location", "ssl.keystore.location"),
+    ("ssl.certificate.pem", "ssl.keystore.certificate.chain"),
+    ("ssl.key.location", "ssl.keystore.location"),
+    ("ssl.key.pem", "ssl.keystore.key"),
     ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
 ];
 
@@ -73,6 +85,8 @@ const LIBRDKAFKA_ONLY: &str = "\
     api.version.fallback.ms api.version.request api.version.request.timeout.ms batch.num.messages \
     broker.address.family broker.address.ttl broker.version.fallback debug delivery.report.only.error \
     enable.auto.offset.store enable.partition.eof enable.sparse.connections fetch.error.backoff.ms \
+    enable.sasl.oauthbearer.unsecure.jwt enable.ssl.certificate.verification https.ca.location \
+    sasl.oauthbearer.method ssl.crl.location ssl.curves.list ssl.sigalgs.list \
     log.connection.close log_level message.copy.max.bytes metadata.request.timeout.ms \
     queue.buffering.backpressure.threshold queue.buffering.max.messages queued.max.messages.kbytes \
     queued.min.messages receive.message.max.bytes socket.keepalive.enable socket.max.fails \
@@ -87,6 +101,21 @@ pub(super) fn is_only_in_librdkafka(name: &str) -> bool {
 /// Whether one of Kafka's clients has the setting.
 pub(super) fn is_in_kafka(name: &str) -> bool {
     KAFKA.split_whitespace().any(|known| known == name)
+}
+
+/// The settings of TLS and SASL. The driver handles them, so the tables here do not have them.
+pub(super) fn of_security() -> impl Iterator<Item = &'static str> {
+    let of_kafka = KAFKA.split_whitespace().filter(|name| has_security_prefix(name));
+    of_kafka.chain(["sasl.username", "sasl.password"])
+}
+
+fn has_security_prefix(name: &str) -> bool {
+    matches!(name.split_once('.'), Some(("security" | "ssl" | "sasl", _)))
+}
+
+/// Whether this is a setting of TLS or SASL.
+pub fn is_security_setting(name: &str) -> bool {
+    has_security_prefix(name) && of_security().any(|known| known == name)
 }
 
 /// Kafka's name of a setting that has this name in librdkafka.
@@ -119,14 +148,6 @@ mod tests {
         for name in names_of::<ProducerConfig>().into_iter().filter(|name| !name.starts_with("milena.")) {
             assert!(is_in_kafka(name) || name == "partitioner", "{name}");
         }
-    }
-
-    #[test]
-    fn security_protocol_accepts_only_plaintext() {
-        let mut config = ProducerConfig::default();
-        assert_eq!(config.set("security.protocol", "plaintext"), Ok(()));
-        let error = config.set("security.protocol", "SASL_SSL").expect_err("not supported").to_string();
-        assert!(error.contains("`security.protocol=SASL_SSL`"), "{error}");
     }
 
     #[test]

@@ -42,9 +42,6 @@ pub(crate) fn set<C: Settings>(config: &mut C, name: &str, value: &str) -> Resul
         if is_serializer(name) {
             return check_serializer(name, value);
         }
-        if name == "security.protocol" {
-            return check_security_protocol(name, value);
-        }
         if let Some(kafkas) = foreign_names::of_librdkafka(name) {
             return Err(ConfigError::Renamed { key: name.to_owned(), name: kafkas });
         }
@@ -54,7 +51,14 @@ pub(crate) fn set<C: Settings>(config: &mut C, name: &str, value: &str) -> Resul
         if foreign_names::is_only_in_librdkafka(name) {
             return Err(ConfigError::OnlyLibrdkafka { key: name.to_owned() });
         }
-        let near = names_of::<C>().into_iter().map(|known| (distance(name, known), known));
+        // In a properties file without `\` at the line ends, the lines of a private key are read as names.
+        if name.len() > 32 && !name.contains(['.', '_', '-']) {
+            return Err(ConfigError::Unknown { key: "[hidden]".to_owned(), suggestion: None });
+        }
+        let near = names_of::<C>()
+            .into_iter()
+            .chain(foreign_names::of_security())
+            .map(|known| (distance(name, known), known));
         let nearest = near.min().filter(|(distance, _)| *distance <= 3);
         Err(ConfigError::Unknown { key: name.to_owned(), suggestion: nearest.map(|(_, known)| known) })
     })
@@ -84,14 +88,6 @@ fn check_serializer(name: &str, class: &str) -> Result<(), ConfigError> {
         class,
         "Kafka's class for byte arrays or strings: other types are serialized by the program",
     ))
-}
-
-/// Many files for Java's clients name the default.
-fn check_security_protocol(name: &str, protocol: &str) -> Result<(), ConfigError> {
-    if protocol.trim().eq_ignore_ascii_case("PLAINTEXT") {
-        return Ok(());
-    }
-    Err(invalid(name, protocol, "PLAINTEXT: this client does not support TLS and SASL yet"))
 }
 
 /// The Levenshtein distance between two strings.

@@ -65,6 +65,12 @@ pub(super) fn recovery_strategy(key: &str, value: &str) -> Result<bool, ConfigEr
     }
 }
 
+pub(super) fn security_protocol(key: &str, value: &str) -> Result<&'static str, ConfigError> {
+    let names = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+    let found = names.into_iter().find(|name| name.eq_ignore_ascii_case(value.trim()));
+    found.ok_or_else(|| invalid(key, value, format!("one of {}", names.join(", "))))
+}
+
 pub(super) fn compression(key: &str, value: &str) -> Result<Compression, ConfigError> {
     value.parse().map_err(|_| invalid(key, value, "`none`, `gzip`, `snappy`, `lz4` or `zstd`"))
 }

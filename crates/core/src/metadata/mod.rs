@@ -3,6 +3,7 @@
 //! [`Metadata`] belongs to the driver, [`MetadataHandle`] is for callers, and [`MetadataUpdater`] sends the requests (Kafka: `Metadata`,
 //! `ProducerMetadata`, `NetworkClient.DefaultMetadataUpdater`).
 
+mod authentication_watch;
 mod change;
 mod hints;
 mod merge;
@@ -21,6 +22,7 @@ use milena_protocol::{
     messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
 };
 
+pub use authentication_watch::AuthenticationWatch;
 pub use change::MetadataChange;
 pub use hints::LeaderHint;
 pub use refresh::{PlannedRequest, RefreshReason, RefreshReport};
@@ -29,6 +31,7 @@ pub use view::{MetadataHandle, MetadataView};
 pub use wait::{MetadataError, MetadataWait};
 
 use crate::{
+    authentication::AuthenticationFailure,
     cluster::{Cluster, Node},
     config::ClientConfig,
     engine::DRIVER_LOST,
@@ -36,6 +39,7 @@ use crate::{
     signal::Signal,
     time::Instant,
 };
+use authentication_watch::AuthenticationFailures;
 use merge::{Doubts, Merge};
 use refresh_schedule::RefreshSchedule;
 use response_trust::ResponseTrust;
@@ -117,6 +121,7 @@ impl Metadata {
             last_failure: None,
             connection_failures: Arc::default(),
             closed: false,
+            authentication: AuthenticationFailures::default(),
         };
         Self {
             shared: Arc::new(Shared::new(view.clone(), signal)),
@@ -414,6 +419,29 @@ impl Metadata {
         Arc::make_mut(&mut self.view.connection_failures).insert(Arc::clone(address), Arc::clone(&text));
         self.view.last_failure = Some(text);
         self.publish();
+    }
+
+    /// Stores that a broker is silent, unless its failure is known. This is no failed connection: a login can take a while.
+    fn note_silence(&mut self, address: &Arc<str>) {
+        if !self.view.connection_failures.contains_key(address) {
+            // Without a time: this is read when a wait ends, which is much later and says how long it was.
+            self.view.last_failure = Some(format!("{address} does not answer").into());
+            self.publish();
+        }
+    }
+
+    /// Ends the current waits, because no broker accepts the client.
+    pub(crate) fn fail_authentication(&mut self, failure: AuthenticationFailure) {
+        self.view.authentication.count += 1;
+        self.view.authentication.last = Some(failure);
+        self.publish();
+    }
+
+    /// Removes the authentication failure, because a broker has accepted the client.
+    pub(crate) fn clear_authentication_failure(&mut self) {
+        if self.view.authentication.last.take().is_some() {
+            self.publish();
+        }
     }
 
     /// Ends all waits with an error that a retry cannot solve. A later success clears the error.

@@ -314,13 +314,15 @@ impl MetadataUpdater {
             // The next poll asks another broker for the leaders, unless it has just done so.
             StateChange::Suspected { .. } => {
                 self.ask_leaders_at = self.ask_leaders_at.min(self.may_ask_leaders_at);
-                // Without a time: this is read when a wait ends, which is much later and says how long it was.
-                metadata.note_connection_failure(address, &format!("{address} does not answer"));
+                metadata.note_silence(address);
             }
             StateChange::Connecting | StateChange::Ready | StateChange::Cleared => {}
             StateChange::Disconnected { cause, .. } => {
                 let Some(failure) = change.failure() else { return };
-                metadata.note_connection_failure(address, &failure);
+                // After a dropped first request, the next attempt finds the reason.
+                if *cause != DisconnectCause::FirstRequestDropped {
+                    metadata.note_connection_failure(address, &failure);
+                }
                 metadata.request_update(match cause {
                     DisconnectCause::RequestTimedOut => RefreshReason::RequestTimedOut(node),
                     _ => RefreshReason::Disconnected(node),

@@ -10,8 +10,8 @@ use event_listener::{Event, EventListener};
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 
-use super::{RefreshReason, RefreshReport};
-use crate::{cluster::Cluster, signal::Signal, time::Instant};
+use super::{RefreshReason, RefreshReport, authentication_watch::AuthenticationFailures};
+use crate::{authentication::AuthenticationFailure, cluster::Cluster, signal::Signal, time::Instant};
 
 /// The maximum number of stored refresh reports. The oldest is dropped first.
 const REPORTS_MAX: usize = 64;
@@ -39,6 +39,7 @@ pub struct MetadataView {
     pub connection_failures: Arc<BTreeMap<Arc<str>, Arc<str>>>,
     /// Whether the client is closed.
     pub closed: bool,
+    pub(super) authentication: AuthenticationFailures,
 }
 
 /// Requests of callers that the driver has not handled yet.
@@ -102,6 +103,11 @@ impl MetadataHandle {
     /// The current view, for longer use.
     pub fn view_full(&self) -> Arc<MetadataView> {
         self.shared.view.load_full()
+    }
+
+    /// The last authentication failure, while no broker accepts the client.
+    pub fn authentication_failure(&self) -> Option<AuthenticationFailure> {
+        self.view().authentication.last.clone()
     }
 
     /// Returns a listener for the next change of the view. Create the listener before reading the view, or a change may be missed.

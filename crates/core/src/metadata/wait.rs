@@ -5,7 +5,7 @@ use std::{sync::Arc, task::Poll, time::Duration};
 use milena_protocol::ErrorCode;
 
 use super::{MetadataHandle, MetadataView};
-use crate::time::Instant;
+use crate::{authentication::AuthenticationFailure, time::Instant};
 
 /// The reason why a topic's metadata is not available.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,6 +50,9 @@ pub enum MetadataError {
         /// The valid range, such as `[0, 6)`.
         count: Arc<str>,
     },
+    /// No broker accepts the client.
+    #[error(transparent)]
+    Authentication(AuthenticationFailure),
     /// The client is closed.
     #[error("the client is closed")]
     Closed,
@@ -80,12 +83,21 @@ pub struct MetadataWait {
     started: Option<Instant>,
     /// The version of the view when the topic was requested. Only a newer view contains the response.
     asked_at: Option<u64>,
+    /// The number of authentication failures before this wait. Only a later one ends it.
+    earlier_failures: Option<u64>,
 }
 
 impl MetadataWait {
     /// Waits for a topic, and optionally for one of its partitions, until `deadline`.
     pub fn new(topic: &str, partition: Option<i32>, deadline: Instant) -> Self {
-        Self { topic: topic.into(), partition, deadline, started: None, asked_at: None }
+        Self {
+            topic: topic.into(),
+            partition,
+            deadline,
+            started: None,
+            asked_at: None,
+            earlier_failures: None,
+        }
     }
 
     /// The latest time of the next [`poll`](Self::poll).
@@ -107,6 +119,10 @@ impl MetadataWait {
         let known = self.known(&view, now);
         if matches!(known, Known::Yes) {
             return Poll::Ready(Ok(()));
+        }
+        let earlier_failures = *self.earlier_failures.get_or_insert(view.authentication.count);
+        if let Some(failure) = view.authentication.after(earlier_failures) {
+            return Poll::Ready(Err(MetadataError::Authentication(failure)));
         }
         if let Some(error) = self.hopeless(&view, &known) {
             return Poll::Ready(Err(error));
@@ -144,7 +160,8 @@ impl MetadataWait {
     /// known yet.
     pub fn last_error(&self, metadata: &MetadataHandle, now: Instant) -> Option<MetadataError> {
         let view = metadata.view();
-        self.refused(&view, &self.known(&view, now))
+        let failure = view.authentication.last.clone().map(MetadataError::Authentication);
+        failure.or_else(|| self.refused(&view, &self.known(&view, now)))
     }
 
     /// An error that waiting cannot solve.

@@ -7,7 +7,7 @@ use super::{
     handshake::Handshake,
     in_flight_requests::{InFlightRequest, InFlightRequests},
 };
-use crate::engine::Command;
+use crate::{engine::Command, time::Instant};
 
 /// An open connection.
 #[derive(Debug)]
@@ -15,11 +15,13 @@ pub(super) struct Channel {
     pub(super) id: ConnectionId,
     pub(super) handshake: Handshake,
     pub(super) in_flight: InFlightRequests,
+    /// From this time on the connection takes no requests until it has logged in again.
+    pub(super) renew_at: Instant,
 }
 
 impl Channel {
     pub(super) fn new(id: ConnectionId, handshake: Handshake) -> Self {
-        Self { id, handshake, in_flight: InFlightRequests::default() }
+        Self { id, handshake, in_flight: InFlightRequests::default(), renew_at: Instant::FAR_FUTURE }
     }
 
     /// Adds a request to those in flight. Returns the command that writes it to the socket.

@@ -10,13 +10,16 @@ use super::{
     ConnectionId, Lane, NodeId, NodeLane,
     channel::Channel,
     connect_race::ConnectRace,
-    handshake::{self, BrokerIdentity, Handshake},
+    handshake::{self, BrokerIdentity, ChannelSecurity, Handshake},
     in_flight_requests::InFlightRequest,
     outage::{Outage, elapsed},
     rival::{OPEN_AFTER, REPEAT_AFTER, Rival},
     suspicion::ResponseTimes,
 };
 use crate::{backoff::ExponentialBackoff, cluster::Node, config::ClientConfig, time::Instant};
+
+/// The reason if a handshake waits too long for the SASL mechanism.
+pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +28,7 @@ pub enum ConnectionState {
     Disconnected,
     /// The client is resolving the host name or opening the socket.
     Connecting,
-    /// The socket is connected. The handshake has started with ApiVersions.
+    /// The socket is connected. The handshake is running: TLS, ApiVersions and the login.
     CheckingApiVersions,
     /// Requests can be sent.
     Ready,
@@ -101,6 +104,8 @@ pub(super) struct NodeConnection {
     pub(super) retiring: bool,
     /// The current or last address.
     pub(super) last_address: Option<SocketAddr>,
+    /// Whether the next handshake asks if the listener requires a login.
+    pub(super) may_require_sasl: bool,
     /// The ApiVersions version with which the next handshake starts.
     first_version: i16,
     /// The address of the last established connection that was lost. It is tried last.
@@ -132,6 +137,7 @@ impl NodeConnection {
             suspected_since: None,
             retiring: false,
             last_address: None,
+            may_require_sasl: false,
             first_version: handshake::newest_version(),
             skip: None,
             failed_attempts: 0,
@@ -146,7 +152,29 @@ impl NodeConnection {
     /// Whether the connection accepts requests. It does not if it is silent and has a rival: new requests would only wait, and may not be
     /// repeatable.
     pub(super) fn is_ready(&self, now: Instant) -> bool {
-        self.state == ConnectionState::Ready && now >= self.throttled_until && self.rival.is_none()
+        self.state == ConnectionState::Ready
+            && now >= self.throttled_until
+            && self.rival.is_none()
+            && self.channel.as_ref().is_some_and(|channel| now < channel.renew_at)
+    }
+
+    /// When to log in again. The requests in flight must end first.
+    pub(super) fn renew_at(&self) -> Instant {
+        let idle =
+            self.channel.as_ref().filter(|channel| channel.handshake.is_done() && self.in_flight() == 0);
+        idle.map_or(Instant::FAR_FUTURE, |channel| channel.renew_at)
+    }
+
+    /// Whether the handshake waits for the SASL mechanism, and not for the broker.
+    pub(super) fn awaits_credentials(&self) -> bool {
+        self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| !channel.handshake.is_done())
+    }
+
+    /// Whether an attempt has failed since the last connection, or the host does not answer the current one.
+    pub(super) fn has_failed_to_connect(&self) -> bool {
+        let is_silent =
+            self.state == ConnectionState::Connecting && self.suspected_since > Some(self.connecting_since);
+        is_silent || (self.outage.began_at().is_some() && self.outage.cause().is_some())
     }
 
     /// The number of requests in flight.
@@ -192,13 +220,14 @@ impl NodeConnection {
                 format!("cannot connect to {address}: no answer to the connection request for {waited:?}")
                     .into()
             }
+            _ if self.awaits_credentials() => format!("cannot connect to {address}: {NO_CREDENTIALS}").into(),
             _ => format!("{address} accepts connections, but has not answered on them for {waited:?}").into(),
         })
     }
 
     /// Creates the handshake for a new connection.
-    pub(super) fn new_handshake(&self) -> Handshake {
-        Handshake::new(self.first_version, self.identity.clone())
+    pub(super) fn new_handshake(&self, security: &ChannelSecurity) -> Handshake {
+        Handshake::new(self.first_version, self.identity.clone(), security, self.may_require_sasl)
     }
 
     /// Since when the connection could have received a response, but did not. `None` if no response is expected.
@@ -283,10 +312,13 @@ impl NodeConnection {
 
     /// Handles a completed handshake. Only this resets the reconnect backoff.
     pub(super) fn ready(&mut self, now: Instant) {
+        // A repeated login must not keep an idle connection open.
+        if self.state != ConnectionState::Ready {
+            self.last_used = now;
+        }
         self.state = ConnectionState::Ready;
         self.failed_attempts = 0;
         self.setup_deadline = Instant::FAR_FUTURE;
-        self.last_used = now;
         self.outage.end();
         self.take_up_handshake(now);
     }
@@ -301,11 +333,17 @@ impl NodeConnection {
 
     /// Handles a connection that was closed by the broker. If that happened instead of an ApiVersions response, returns an explanation. The
     /// next handshake then starts with version 0, because some brokers and proxies close the connection if they do not know the version.
-    pub(super) fn note_hang_up(&mut self, reason: &str) -> Option<String> {
+    pub(super) fn note_hang_up(&mut self, reason: &str, has_tls: bool) -> Option<String> {
+        if self.oldest()?.api == ApiKey::SaslAuthenticate {
+            return Some(format!(
+                "no response to the login ({reason}): some brokers refuse wrong credentials this way"
+            ));
+        }
         let asked = self.oldest().filter(|oldest| oldest.api == ApiKey::ApiVersions)?.version;
         self.first_version = if asked > 0 { 0 } else { handshake::newest_version() };
+        let tls = if has_tls { "with" } else { "without" };
         Some(format!(
-            "no response to ApiVersions ({reason}): is this the listener of a Kafka broker without TLS?"
+            "no response to ApiVersions ({reason}): is this the listener of a Kafka broker {tls} TLS?"
         ))
     }
 

@@ -29,6 +29,10 @@ pub(super) struct InFlightRequest {
 }
 
 impl InFlightRequest {
+    pub(super) fn is_handshake(&self) -> bool {
+        !matches!(self.purpose, Purpose::Client(_))
+    }
+
     pub(super) fn deadline(&self) -> Instant {
         self.sent_at + self.timeout
     }
@@ -39,6 +43,8 @@ impl InFlightRequest {
 pub(super) enum Purpose {
     /// The handshake.
     Handshake,
+    /// The handshake, with a SASL token that is not in a request. The reply has no header.
+    BareToken,
     /// A part of the client, which gets the response with this token.
     Client(RequestToken),
 }

@@ -6,13 +6,14 @@
 
 mod ending;
 mod events;
+mod handshakes;
 mod rivalry;
 mod selection;
 mod timeouts;
 
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 
-use milena_protocol::{ApiKey, VersionRange};
+use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 use rand::{SeedableRng, rngs::SmallRng};
 
 pub use selection::{LeastLoaded, NodeReadiness};
@@ -22,10 +23,13 @@ use super::{
     RequestFailure, RequestOwner, RequestToken,
     cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection},
     connect_race::ConnectRace,
-    handshake::BrokerIdentity,
+    handshake::{BrokerIdentity, ChannelSecurity},
     in_flight_requests::{InFlightRequest, Purpose},
 };
-use crate::{cluster::Cluster, config::ClientConfig, engine::Command, time::Instant};
+use crate::{
+    authentication::AuthenticationFailure, cluster::Cluster, config::ClientConfig, engine::Command,
+    time::Instant,
+};
 
 /// A state change of a connection.
 #[derive(Clone, Debug)]
@@ -66,6 +70,10 @@ pub enum StateChange {
 pub enum DisconnectCause {
     /// The connection could not be established, or the handshake failed.
     SetupFailed,
+    /// TLS or the login has failed, with this error code of the broker. A retry with the same settings would fail too.
+    AuthenticationFailed(Option<ErrorCode>),
+    /// The broker has closed it instead of answering a new client without SASL. The next connection asks whether a login is required.
+    FirstRequestDropped,
     /// The address belongs to another broker or another cluster than the metadata says (KIP-1242).
     Misrouted,
     /// The broker or the network has closed it.
@@ -86,6 +94,7 @@ pub enum DisconnectCause {
 #[derive(Debug)]
 pub struct NetworkClient {
     client_id: String,
+    security: ChannelSecurity,
     request_timeout: Duration,
     connections_max_idle: Duration,
     in_flight_limit: usize,
@@ -114,18 +123,31 @@ pub struct NetworkClient {
 }
 
 impl NodeStateChange {
+    /// The error for callers, if TLS or the login has failed.
+    pub(crate) fn authentication_failure(&self) -> Option<AuthenticationFailure> {
+        let StateChange::Disconnected { cause: DisconnectCause::AuthenticationFailed(code), .. } =
+            self.change
+        else {
+            return None;
+        };
+        Some(AuthenticationFailure { code, text: self.failure()?.into() })
+    }
+
     /// A description of the failure with the node's address. `None` if the change is not a failure.
     pub fn failure(&self) -> Option<String> {
         let StateChange::Disconnected { cause, reason } = &self.change else { return None };
         let address = &self.address;
         match cause {
             DisconnectCause::Idle | DisconnectCause::Dropped | DisconnectCause::Abandoned => None,
-            DisconnectCause::SetupFailed | DisconnectCause::Misrouted => {
+            DisconnectCause::SetupFailed
+            | DisconnectCause::Misrouted
+            | DisconnectCause::AuthenticationFailed(_) => {
                 Some(format!("cannot connect to {address}: {reason}"))
             }
-            DisconnectCause::Lost | DisconnectCause::ProtocolViolation | DisconnectCause::RequestTimedOut => {
-                Some(format!("disconnected from {address}: {reason}"))
-            }
+            DisconnectCause::Lost
+            | DisconnectCause::FirstRequestDropped
+            | DisconnectCause::ProtocolViolation
+            | DisconnectCause::RequestTimedOut => Some(format!("disconnected from {address}: {reason}")),
         }
     }
 }
@@ -135,6 +157,13 @@ impl NetworkClient {
     pub fn new(config: &ClientConfig, seed: u64) -> Self {
         Self {
             client_id: config.client_id.clone(),
+            security: ChannelSecurity {
+                has_tls: config.security_protocol.ends_with("SSL"),
+                mechanism: config
+                    .security_protocol
+                    .starts_with("SASL")
+                    .then(|| config.sasl_mechanism.as_str().into()),
+            },
             request_timeout: config.request_timeout,
             connections_max_idle: config.connections_max_idle,
             in_flight_limit: config.max_in_flight,
@@ -336,8 +365,8 @@ impl NetworkClient {
 
     /// The API versions of a connected node.
     pub fn api_versions(&self, node: impl Into<NodeLane>) -> Option<&NodeApiVersions> {
-        let channel = self.nodes.get(node.into())?.channel.as_ref()?;
-        Some(channel.handshake.versions()).filter(|_| channel.handshake.is_done())
+        let state = self.nodes.get(node.into()).filter(|state| state.state == ConnectionState::Ready)?;
+        Some(state.channel.as_ref()?.handshake.versions())
     }
 
     /// The version to use for a request of `api` to a connected node.

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::time::Instant;
+use crate::{authentication::AuthenticationFailure, time::Instant};
 
 /// The client warns if a broker has been unreachable for this time.
 const WARN_AFTER: Duration = Duration::from_secs(1);
@@ -16,13 +16,15 @@ pub(super) struct Outage {
     next_warning_at: Instant,
     /// The reason of the last failed attempt, with the address. Before the first attempt: why the last connection ended.
     cause: Option<Arc<str>>,
+    /// The error of the last attempt, if it has failed in TLS or in the login.
+    pub(super) authentication_failure: Option<AuthenticationFailure>,
 }
 
 impl Outage {
     /// Starts the outage with a connection attempt, if it has not started yet.
     pub(super) fn begin(&mut self, now: Instant) {
         if self.began_at.is_none() {
-            *self = Self { began_at: Some(now), next_warning_at: now + WARN_AFTER, cause: None };
+            *self = Self { began_at: Some(now), next_warning_at: now + WARN_AFTER, ..Self::default() };
         }
     }
 

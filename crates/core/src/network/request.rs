@@ -10,7 +10,7 @@ use milena_protocol::{
 };
 
 use super::NodeLane;
-use crate::time::Instant;
+use crate::{authentication::AuthenticationFailure, time::Instant};
 
 /// A request of any API. The client encodes it when it knows the version that the broker supports.
 pub trait OutboundRequest: Send + std::fmt::Debug {
@@ -187,6 +187,9 @@ pub enum RequestFailure {
         /// The error of the last response, or the last failure to connect, with the address.
         cause: Arc<str>,
     },
+    /// TLS or the login has failed at the broker that the request needs.
+    #[error(transparent)]
+    Authentication(AuthenticationFailure),
     /// The brokers returned an error instead of the coordinator.
     #[error("cannot find {coordinator}: {code}: {}", .code.message())]
     NoCoordinator {

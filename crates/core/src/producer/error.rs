@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 pub use milena_protocol::Fault;
 use milena_protocol::{ErrorCode, records::RecordsError};
 
-use crate::engine::DRIVER_LOST;
+use crate::{authentication::AuthenticationFailure, engine::DRIVER_LOST};
 
 /// The reason why `append` has rejected a record. The record was not queued.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -172,6 +172,16 @@ pub enum ProduceError {
         /// What has failed and what to do.
         cause: Arc<str>,
     },
+    /// No broker accepts the client. If the record was sent before, a broker may have written it.
+    #[error("{topic}-{partition}: {failure}")]
+    Authentication {
+        /// The topic.
+        topic: Arc<str>,
+        /// The partition.
+        partition: i32,
+        /// The failure at one of the brokers.
+        failure: AuthenticationFailure,
+    },
     /// The producer's driver has panicked. If the record was in flight, the broker may have written it.
     #[error("{}", DRIVER_LOST)]
     DriverLost,
@@ -188,6 +198,7 @@ impl ProduceError {
                 Some(*code)
             }
             Self::Fatal { code, .. } => *code,
+            Self::Authentication { failure, .. } => failure.code,
             Self::TimedOut { .. }
             | Self::Disconnected { .. }
             | Self::Unusable { .. }
@@ -206,6 +217,7 @@ impl ProduceError {
             | Self::Unusable { .. }
             | Self::Encoding { .. }
             | Self::Fatal { .. }
+            | Self::Authentication { .. }
             | Self::DriverLost
             | Self::Closed => false,
         }
@@ -218,7 +230,7 @@ impl ProduceError {
                 code.fault()
             }
             Self::Encoding { fault, .. } => *fault,
-            Self::Fatal { .. } | Self::Closed => Fault::Caller,
+            Self::Fatal { .. } | Self::Authentication { .. } | Self::Closed => Fault::Caller,
             Self::DriverLost => Fault::Bug,
             Self::Disconnected { .. } | Self::Unusable { .. } => Fault::Peer,
             Self::TimedOut { .. } => Fault::Environment,

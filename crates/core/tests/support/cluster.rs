@@ -6,7 +6,7 @@ use milena_protocol::{
     ApiKey, ErrorCode, Uuid,
     messages::{
         ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, MetadataResponse,
-        MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+        MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic, SaslHandshakeResponse,
     },
 };
 
@@ -97,6 +97,10 @@ impl FakeCluster {
         match request.api {
             ApiKey::ApiVersions => self.api_versions(request, broker),
             ApiKey::Metadata => request.answer(&self.metadata(&request.decode())),
+            ApiKey::SaslHandshake => request.answer(&SaslHandshakeResponse {
+                error_code: ErrorCode::ILLEGAL_SASL_STATE,
+                mechanisms: Vec::new(),
+            }),
             other => panic!("the test has no script for {other} requests"),
         }
     }

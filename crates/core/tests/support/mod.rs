@@ -12,9 +12,11 @@ mod warnings;
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
+use bytes::Bytes;
 pub use client::{Bare, Client, METADATA_VERSION, Pure, config, named};
 pub use cluster::FakeCluster;
 use milena_core::{
+    authentication::{SaslBytes, SaslCommand, SaslStep, SaslToken},
     engine::{Command, Engine, Event},
     network::ConnectionId,
     time::Instant,
@@ -24,6 +26,9 @@ pub use warnings::Warnings;
 
 /// The maximum number of turns at the same virtual time. More mean that the engine is in an endless loop.
 const TURNS_AT_ONE_MOMENT_MAX: u32 = 10_000;
+
+/// The only token of the harness's SASL mechanism.
+pub const TOKEN: &[u8] = b"token";
 
 pub const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -187,27 +192,45 @@ impl<E: Engine> Harness<E> {
             }
             Command::Connect { connection, address, .. } => self.connect(connection, address),
             Command::Transmit { connection, frame, notify } => {
-                let latency = self.peer.latency;
                 if notify && self.peer.is_open(connection) {
                     self.schedule(Duration::ZERO, Event::Transmitted { connection });
                 }
-                for (delay, reply) in self.peer.receive(connection, &frame.to_bytes(), self.now) {
-                    let event = match reply {
-                        Some(frame) => Event::Received { connection, frame },
-                        None => {
-                            Event::Disconnected { connection, reason: "connection reset by peer".to_owned() }
-                        }
-                    };
-                    let delay = self.in_order(connection, latency + delay);
-                    self.schedule(delay, event);
-                }
+                self.transmit(connection, &frame.to_bytes());
             }
+            Command::Sasl { connection, command } => self.continue_login(connection, command),
             Command::Close { connection } => self.peer.close(connection, self.now),
             Command::Run(mut job) => {
                 job.run();
                 self.schedule(Duration::ZERO, Event::JobEnded(job));
             }
         }
+    }
+
+    fn transmit(&mut self, connection: ConnectionId, frame: &Bytes) {
+        for (delay, reply) in self.peer.receive(connection, frame, self.now) {
+            let event = match reply {
+                Some(frame) => Event::Received { connection, frame },
+                None => Event::Disconnected { connection, reason: "connection reset by peer".to_owned() },
+            };
+            let delay = self.in_order(connection, self.peer.latency + delay);
+            self.schedule(delay, event);
+        }
+    }
+
+    /// Runs a mechanism that sends [`TOKEN`] and accepts each reply.
+    fn continue_login(&mut self, connection: ConnectionId, command: SaslCommand) {
+        let step = match command {
+            SaslCommand::Start => SaslStep::Send(SaslToken {
+                bytes: SaslBytes(Bytes::from_static(TOKEN)),
+                has_reply: true,
+                hint: None,
+            }),
+            SaslCommand::Reply(_) => SaslStep::Done,
+            SaslCommand::Transmit(parts) => {
+                return self.transmit(connection, &parts.map(|part| part.0).concat().into());
+            }
+        };
+        self.schedule(Duration::ZERO, Event::Sasl { connection, step });
     }
 
     fn connect(&mut self, connection: ConnectionId, address: SocketAddr) {

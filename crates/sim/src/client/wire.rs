@@ -88,6 +88,7 @@ impl Wire {
             Command::Close { connection } => {
                 self.connections.remove(&connection);
             }
+            Command::Sasl { .. } => unreachable!("the simulated clients have no SASL"),
             Command::Run(mut job) => {
                 job.run();
                 let _ended = self.events.send(Event::JobEnded(job));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use milena_protocol::{ApiKey, VersionRange, messages::MetadataRequest};
 
-use super::{BrokerIdentity, HandshakeError, HandshakeStep, Next, throttle_of};
+use super::{BrokerIdentity, HandshakeAction, HandshakeError, HandshakeStep, Next, throttle_of};
 use crate::network::{NodeApiVersions, Response, SharedRequest};
 
 /// From this ApiVersions version on the broker checks the cluster id and the node id itself.
@@ -34,7 +34,10 @@ impl HandshakeStep for CheckCluster {
                 VersionRange::new(FIRST_METADATA_WITH_CLUSTER_ID, ApiKey::Metadata.stable_versions().max);
             return Ok(match versions.latest(ApiKey::Metadata, known).filter(|_| !is_checked) {
                 // Without topics.
-                Some(version) => Next::Send(SharedRequest(Arc::new(MetadataRequest::default())), version),
+                Some(version) => Next::Act(HandshakeAction::Send(
+                    SharedRequest(Arc::new(MetadataRequest::default())),
+                    version,
+                )),
                 None => NOTHING_TO_CHECK,
             });
         };

@@ -3,8 +3,11 @@
 //! | step | purpose |
 //! |---|---|
 //! | [`NegotiateVersions`] | finds the versions that the broker supports (KIP-35, KIP-511), and lets it check its identity (KIP-1242) |
+//! | [`Authenticate`] | logs in with SASL |
+//! | [`DetectSasl`] | without SASL, after a dropped request: asks whether the listener requires a login |
 //! | [`CheckCluster`] | checks the cluster id of brokers before 4.4 |
 
+mod authenticate;
 mod check_cluster;
 mod negotiate_versions;
 
@@ -12,9 +15,17 @@ use std::{collections::VecDeque, fmt::Debug, sync::Arc, time::Duration};
 
 use milena_protocol::{DecodeError, EncodeError, ErrorCode};
 
-pub(super) use self::negotiate_versions::newest_version;
-use self::{check_cluster::CheckCluster, negotiate_versions::NegotiateVersions};
+use self::{
+    authenticate::{Authenticate, DetectSasl},
+    check_cluster::CheckCluster,
+    negotiate_versions::NegotiateVersions,
+};
+pub(super) use self::{
+    authenticate::{ChannelSecurity, frame_token},
+    negotiate_versions::newest_version,
+};
 use super::{NodeApiVersions, NodeId, Response, SharedRequest};
+use crate::authentication::{SaslCommand, SaslStep, SaslToken};
 
 /// A step of a handshake.
 pub(super) trait HandshakeStep: Send + Debug {
@@ -27,15 +38,46 @@ pub(super) trait HandshakeStep: Send + Debug {
         answer: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError>;
+
+    /// Handles the result of [`HandshakeAction::AskMechanism`].
+    ///
+    /// # Errors
+    /// The connection cannot be used.
+    fn handle_sasl_step(&mut self, _step: SaslStep) -> Result<Next, HandshakeError> {
+        Err(HandshakeError::UnexpectedSaslStep)
+    }
+}
+
+/// The event that continues a handshake.
+pub(super) enum HandshakeInput<'a> {
+    Start,
+    Response(&'a Response),
+    Sasl(SaslStep),
+}
+
+/// Work of the network client for a handshake. Its result is the next [`HandshakeInput`].
+#[derive(Debug)]
+pub(super) enum HandshakeAction {
+    /// Send this request in this version.
+    Send(SharedRequest, i16),
+    /// Send a token in this version of SaslAuthenticate, or else without a request.
+    SendToken(SaslToken, Option<i16>),
+    /// Pass this command to the driver.
+    AskMechanism(SaslCommand),
 }
 
 /// What to do next in a handshake.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// Send this request in this version, and pass the response to the step.
-    Send(SharedRequest, i16),
+    Act(HandshakeAction),
+    /// The login is done. Without a lifetime, the session lasts as long as the connection.
+    LoggedIn {
+        session_lifetime: Option<Duration>,
+    },
     /// The step is done. The client must send no requests to the broker for the time `throttle` (KIP-219).
-    Done { throttle: Duration },
+    Done {
+        throttle: Duration,
+    },
 }
 
 /// The reason why a handshake failed.
@@ -47,6 +89,10 @@ pub(super) enum HandshakeError {
     Encode(#[from] EncodeError),
     #[error("the broker has rejected ApiVersions: {}: {}", .0, .0.message())]
     Refused(ErrorCode),
+    #[error("{reason}")]
+    Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool },
+    #[error("the driver has reported a SASL step outside of a login")]
+    UnexpectedSaslStep,
     /// The connection leads to another broker than the metadata says.
     #[error("this address leads to {found}, not to {expected}: check `advertised.listeners` of the brokers")]
     Misrouted { expected: BrokerIdentity, found: String },
@@ -70,38 +116,67 @@ impl std::fmt::Display for BrokerIdentity {
 }
 
 /// The handshake of one connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Handshake {
     steps: VecDeque<Box<dyn HandshakeStep>>,
     versions: NodeApiVersions,
     throttle: Duration,
+    session_lifetime: Option<Duration>,
 }
 
 impl Handshake {
     /// Starts with this version of ApiVersions. Without `expected` the connection may lead to any broker.
-    pub(super) fn new(first_version: i16, expected: Option<BrokerIdentity>) -> Self {
-        let mut steps: VecDeque<Box<dyn HandshakeStep>> = VecDeque::new();
-        steps.push_back(Box::new(NegotiateVersions::new(first_version, expected.clone())));
-        steps.extend(expected.map(|expected| Box::new(CheckCluster { expected }) as Box<dyn HandshakeStep>));
-        Self { steps, versions: NodeApiVersions::default(), throttle: Duration::ZERO }
+    pub(super) fn new(
+        first_version: i16,
+        expected: Option<BrokerIdentity>,
+        security: &ChannelSecurity,
+        detects_sasl: bool,
+    ) -> Self {
+        let mut handshake = Self::default();
+        handshake.add(Some(NegotiateVersions::new(first_version, expected.clone())));
+        handshake.add(Authenticate::new(security));
+        handshake.add(detects_sasl.then_some(DetectSasl { has_tls: security.has_tls }));
+        handshake.add(expected.map(|expected| CheckCluster { expected }));
+        handshake
     }
 
-    /// The next request and its version. `None` if the handshake is done.
+    /// Continues a completed handshake with another login (KIP-368).
+    pub(super) fn repeat_login(&mut self, security: &ChannelSecurity) {
+        self.throttle = Duration::ZERO;
+        self.add(Authenticate::new(security));
+    }
+
+    fn add(&mut self, step: Option<impl HandshakeStep + 'static>) {
+        self.steps.extend(step.map(|step| Box::new(step) as Box<dyn HandshakeStep>));
+    }
+
+    /// The next action. `None` if the handshake is done.
     ///
     /// # Errors
     /// See [`HandshakeStep::next`].
     pub(super) fn next(
         &mut self,
-        mut answer: Option<&Response>,
-    ) -> Result<Option<(SharedRequest, i16)>, HandshakeError> {
+        mut input: HandshakeInput<'_>,
+    ) -> Result<Option<HandshakeAction>, HandshakeError> {
         while let Some(step) = self.steps.front_mut() {
-            match step.next(answer.take(), &mut self.versions)? {
-                Next::Send(request, version) => return Ok(Some((request, version))),
+            let next = match std::mem::replace(&mut input, HandshakeInput::Start) {
+                HandshakeInput::Start => step.next(None, &mut self.versions),
+                HandshakeInput::Response(answer) => step.next(Some(answer), &mut self.versions),
+                HandshakeInput::Sasl(sasl_step) => step.handle_sasl_step(sasl_step),
+            };
+            match next? {
+                Next::Act(action) => return Ok(Some(action)),
+                Next::LoggedIn { session_lifetime } => self.session_lifetime = session_lifetime,
                 Next::Done { throttle } => self.throttle = self.throttle.max(throttle),
             }
             self.steps.pop_front();
         }
         Ok(None)
+    }
+
+    /// How long the last login is valid. `None` if there is no limit.
+    pub(super) fn session_lifetime(&self) -> Option<Duration> {
+        self.session_lifetime
     }
 
     pub(super) fn is_done(&self) -> bool {

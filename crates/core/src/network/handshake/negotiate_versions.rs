@@ -7,7 +7,7 @@ use milena_protocol::{
     messages::{ApiVersionsRequest, ApiVersionsResponse},
 };
 
-use super::{BrokerIdentity, HandshakeError, HandshakeStep, Next, throttle_of};
+use super::{BrokerIdentity, HandshakeAction, HandshakeError, HandshakeStep, Next, throttle_of};
 use crate::network::{NodeApiVersions, Response, SharedRequest};
 
 /// The name of this client in the brokers' metrics.
@@ -39,7 +39,7 @@ impl NegotiateVersions {
             cluster_id: named.map(|(expected, _)| expected.cluster_id.to_string()),
             node_id: named.map_or(-1, |(_, node)| node),
         };
-        Next::Send(SharedRequest(Arc::new(request)), version)
+        Next::Act(HandshakeAction::Send(SharedRequest(Arc::new(request)), version))
     }
 }
 

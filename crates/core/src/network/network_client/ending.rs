@@ -22,7 +22,12 @@ impl NetworkClient {
         let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
         // A broker that owes responses or fails the handshake counts as unresponsive.
         let owed = state.oldest().map(|oldest| oldest.sent_at);
-        let is_shut = matches!(cause, DisconnectCause::SetupFailed | DisconnectCause::Misrouted);
+        let is_shut = matches!(
+            cause,
+            DisconnectCause::SetupFailed
+                | DisconnectCause::Misrouted
+                | DisconnectCause::AuthenticationFailed(_)
+        );
         let owed = owed.or(is_shut.then_some(state.connecting_since));
         if unwanted && state.suspected_since.take().is_some() {
             self.suspicion_changes += 1;
@@ -40,6 +45,7 @@ impl NetworkClient {
         let change = NodeStateChange { node, address: self.address(node), change };
         if let (Some(failure), Some(state)) = (change.failure(), self.nodes.get_mut(node)) {
             state.outage.note_failure(&failure);
+            state.outage.authentication_failure = change.authentication_failure();
             self.warn_of_outage(node, now);
         }
         self.changes.push_back(change);

@@ -1,17 +1,19 @@
 //! Handles the driver's events.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use milena_protocol::{DecodeError, Decoder, decode_response_header};
 
 use super::{
-    ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, NetworkClient, NodeId, NodeLane,
-    Purpose, StateChange,
+    ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, NetworkClient, NodeId, NodeLane, Purpose,
 };
 use crate::{
     engine::Event,
-    network::{OutboundRequest, Response, handshake::HandshakeError},
+    network::{
+        Response,
+        handshake::{HandshakeError, HandshakeInput},
+    },
     time::Instant,
 };
 
@@ -24,6 +26,15 @@ impl NetworkClient {
             Event::Received { connection, frame } => self.handle_received(connection, frame, now),
             Event::Transmitted { connection } => self.handle_transmitted(connection, now),
             Event::Disconnected { connection, reason } => self.handle_disconnected(connection, &reason, now),
+            Event::TlsFailed { connection, reason } => {
+                let Some(node) = self.nodes.node_of(connection) else { return };
+                let error = HandshakeError::Authentication { code: None, reason, is_retriable: false };
+                self.fail_handshake(node, connection, &error, now);
+            }
+            Event::Sasl { connection, step } => {
+                let Some(node) = self.nodes.node_of(connection) else { return };
+                self.shake_hands(node, connection, HandshakeInput::Sasl(step), now);
+            }
             Event::JobEnded(_) => {}
         }
     }
@@ -80,7 +91,7 @@ impl NetworkClient {
         let Some(node) = self.nodes.node_of(connection) else { return };
         let timeout = self.handshake_timeout();
         let Some(state) = self.nodes.get_mut(node) else { return };
-        let handshake = state.new_handshake();
+        let handshake = state.new_handshake(&self.security);
         if let Some(rival) = state.rival.as_mut().filter(|rival| rival.is_opening(connection)) {
             rival.opened(connection, handshake, now + timeout);
         } else if state.state == ConnectionState::Connecting {
@@ -90,58 +101,7 @@ impl NetworkClient {
         } else {
             return;
         }
-        self.shake_hands(node, connection, None, now);
-    }
-
-    /// Takes the next step of a connection's handshake: at the start without, later with a response.
-    fn shake_hands(
-        &mut self,
-        node: NodeLane,
-        connection: ConnectionId,
-        answer: Option<&Response>,
-        now: Instant,
-    ) {
-        let correlation_id = self.next_correlation();
-        let Some(channel) = self.nodes.get_mut(node).and_then(|state| state.channel_mut(connection)) else {
-            return;
-        };
-        let request = match channel.handshake.next(answer) {
-            Ok(None) => return self.handshake_done(node, connection, now),
-            Ok(Some((request, version))) => {
-                let in_flight = InFlightRequest {
-                    purpose: Purpose::Handshake,
-                    correlation_id,
-                    api: request.api_key(),
-                    version,
-                    sent_at: now,
-                    timeout: self.request_timeout,
-                    may_wait: Duration::ZERO,
-                    expects_response: true,
-                    repeatable: None,
-                    is_repeated: false,
-                };
-                let frame = request.encode(version, correlation_id, &self.client_id);
-                frame.map(|frame| channel.transmit(in_flight, frame)).map_err(HandshakeError::from)
-            }
-            Err(error) => Err(error),
-        };
-        match request {
-            Ok(command) => self.commands.push_back(command),
-            Err(error) => self.end_channel(node, connection, cause_of(&error), &error.to_string(), now),
-        }
-    }
-
-    /// Handles the end of a handshake. A rival connection stays unused until it has to replace the silent one.
-    fn handshake_done(&mut self, node: NodeLane, connection: ConnectionId, now: Instant) {
-        if !self.is_main(node, connection) {
-            return;
-        }
-        if let Some(state) = self.nodes.get_mut(node) {
-            state.ready(now);
-        }
-        self.clear_suspicion(node);
-        self.note_change(node, StateChange::Ready);
-        self.drop_retiring(now);
+        self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 
     fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
@@ -160,10 +120,10 @@ impl NetworkClient {
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
         let Some(node) = self.nodes.node_of(connection) else { return };
         let Some(state) = self.nodes.get_mut(node) else { return };
-        state.last_used = now;
         let Some(channel) = state.channel_mut(connection) else { return };
         let body = match channel.in_flight.next_to_answer() {
             None => Err("received a response without a request".to_owned()),
+            Some(request) if request.purpose == Purpose::BareToken => Ok(frame),
             Some(request) => body_of(frame, request),
         };
         let body = match body {
@@ -175,12 +135,12 @@ impl NetworkClient {
         };
         let Some(request) = channel.in_flight.take_answered() else { return };
         let response = response_to(&request, body);
-        if request.purpose != Purpose::Handshake && !self.is_main(node, connection) {
+        if !request.is_handshake() && !self.is_main(node, connection) {
             self.rival_won(node, now);
         }
         self.note_answer(node, connection, &request, now);
-        if request.purpose == Purpose::Handshake {
-            self.shake_hands(node, connection, Some(&response), now);
+        if request.is_handshake() {
+            self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
             self.complete(node, &request, Ok(response));
             self.drop_retiring(now);
@@ -188,7 +148,7 @@ impl NetworkClient {
     }
 
     /// Whether this is the node's main connection, not its rival.
-    fn is_main(&self, node: NodeLane, connection: ConnectionId) -> bool {
+    pub(super) fn is_main(&self, node: NodeLane, connection: ConnectionId) -> bool {
         let channel = self.nodes.get(node).and_then(|state| state.channel.as_ref());
         channel.is_some_and(|channel| channel.id == connection)
     }
@@ -207,7 +167,8 @@ impl NetworkClient {
         let Some(state) = self.nodes.get_mut(node) else { return };
         state.answered(request, self.suspicion_floor, now);
         // A completed handshake request is not enough: a broker that answers may still fail the handshake.
-        if request.purpose != Purpose::Handshake {
+        if !request.is_handshake() {
+            state.last_used = now;
             self.clear_suspicion(node);
             self.drop_rival(node);
         }
@@ -228,21 +189,9 @@ impl NetworkClient {
             if !others {
                 self.connect_failed(node, reason, now);
             }
-        } else if state.state == ConnectionState::CheckingApiVersions {
-            let explained = state.note_hang_up(reason);
-            let reason = explained.as_deref().unwrap_or(reason);
-            self.end_channel(node, connection, DisconnectCause::SetupFailed, reason, now);
         } else {
-            self.end_channel(node, connection, DisconnectCause::Lost, reason, now);
+            self.handle_hang_up(node, connection, reason, now);
         }
-    }
-}
-
-fn cause_of(error: &HandshakeError) -> DisconnectCause {
-    match error {
-        HandshakeError::Decode(_) => DisconnectCause::ProtocolViolation,
-        HandshakeError::Encode(_) | HandshakeError::Refused(_) => DisconnectCause::SetupFailed,
-        HandshakeError::Misrouted { .. } => DisconnectCause::Misrouted,
     }
 }
 

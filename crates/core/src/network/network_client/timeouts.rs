@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use super::{ConnectionState, DisconnectCause, NetworkClient, NodeLane, StateChange};
-use crate::{network::cluster_connection_states::NodeConnection, time::Instant};
+use crate::{
+    network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection},
+    time::Instant,
+};
 
 impl NetworkClient {
     /// Handles the timeouts that are due. The client calls it in each turn, after the events.
@@ -27,6 +30,8 @@ impl NetworkClient {
             } else if now >= state.next_deadline() {
                 let reason = "no response within the request timeout";
                 self.disconnect(node, DisconnectCause::RequestTimedOut, reason, now);
+            } else if now >= state.renew_at() {
+                self.renew_session(node, now);
             }
         }
         self.close_idle(now);
@@ -44,8 +49,14 @@ impl NetworkClient {
         let floor = self.suspicion_floor;
         let by_silence =
             [floor.and_then(|floor| state.suspect_at(floor)), floor.and_then(|floor| state.rival_at(floor))];
-        let by_state =
-            [state.setup_deadline, state.race.next_at(), state.next_deadline(), idle, warn_at(state)];
+        let by_state = [
+            state.setup_deadline,
+            state.race.next_at(),
+            state.next_deadline(),
+            state.renew_at(),
+            idle,
+            warn_at(state),
+        ];
         by_silence.into_iter().flatten().chain(by_state).min().unwrap_or(Instant::FAR_FUTURE)
     }
 
@@ -119,6 +130,9 @@ impl NetworkClient {
             }
             Some((ConnectionState::Connecting, true)) => {
                 self.connect_failed(node, "no answer from DNS", now);
+            }
+            _ if self.nodes.get(node).is_some_and(NodeConnection::awaits_credentials) => {
+                self.disconnect(node, DisconnectCause::SetupFailed, NO_CREDENTIALS, now);
             }
             _ => {
                 let reason = "it accepts connections, but does not answer on them";

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{ProducerTurn, Sender};
 use crate::{
+    authentication::AuthenticationFailure,
     metadata::Metadata,
     network::{NetworkClient, NodeId},
     producer::{
@@ -27,13 +28,34 @@ impl Sender {
             let Some(partition) = self.partitions.get_mut(id) else { continue };
             let leader = partition.leader;
             let obstacle = || obstacle_of(leader, &client.metadata, &client.network, now);
-            let oldest = expire_partition(partition, obstacle, timeout, now);
+            let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
+                timed_out(queue, timeout, cause.or_else(obstacle))
+            };
+            let oldest = expire_partition(partition, error, timeout, now);
             // An active queue does not report new batches. Assume that one was created now.
             next = next.min(oldest.unwrap_or(now) + timeout);
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
             partition.resolve(turn.state);
         }
         self.next_expiry = next;
+    }
+
+    /// Fails the queued batches without waiting for their timeout, because no broker accepts the client (security_30).
+    pub(super) fn fail_unauthenticated(
+        &mut self,
+        failure: &AuthenticationFailure,
+        turn: &mut ProducerTurn<'_>,
+    ) {
+        let error = |queue: &PartitionQueue, _| ProduceError::Authentication {
+            topic: Arc::clone(&queue.topic),
+            partition: queue.partition,
+            failure: failure.clone(),
+        };
+        for id in &self.active {
+            let Some(partition) = self.partitions.get_mut(*id) else { continue };
+            expire_partition(partition, error, Duration::ZERO, turn.now);
+            partition.resolve(turn.state);
+        }
     }
 }
 
@@ -81,9 +103,11 @@ fn obstacle_of(
 }
 
 /// Fails the partition's expired batches that are not in flight. Returns when the oldest of the others was created.
+///
+/// `error` gets the last error of the batch, if it was sent before.
 fn expire_partition(
     partition: &mut PartitionState,
-    obstacle: impl Fn() -> Option<Arc<str>>,
+    error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError,
     timeout: Duration,
     now: Instant,
 ) -> Option<Instant> {
@@ -98,15 +122,14 @@ fn expire_partition(
                 batch.complete(Outcome::WRITTEN);
                 continue;
             }
-            let cause = batch.last_error.clone().or_else(&obstacle);
-            batch.complete(Outcome::Failed(timed_out(&partition.queue, timeout, cause)));
+            batch.complete(Outcome::Failed(error(&partition.queue, batch.last_error.clone())));
             partition.sequence.lost(&batch);
         }
     }
     if now.as_nanos() >= u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX) {
         let before = Instant::from_nanos((now - (Instant::ORIGIN + timeout)).as_nanos() as u64);
         while let Some(batch) = partition.queue.take_older(before) {
-            fail(&batch.completer, timed_out(&partition.queue, timeout, obstacle()));
+            fail(&batch.completer, error(&partition.queue, None));
         }
     }
     let waiting = partition.waiting.iter().map(|batch| batch.created_at).min();

@@ -37,7 +37,7 @@ use crate::{
     client::{Completion, RequestManager, Turn},
     config::{Acks, ProducerConfig},
     engine::Job,
-    network::{NodeId, RequestToken},
+    network::{NodeId, NodeStateChange, RequestToken},
     time::Instant,
     work,
 };
@@ -264,6 +264,12 @@ impl RequestManager<ProducerState> for Sender {
     fn handle_completion(&mut self, completion: Completion, turn: &mut ProducerTurn<'_>) {
         if let Some(request) = self.in_flight.remove(&completion.token) {
             self.handle_produce(completion.token, &request, completion.result, turn);
+        }
+    }
+
+    fn handle_node(&mut self, change: &NodeStateChange, turn: &mut ProducerTurn<'_>) {
+        if let Some(failure) = turn.client.network.refusal_of_all_nodes(change) {
+            self.fail_unauthenticated(&failure, turn);
         }
     }
 

@@ -101,6 +101,7 @@ impl Sender {
                     | RequestFailure::TimedOut { .. }
                     | RequestFailure::DeadlinePassed { .. }
                     | RequestFailure::NoCoordinator { .. }
+                    | RequestFailure::Authentication(_)
                     | RequestFailure::Malformed(_)
                     | RequestFailure::Closed => Answer::Unknown { cause },
                 }

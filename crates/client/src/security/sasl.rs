@@ -1,0 +1,200 @@
+//! [`Sasl`]: the mechanism and the credentials of a login.
+
+use std::sync::Arc;
+
+#[cfg(feature = "gssapi")]
+use milena_security::login::KerberosLogin;
+use milena_security::{
+    Secret,
+    hash::Hash,
+    sasl::{Mechanism, plain::PlainMessage, scram::ScramKeys},
+};
+use tokio::sync::Mutex;
+
+use super::{
+    SecurityResult,
+    aws::{AwsCredentials, AwsCredentialsProvider},
+    token::{AnyProvider, Token, TokenProvider, provider_error},
+    unblock,
+};
+
+/// Brokers can have different salts while a changed credential spreads.
+const CACHED_KEYS_MAX: usize = 8;
+
+/// How a client logs in. Passwords and tokens print as `[hidden]`.
+///
+/// ```no_run
+/// use milena::{ClientConfig, Sasl, Tls};
+///
+/// let cluster = ClientConfig::new("broker1:9093")
+///     .tls(Tls::new())
+///     .sasl(Sasl::scram_sha_512("billing", std::env::var("KAFKA_PASSWORD")?));
+/// # Ok::<_, std::env::VarError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Sasl(pub(super) SaslCredentials);
+
+#[derive(Clone, Debug)]
+pub(super) enum SaslCredentials {
+    Plain(PlainMessage),
+    Scram(ScramLogin),
+    OAuthBearer(AnyProvider<Token>),
+    MskIam {
+        credentials: AnyProvider<AwsCredentials>,
+        region: Option<String>,
+    },
+    #[cfg(feature = "gssapi")]
+    Gssapi(KerberosLogin),
+}
+
+impl Sasl {
+    /// PLAIN. The client sends the password itself, so use it with TLS.
+    pub fn plain(user: impl Into<String>, password: impl Into<String>) -> Self {
+        let (user, password) = (user.into(), Secret::new(password.into()));
+        Self(SaslCredentials::Plain(PlainMessage { authzid: String::new(), user, password }))
+    }
+
+    /// SCRAM-SHA-256.
+    pub fn scram_sha_256(user: impl Into<String>, password: impl Into<String>) -> Self {
+        Self::scram(Hash::Sha256, user.into(), password.into(), false)
+    }
+
+    /// SCRAM-SHA-512.
+    pub fn scram_sha_512(user: impl Into<String>, password: impl Into<String>) -> Self {
+        Self::scram(Hash::Sha512, user.into(), password.into(), false)
+    }
+
+    pub(super) fn scram(hash: Hash, user: String, password: String, is_token: bool) -> Self {
+        Self(SaslCredentials::Scram(ScramLogin {
+            hash,
+            user,
+            password: password.into(),
+            is_token,
+            keys: Arc::default(),
+        }))
+    }
+
+    /// OAUTHBEARER with tokens from the program. For a standard token endpoint, set sasl.oauthbearer.token.endpoint.url instead.
+    ///
+    /// ```
+    /// # async fn ask_identity_provider() -> std::io::Result<(String, std::time::SystemTime)> { Err(std::io::Error::other("")) }
+    /// use milena::{Sasl, Token};
+    ///
+    /// let sasl = Sasl::oauthbearer(|| async {
+    ///     let (token, expires_at) = ask_identity_provider().await?;
+    ///     Ok(Token::new(token, expires_at))
+    /// });
+    /// ```
+    pub fn oauthbearer(provider: impl TokenProvider) -> Self {
+        Self(SaslCredentials::OAuthBearer(AnyProvider::new(provider, |provider| async move {
+            provider.token().await.map_err(|error| provider_error(&error))
+        })))
+    }
+
+    /// The IAM access control of AWS MSK. The region is that in the host names of bootstrap.servers, or else `AWS_REGION`.
+    ///
+    /// ```
+    /// use milena::{AwsCredentials, ClientConfig, Sasl, Tls};
+    ///
+    /// let cluster = ClientConfig::new("b-1.orders.c2.kafka.eu-west-1.amazonaws.com:9098")
+    ///     .tls(Tls::new())
+    ///     .sasl(Sasl::aws_msk_iam(AwsCredentials::default_chain()));
+    /// ```
+    pub fn aws_msk_iam(credentials: impl AwsCredentialsProvider) -> Self {
+        Self::msk_iam(None, credentials)
+    }
+
+    /// Like [`aws_msk_iam`](Self::aws_msk_iam), for brokers whose host names do not contain their region.
+    pub fn aws_msk_iam_in(region: impl Into<String>, credentials: impl AwsCredentialsProvider) -> Self {
+        Self::msk_iam(Some(region.into()), credentials)
+    }
+
+    fn msk_iam(region: Option<String>, provider: impl AwsCredentialsProvider) -> Self {
+        let credentials = AnyProvider::new(provider, |provider| async move {
+            provider.credentials().await.map_err(|error| provider_error(&error).context("no AWS credentials"))
+        });
+        Self(SaslCredentials::MskIam { credentials, region })
+    }
+
+    /// Kerberos with the default ticket cache. The principal of a broker is `service/HOST`, where `service` is usually `kafka`.
+    #[cfg(feature = "gssapi")]
+    pub fn gssapi(service: impl Into<String>) -> Self {
+        Self(SaslCredentials::Gssapi(KerberosLogin::new(service.into())))
+    }
+
+    /// Kerberos with the keys of `principal` in a keytab. The client gets and replaces its tickets itself.
+    #[cfg(feature = "gssapi")]
+    pub fn gssapi_with_keytab(
+        service: impl Into<String>,
+        principal: impl Into<String>,
+        keytab: impl Into<std::path::PathBuf>,
+    ) -> Self {
+        let mut login = KerberosLogin::new(service.into());
+        (login.principal, login.keytab) = (Some(principal.into()), Some(keytab.into()));
+        Self(SaslCredentials::Gssapi(login))
+    }
+
+    pub(super) fn mechanism(&self) -> Mechanism {
+        match &self.0 {
+            SaslCredentials::Plain(_) => Mechanism::Plain,
+            SaslCredentials::Scram(login) => Mechanism::Scram(login.hash),
+            SaslCredentials::OAuthBearer(_) | SaslCredentials::MskIam { .. } => Mechanism::OAuthBearer,
+            #[cfg(feature = "gssapi")]
+            SaslCredentials::Gssapi(_) => Mechanism::Gssapi,
+        }
+    }
+}
+
+/// A SCRAM user. Clones share the derived keys.
+#[derive(Clone, Debug)]
+pub(super) struct ScramLogin {
+    pub(super) hash: Hash,
+    pub(super) user: String,
+    pub(super) password: Secret,
+    /// Whether user and password are the id and the HMAC of a delegation token.
+    pub(super) is_token: bool,
+    /// The newest first.
+    keys: Arc<Mutex<Vec<DerivedKeys>>>,
+}
+
+#[derive(Debug)]
+struct DerivedKeys {
+    salt: Vec<u8>,
+    iterations: u32,
+    keys: Arc<ScramKeys>,
+}
+
+impl ScramLogin {
+    /// Returns the keys for a salt. Other logins wait for a running derivation instead of repeating it.
+    pub(super) async fn keys(&self, salt: Vec<u8>, iterations: u32) -> SecurityResult<Arc<ScramKeys>> {
+        let mut cache = Arc::clone(&self.keys).lock_owned().await;
+        if let Some(derived) =
+            cache.iter().find(|derived| derived.salt == salt && derived.iterations == iterations)
+        {
+            return Ok(Arc::clone(&derived.keys));
+        }
+        let (hash, password) = (self.hash, self.password.clone());
+        unblock(move || {
+            let keys = Arc::new(ScramKeys::derive(hash, password.as_ref(), &salt, iterations));
+            cache.insert(0, DerivedKeys { salt, iterations, keys: Arc::clone(&keys) });
+            cache.truncate(CACHED_KEYS_MAX);
+            Ok(keys)
+        })
+        .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn security_20_keys_are_derived_once_per_salt() {
+        let SaslCredentials::Scram(login) = Sasl::scram_sha_256("u", "p").0 else { panic!("not SCRAM") };
+        let keys = async |salt, iterations| login.clone().keys(vec![salt], iterations).await.unwrap();
+        let (first, other_salt, other_iterations, same) =
+            tokio::join!(keys(1, 9), keys(2, 9), keys(1, 8), keys(1, 9));
+        assert!(Arc::ptr_eq(&first, &same));
+        assert!(first != other_salt && first != other_iterations);
+    }
+}

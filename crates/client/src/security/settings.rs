@@ -1,0 +1,122 @@
+//! [`SecuritySettings`]: combines the settings by name with [`Tls`] and [`Sasl`].
+
+use std::sync::Arc;
+
+use milena_core::config::is_security_setting;
+use milena_security::{SecurityError, SecurityProtocol, sasl::Mechanism};
+
+use super::{
+    Authenticator, Sasl, SecurityResult, Tls, TlsConfigSource, oauth_settings, sasl_settings,
+    values::SettingValues,
+};
+
+/// The settings that show that a user expects TLS.
+const STORES: [&str; 4] =
+    ["ssl.truststore.location", "ssl.truststore.certificates", "ssl.keystore.location", "ssl.keystore.key"];
+
+/// The TLS and the login of a running client.
+#[derive(Default)]
+pub(crate) struct Security {
+    pub(crate) tls: Option<TlsConfigSource>,
+    pub(crate) authenticator: Option<Arc<Authenticator>>,
+    mechanism: Option<Mechanism>,
+}
+
+impl Security {
+    /// Returns the settings that the core needs for its handshakes.
+    pub(crate) fn core_settings(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let protocol = SecurityProtocol::of(self.tls.is_some(), self.mechanism.is_some());
+        let mechanism = self.mechanism.map(|mechanism| ("sasl.mechanism", mechanism.name()));
+        mechanism.into_iter().chain([("security.protocol", protocol.name())])
+    }
+}
+
+/// All that a builder knows about TLS and SASL.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SecuritySettings {
+    pub(crate) tls: Option<Tls>,
+    pub(crate) sasl: Option<Sasl>,
+    values: SettingValues,
+    /// It can contain the region of an MSK cluster.
+    bootstrap: String,
+}
+
+impl SecuritySettings {
+    /// Stores a setting. Returns `false` if it belongs to the core.
+    pub(crate) fn set(&mut self, key: &str, value: &str) -> bool {
+        let is_own = is_security_setting(key);
+        if is_own {
+            self.values.0.insert(key.to_owned(), value.into());
+        } else if key == "bootstrap.servers" {
+            value.clone_into(&mut self.bootstrap);
+        }
+        is_own
+    }
+
+    /// Checks the settings and reads the certificates. Blocks.
+    pub(crate) fn finish(self) -> SecurityResult<Security> {
+        let protocol = self.protocol()?;
+        let Self { tls, sasl, values, bootstrap } = self;
+        let mut tls = tls.unwrap_or_default();
+        for (key, value) in &values.0 {
+            tls.settings.set(key, value.expose())?;
+        }
+        sasl_settings::check_classes(&values)?;
+        let schedule = oauth_settings::schedule(&values)?;
+        let sasl = match (sasl, sasl_settings::mechanism(&values)?) {
+            (Some(sasl), named) => {
+                let other_mechanism =
+                    named.filter(|named| *named != sasl.mechanism()).map(|_| "sasl.mechanism");
+                if let Some(key) = other_mechanism.or(sasl_settings::credentials_key(&values)) {
+                    return Err(SecurityError::new(format!(
+                        "{key} contradicts `ClientConfig::sasl`: remove one"
+                    )));
+                }
+                Some(sasl)
+            }
+            (None, _) => protocol.has_sasl().then(|| sasl_settings::sasl(&values)).transpose()?,
+        };
+        let security = Security {
+            mechanism: sasl.as_ref().map(Sasl::mechanism),
+            authenticator: sasl
+                .map(|sasl| Authenticator::new(sasl, schedule, &bootstrap).map(Arc::new))
+                .transpose()?,
+            tls: protocol.has_tls().then(|| TlsConfigSource::load(tls)).transpose()?,
+        };
+        if let Some(mechanism) =
+            security.mechanism.filter(|mechanism| !protocol.has_tls() && *mechanism != Mechanism::Gssapi)
+        {
+            tracing::warn!(
+                "the {mechanism} login is not encrypted: use security.protocol=SASL_SSL to protect the credentials"
+            );
+        }
+        Ok(security)
+    }
+
+    /// Returns security.protocol, or else the protocol that follows from `tls` and `sasl`.
+    fn protocol(&self) -> SecurityResult<SecurityProtocol> {
+        let implied = SecurityProtocol::of(self.tls.is_some(), self.sasl.is_some());
+        let named = self.values.parse("security.protocol", str::parse)?;
+        let protocol = named.unwrap_or(implied);
+        if (implied.has_tls() && !protocol.has_tls()) || (implied.has_sasl() && !protocol.has_sasl()) {
+            let text = format!(
+                "security.protocol={protocol} contradicts `ClientConfig::tls` or `ClientConfig::sasl`: leave it out"
+            );
+            return Err(SecurityError::new(text));
+        }
+        let store = STORES.into_iter().find(|key| !protocol.has_tls() && self.values.text(key).is_some());
+        let credentials = sasl_settings::credentials_key(&self.values).filter(|_| !protocol.has_sasl());
+        match (store.or(credentials), named) {
+            (None, _) => {}
+            // Files often keep such settings while their protocol changes between environments.
+            (Some(key), Some(_)) => tracing::warn!("{key} has no effect with security.protocol={protocol}"),
+            (Some(key), None) => {
+                let advice = if protocol.has_sasl() || credentials.is_some() { "SASL_SSL" } else { "SSL" };
+                return Err(SecurityError::new(format!(
+                    "{key} has no effect without security.protocol: set it, probably to {advice}"
+                )));
+            }
+        }
+        Ok(protocol)
+    }
+}

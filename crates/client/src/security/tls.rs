@@ -1,0 +1,184 @@
+//! [`Tls`], and certificates that change while a client runs (security_11).
+
+use std::{fmt, path::PathBuf, sync::Arc};
+
+use arc_swap::ArcSwapOption;
+use milena_security::{
+    Secret, SecretBytes, SecurityError,
+    tls::{SslSettings, StoreSettings},
+};
+use tokio::sync::Mutex;
+
+use super::{SecurityResult, unblock};
+use crate::error::{Error, Result};
+
+/// Encrypts the connections and checks the certificates of the brokers.
+///
+/// ```no_run
+/// use milena::{ClientConfig, Tls};
+///
+/// let tls = Tls::new().ca_file("ca.pem").identity_files("client.pem", "client.key");
+/// let cluster = ClientConfig::new("broker1:9093").tls(tls);
+/// ```
+///
+/// Files are read when a client is built, and again for each new connection. If changed files are invalid, the client logs a
+/// warning and keeps the previous certificates.
+#[derive(Clone, Default)]
+pub struct Tls {
+    pub(super) settings: SslSettings,
+    /// The chain and the key from [`replace_identity`](Self::replace_identity).
+    replacement: Arc<ArcSwapOption<[SecretBytes; 2]>>,
+    own_config: Option<Arc<rustls::ClientConfig>>,
+}
+
+impl Tls {
+    /// Trusts the CAs of the system, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Uses this configuration as it is. It cannot be combined with other methods or with `ssl.*` settings.
+    #[cfg(feature = "rustls")]
+    pub fn rustls(config: Arc<rustls::ClientConfig>) -> Self {
+        Self { own_config: Some(config), ..Self::default() }
+    }
+
+    /// Trusts only the certificates in this file (ssl.truststore.location).
+    #[must_use]
+    pub fn ca_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.settings.truststore.location = Some(path.into());
+        self
+    }
+
+    /// Trusts only these certificates (ssl.truststore.certificates).
+    #[must_use]
+    pub fn ca_pem(mut self, pem: impl Into<Vec<u8>>) -> Self {
+        self.settings.truststore.certificates = Some(Secret::new(pem.into()));
+        self
+    }
+
+    /// Sets the client's certificate chain and private key for mutual TLS, as PEM files. Both can be the same file.
+    #[must_use]
+    pub fn identity_files(mut self, chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        self.settings.keystore.location = Some(chain.into());
+        self.settings.key_location = Some(key.into());
+        Self { replacement: Arc::default(), ..self }
+    }
+
+    /// Sets the client's certificate chain and private key for mutual TLS (ssl.keystore.certificate.chain, ssl.keystore.key).
+    #[must_use]
+    pub fn identity_pem(mut self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
+        self.settings.keystore.certificates = Some(Secret::new(chain.into()));
+        self.settings.key = Some(Secret::new(key.into()));
+        Self { replacement: Arc::default(), ..self }
+    }
+
+    /// Sets the password of an encrypted private key (ssl.key.password).
+    #[must_use]
+    pub fn key_password(mut self, password: impl Into<String>) -> Self {
+        self.settings.key_password = Some(Secret::new(password.into()));
+        self
+    }
+
+    /// Accepts every certificate. An attacker in the network can then read and change all records and passwords.
+    ///
+    /// For a self-signed certificate, pass that certificate to [`ca_file`](Self::ca_file) instead.
+    #[must_use]
+    pub fn danger_accept_any_certificate(mut self) -> Self {
+        self.settings.accepts_any_certificate = true;
+        self
+    }
+
+    /// Replaces the certificate chain and the key in all clients that were built with a clone of this value. Open connections stay.
+    ///
+    /// # Errors
+    /// The PEM is invalid, or the key does not belong to the certificate. The previous identity then stays.
+    pub fn replace_identity(&self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Result<()> {
+        let identity = [chain.into(), key.into()].map(Secret::new);
+        let settings = self.settings_with(Some(&identity));
+        self.check_own_config(&settings).and_then(|()| settings.identity()).map_err(Error::of_security)?;
+        self.replacement.store(Some(Arc::new(identity)));
+        Ok(())
+    }
+
+    fn settings_with(&self, identity: Option<&[SecretBytes; 2]>) -> SslSettings {
+        let mut settings = self.settings.clone();
+        if let Some([chain, key]) = identity.cloned() {
+            settings.keystore = StoreSettings { certificates: Some(chain), ..StoreSettings::default() };
+            (settings.key, settings.key_location) = (Some(key), None);
+        }
+        settings
+    }
+
+    fn check_own_config(&self, settings: &SslSettings) -> SecurityResult<()> {
+        if self.own_config.is_some() && *settings != SslSettings::default() {
+            return Err(SecurityError::new("`Tls::rustls` cannot be combined with other settings of TLS"));
+        }
+        Ok(())
+    }
+
+    /// Blocks.
+    fn read_inputs(&self) -> TlsInputs {
+        let settings = self.settings_with(self.replacement.load().as_deref());
+        TlsInputs { files: settings.files().map(SecretBytes::read).collect(), settings }
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Tls").field(&self.settings).finish()
+    }
+}
+
+/// All that a configuration is made of. Contents are compared, because a replaced file can have the same size and time.
+#[derive(PartialEq)]
+struct TlsInputs {
+    settings: SslSettings,
+    files: Vec<SecurityResult<SecretBytes>>,
+}
+
+/// Provides the current TLS configuration of one client.
+pub(crate) struct TlsConfigSource(Arc<Mutex<LoadedTls>>);
+
+struct LoadedTls {
+    tls: Tls,
+    /// The inputs of the last attempt, even if it has failed: each change causes at most one warning.
+    inputs: TlsInputs,
+    config: Arc<rustls::ClientConfig>,
+}
+
+impl TlsConfigSource {
+    /// Reads the certificates. Blocks.
+    pub(super) fn load(tls: Tls) -> SecurityResult<Self> {
+        let inputs = tls.read_inputs();
+        tls.check_own_config(&inputs.settings)?;
+        let config = tls.own_config.clone().map_or_else(|| inputs.settings.client_config(), Ok)?;
+        if tls.settings.accepts_any_certificate {
+            tracing::warn!("the certificates of brokers are not checked: an attacker can act as a broker");
+        } else if tls.settings.accepts_any_name {
+            tracing::warn!(
+                "ssl.endpoint.identification.algorithm is empty: each certificate of a trusted CA is accepted for each broker"
+            );
+        }
+        Ok(Self(Arc::new(Mutex::new(LoadedTls { tls, inputs, config }))))
+    }
+
+    /// Returns the configuration for a new connection. Connections wait for each other here, so a hanging disk holds one thread.
+    pub(crate) async fn current(&self) -> SecurityResult<Arc<rustls::ClientConfig>> {
+        let mut loaded = Arc::clone(&self.0).lock_owned().await;
+        unblock(move || {
+            let inputs = loaded.tls.read_inputs();
+            if inputs != loaded.inputs {
+                match inputs.settings.client_config() {
+                    Ok(config) => loaded.config = config,
+                    Err(error) => tracing::warn!(
+                        "keeping the previous certificates, because the new ones are invalid: {error}"
+                    ),
+                }
+                loaded.inputs = inputs;
+            }
+            Ok(Arc::clone(&loaded.config))
+        })
+        .await
+    }
+}

@@ -1,0 +1,72 @@
+//! [`SettingValues`]: the settings of TLS and SASL that were set by name.
+
+use std::{collections::BTreeMap, fmt::Display, ops::RangeInclusive, str::FromStr, time::Duration};
+
+use milena_security::{Secret, SecurityError};
+
+use super::SecurityResult;
+
+/// The values are read when a client is built, because their meaning depends on each other. An empty value counts as not set.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SettingValues(pub(super) BTreeMap<String, Secret>);
+
+impl SettingValues {
+    pub(super) fn text(&self, key: &str) -> Option<&str> {
+        self.0.get(key).map(|value| value.expose().trim()).filter(|value| !value.is_empty())
+    }
+
+    /// The error contains the value, so this is not for secrets.
+    pub(super) fn parse<T>(
+        &self,
+        key: &str,
+        parse: impl FnOnce(&str) -> SecurityResult<T>,
+    ) -> SecurityResult<Option<T>> {
+        self.text(key)
+            .map(|value| parse(value).map_err(|error| error.context(format_args!("`{key}={value}`"))))
+            .transpose()
+    }
+
+    pub(super) fn number<T: FromStr + PartialOrd + Display>(
+        &self,
+        key: &str,
+        default: T,
+        range: RangeInclusive<T>,
+    ) -> SecurityResult<T> {
+        let expected =
+            || SecurityError::new(format!("expected a number from {} to {}", range.start(), range.end()));
+        let number = self.parse(key, |value| {
+            value.parse().ok().filter(|number| range.contains(number)).ok_or_else(expected)
+        })?;
+        Ok(number.unwrap_or(default))
+    }
+
+    pub(super) fn millis(&self, key: &str, default: u64) -> SecurityResult<Duration> {
+        self.number(key, default, 1..=u64::from(u32::MAX)).map(Duration::from_millis)
+    }
+
+    pub(super) fn seconds(&self, key: &str, default: u64, max: u64) -> SecurityResult<Duration> {
+        self.number(key, default, 0..=max).map(Duration::from_secs)
+    }
+
+    /// The default is `false`.
+    pub(super) fn boolean(&self, key: &str) -> SecurityResult<bool> {
+        let parse = |value: &str| {
+            value.to_ascii_lowercase().parse().map_err(|_| SecurityError::new("expected `true` or `false`"))
+        };
+        Ok(self.parse(key, parse)?.unwrap_or(false))
+    }
+
+    /// Returns the name of a Java class without its package. It must be one whose behaviour this client has.
+    pub(super) fn class(&self, key: &str, known: &[&'static str]) -> SecurityResult<Option<&'static str>> {
+        self.parse(key, |class| {
+            known.iter().copied().find(|name| class.rsplit('.').next() == Some(name)).ok_or_else(|| {
+                let built_in = if known.is_empty() {
+                    String::new()
+                } else {
+                    format!(", or use one of {}", known.join(", "))
+                };
+                SecurityError::new(format!("this client cannot load Java classes: leave it out{built_in}"))
+            })
+        })
+    }
+}

@@ -1,0 +1,96 @@
+//! TLS on top of the stream of a [`Connector`], and the errors if only one side uses it (security_12).
+//!
+//! Kafka: `SslTransportLayer`.
+
+use std::{io, net::SocketAddr, time::Duration};
+
+use milena_protocol::{encode_request, frame::FrameError, messages::ApiVersionsRequest};
+use milena_security::{SecurityProtocol, tls};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    time::timeout,
+};
+use tokio_rustls::{TlsConnector, client::TlsStream};
+
+use super::{ChannelBuilder, Connector};
+use crate::security::TlsConfigSource;
+
+/// rustls alone reads 4 KiB at a time. The system calls would cost more than the decryption.
+const READ_BUFFER_SIZE: usize = 128 << 10;
+/// The maximum of encrypted bytes that wait for the socket. One system call writes them.
+const WRITE_BUFFER_SIZE: usize = 256 << 10;
+/// How long to look for the reason after the broker has closed a connection.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The broker has answered a request without TLS.
+#[derive(Debug, thiserror::Error)]
+#[error("this listener has no TLS")]
+struct PlaintextListener;
+
+impl<C: Connector> ChannelBuilder<C> {
+    /// Runs the TLS handshake on a new stream.
+    pub(crate) async fn start_tls(
+        &self,
+        source: &TlsConfigSource,
+        stream: C::Stream,
+        host: &str,
+        address: SocketAddr,
+    ) -> io::Result<TlsStream<BufReader<C::Stream>>> {
+        let name = tls::server_name(host).map_err(io::Error::other)?;
+        let connector = TlsConnector::from(source.current().await.map_err(io::Error::other)?);
+        let stream = BufReader::with_capacity(READ_BUFFER_SIZE, stream);
+        match connector
+            .connect_with(name, stream, |session| session.set_buffer_limit(Some(WRITE_BUFFER_SIZE)))
+            .await
+        {
+            Err(error) if tls::explain(&error).is_none() => {
+                Err(match timeout(DIAGNOSIS_TIMEOUT, self.answers_without_tls(host, address)).await {
+                    Ok(Ok(true)) => io::Error::other(PlaintextListener),
+                    _ => io::Error::other(format!("the connection was closed in the TLS handshake: {error}")),
+                })
+            }
+            result => result,
+        }
+    }
+
+    /// A listener without TLS closes the connection silently, but so does a broker that stops. Only the first is a final error.
+    ///
+    /// This request contains no data of the client, and its connection is used for nothing else.
+    async fn answers_without_tls(&self, host: &str, address: SocketAddr) -> io::Result<bool> {
+        const CORRELATION_ID: i32 = 0x7157;
+        let request = encode_request(&ApiVersionsRequest::default(), 0, CORRELATION_ID, None)
+            .map_err(io::Error::other)?;
+        let mut stream = self.connector.connect(host, address).await?;
+        stream.write_all(&request.to_bytes()).await?;
+        stream.flush().await?;
+        let _length = stream.read_i32().await?;
+        Ok(stream.read_i32().await? == CORRELATION_ID)
+    }
+
+    /// Explains an error of TLS. Returns `None` for other errors, which are retriable.
+    pub(crate) fn explain_tls_failure(&self, error: &io::Error) -> Option<String> {
+        let advice = |has_tls| SecurityProtocol::of(has_tls, self.security.authenticator.is_some());
+        let cause = error.get_ref()?;
+        if cause.is::<PlaintextListener>() {
+            return Some(format!("{cause}: try security.protocol={}", advice(false)));
+        }
+        if let Some(FrameError::OtherProtocol([0x15 | 0x16, ..])) = cause.downcast_ref() {
+            return Some(format!("this listener requires TLS: try security.protocol={}", advice(true)));
+        }
+        tls::explain(error).map(|error| error.to_string())
+    }
+}
+
+/// Prefers the broker's alert to a failed write. In TLS 1.3 a broker refuses a client certificate after the handshake (security_10).
+pub(crate) async fn alert_or<S: AsyncRead + AsyncWrite + Unpin>(
+    error: io::Error,
+    stream: &mut TlsStream<S>,
+) -> io::Error {
+    if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
+        && let Ok(Err(alert)) = timeout(DIAGNOSIS_TIMEOUT, stream.read_u8()).await
+        && tls::explain(&alert).is_some()
+    {
+        return alert;
+    }
+    error
+}
