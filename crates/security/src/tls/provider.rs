@@ -49,3 +49,17 @@ pub fn signing_key(key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>> {
         )
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn security_02_unsupported_cpu_needs_another_provider() {
+        let unsupported = || None;
+        assert!(
+            first_supported(&[unsupported]).unwrap_err().to_string().ends_with("the feature `aws-lc-rs`")
+        );
+        assert!(first_supported(&[unsupported, PROVIDERS[0]]).is_ok());
+    }
+}

@@ -74,3 +74,19 @@ pub(super) fn parse_pem(bytes: &[u8], store_password: Option<&Secret>) -> Result
         StoreFormat::Der => bail!("this is DER: convert it to PEM with `openssl x509 -inform der -in FILE`"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Without the feature `keystores`, all stores go to `parse_pem`.
+    #[test]
+    fn security_09_error_without_the_feature_has_the_command() {
+        for (start, command) in
+            [(b"\xfe\xed\xfe\xed\0", "keytool -importkeystore"), (b"\x30\x82\x04\0\x02", "openssl pkcs12")]
+        {
+            let error = parse_pem(start, Some(&"password".into())).unwrap_err().to_string();
+            assert!(error.contains("`keystores`") && error.contains(command), "{error}");
+        }
+    }
+}
