@@ -39,6 +39,8 @@ pub struct RealKafka {
 #[derive(Debug)]
 struct Node {
     port: u16,
+    /// The ports of further listeners, by name.
+    listeners: BTreeMap<String, u16>,
     java: Vec<String>,
     folder: PathBuf,
     /// `None` after the broker was killed.
@@ -51,6 +53,8 @@ pub struct Builder {
     version: String,
     brokers: usize,
     properties: BTreeMap<String, String>,
+    /// The security protocols of further listeners, by name.
+    listeners: BTreeMap<String, String>,
     jvm: Vec<String>,
 }
 
@@ -60,7 +64,13 @@ impl RealKafka {
     pub fn builder() -> Builder {
         // For tests, a short start is more important than fast brokers: use the serial collector and only the first compiler.
         let jvm = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"].map(str::to_owned).to_vec();
-        Builder { version: jars::VERSION.to_owned(), brokers: 1, properties: BTreeMap::new(), jvm }
+        Builder {
+            version: jars::VERSION.to_owned(),
+            brokers: 1,
+            properties: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            jvm,
+        }
     }
 
     /// Starts a cluster of `brokers`. Returns `None` and prints the reason if Kafka cannot run here.
@@ -93,6 +103,19 @@ impl RealKafka {
         let addresses: Vec<String> =
             self.nodes.iter().map(|node| format!("127.0.0.1:{}", node.port)).collect();
         addresses.join(",")
+    }
+
+    /// The bootstrap list of a listener from [`Builder::listener`].
+    ///
+    /// # Panics
+    /// If there is no such listener.
+    #[must_use]
+    pub fn bootstrap_of(&self, listener: &str) -> String {
+        self.nodes
+            .iter()
+            .map(|node| format!("localhost:{}", node.listeners[listener]))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// The number of brokers, including killed ones.
@@ -197,6 +220,13 @@ impl Builder {
         self
     }
 
+    /// Adds a listener on `localhost` with this security protocol.
+    #[must_use]
+    pub fn listener(mut self, name: &str, protocol: &str) -> Self {
+        self.listeners.insert(name.to_owned(), protocol.to_owned());
+        self
+    }
+
     /// Replaces the options of the Java VM, which are for a quick start. Use this for measurements.
     #[must_use]
     pub fn jvm(mut self, options: &[&str]) -> Self {
@@ -239,7 +269,8 @@ impl Builder {
             .prefix("real-kafka-")
             .tempdir()
             .context("cannot create a folder for the data of Kafka")?;
-        let ports = free_ports(2 * self.brokers)?;
+        let mut ports = free_ports((2 + self.listeners.len()) * self.brokers)?;
+        let mut further_ports = ports.split_off(2 * self.brokers).into_iter();
         let (ports, controller_ports) = ports.split_at(self.brokers);
         let cluster_id = format!("milena{:016x}", random());
         let mut nodes = Vec::new();
@@ -247,10 +278,12 @@ impl Builder {
             let home = folder.path().join(format!("broker-{id}"));
             std::fs::create_dir_all(&home).context("cannot create the folder of a broker")?;
             let properties = home.join("server.properties");
-            let text = self.server_properties(id, port, controller_port, controller_ports, &home);
-            std::fs::write(&properties, text).context("cannot write server.properties")?;
             let java = self.java(classpath, "kafka.Kafka", &[&properties.display().to_string()]);
-            nodes.push(Node { port, java, folder: home, broker: Mutex::new(None) });
+            let listeners = self.listeners.keys().cloned().zip(&mut further_ports).collect();
+            let node = Node { port, listeners, java, folder: home, broker: Mutex::new(None) };
+            let text = self.server_properties(id, &node, controller_port, controller_ports);
+            std::fs::write(&properties, text).context("cannot write server.properties")?;
+            nodes.push(node);
         }
         let kafka = RealKafka { nodes, _folder: folder };
         on_each(&kafka.nodes, |node| self.format(classpath, &cluster_id, &node.folder))?;
@@ -282,21 +315,20 @@ impl Builder {
         Ok(())
     }
 
-    fn server_properties(
-        &self,
-        id: usize,
-        port: u16,
-        controller: u16,
-        controllers: &[u16],
-        home: &Path,
-    ) -> String {
+    fn server_properties(&self, id: usize, node: &Node, controller: u16, controllers: &[u16]) -> String {
+        let mut advertised = format!("PLAINTEXT://127.0.0.1:{}", node.port);
+        let mut protocols = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT".to_owned();
+        for (name, protocol) in &self.listeners {
+            _ = write!(advertised, ",{name}://localhost:{}", node.listeners[name]);
+            _ = write!(protocols, ",{name}:{protocol}");
+        }
         let voters: Vec<String> =
             (1..).zip(controllers).map(|(id, port): (usize, _)| format!("{id}@127.0.0.1:{port}")).collect();
         let factor = self.brokers.min(3).to_string();
         let mut properties: BTreeMap<String, String> = [
             ("process.roles", "broker,controller"),
             ("controller.listener.names", "CONTROLLER"),
-            ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+            ("listener.security.protocol.map", &protocols),
             ("num.partitions", "3"),
             ("default.replication.factor", &factor),
             ("offsets.topic.replication.factor", &factor),
@@ -312,10 +344,10 @@ impl Builder {
         .into();
         properties.insert("node.id".to_owned(), id.to_string());
         properties.insert("controller.quorum.voters".to_owned(), voters.join(","));
-        let listeners = format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}");
+        let listeners = format!("{advertised},CONTROLLER://127.0.0.1:{controller}");
         properties.insert("listeners".to_owned(), listeners);
-        properties.insert("advertised.listeners".to_owned(), format!("PLAINTEXT://127.0.0.1:{port}"));
-        properties.insert("log.dirs".to_owned(), home.join("data").display().to_string());
+        properties.insert("advertised.listeners".to_owned(), advertised);
+        properties.insert("log.dirs".to_owned(), node.folder.join("data").display().to_string());
         properties.extend(self.properties.clone());
         properties.iter().fold(String::new(), |mut text, (key, value)| {
             _ = writeln!(text, "{key}={value}");
