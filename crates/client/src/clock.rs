@@ -1,11 +1,14 @@
 //! The only place where the client reads the clock.
 
 use std::{
-    sync::atomic::{AtomicI64, AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicI64, AtomicU64, Ordering},
+    },
     time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH},
 };
 
-use milena_core::time::Instant;
+use milena_core::time::{Instant, WallClock};
 
 /// A monotonic clock that can also calculate the wall-clock time. So a record's timestamp needs no second clock reading.
 #[derive(Debug)]
@@ -43,6 +46,12 @@ impl Clock {
             self.resync();
         }
         self.wall_at_origin.load(Ordering::Relaxed).saturating_add(millis(now.as_nanos()))
+    }
+
+    /// The wall clock for an engine.
+    pub(crate) fn wall(self: &Arc<Self>) -> WallClock {
+        let clock = Arc::clone(self);
+        WallClock::new(move |now| clock.wall_millis(now))
     }
 
     /// Reads the wall clock again.

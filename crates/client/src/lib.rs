@@ -180,7 +180,7 @@ pub use consumer::{
 };
 pub use error::{Error, ErrorCode, ErrorKind, Fault, Result};
 pub use group_consumer::{
-    GroupConsumer, GroupConsumerBuilder, GroupControl, GroupStream, PartitionReader, Partitions,
+    GroupConsumer, GroupConsumerBuilder, GroupControl, GroupStream, PartitionReader, Partitions, Pattern,
     RebalanceListener,
 };
 pub use metadata::MetadataWatch;
@@ -188,7 +188,10 @@ pub use milena_core::{
     admin::OffsetAndMetadata,
     cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo, TopicPartition},
     config::{Acks, KeyPartitioner},
-    consumer::{IsolationLevel, OffsetReset, StartAt},
+    consumer::{
+        IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt,
+        group::{GroupMembershipOperation, GroupMetadata},
+    },
     metadata::{MetadataView, RefreshReason, RefreshReport},
     record::{Record, RecordBuf, RecordMetadata, Timestamp},
 };

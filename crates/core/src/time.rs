@@ -3,6 +3,7 @@
 use std::{
     fmt,
     ops::{Add, AddAssign, Sub},
+    sync::Arc,
     time::Duration,
 };
 
@@ -36,6 +37,32 @@ impl Instant {
     /// The time since `earlier`. Zero if `earlier` is later.
     pub const fn saturating_since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
+    }
+}
+
+/// Converts a point in time to milliseconds since the Unix epoch. The driver provides it.
+#[derive(Clone)]
+pub struct WallClock(Arc<dyn Fn(Instant) -> i64 + Send + Sync>);
+
+impl WallClock {
+    /// Creates a clock that calls `millis_at`.
+    pub fn new(millis_at: impl Fn(Instant) -> i64 + Send + Sync + 'static) -> Self {
+        Self(Arc::new(millis_at))
+    }
+
+    /// Creates a clock for virtual time that shows `millis` at the origin.
+    pub fn starting_at(millis: i64) -> Self {
+        Self::new(move |now| millis.saturating_add_unsigned(now.0 / 1_000_000))
+    }
+
+    pub(crate) fn millis_at(&self, now: Instant) -> i64 {
+        self.0(now)
+    }
+}
+
+impl fmt::Debug for WallClock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WallClock")
     }
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use milena_core::{
     cluster::TopicPartition,
     consumer::{ConsumerConfig, ConsumerEngine, StartAt},
+    time::WallClock,
 };
 use milena_protocol::{ApiKey, ErrorCode, messages::FetchResponse};
 use support::{Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs};
@@ -42,7 +43,7 @@ fn consumer_warns_once_when_nothing_can_come() {
                 Reply::After(ms(500), Box::new(answer))
             });
             let config = ConsumerConfig { client: config(1), ..Default::default() };
-            let (engine, handle) = ConsumerEngine::new(&config, 7, START);
+            let (engine, handle) = ConsumerEngine::new(&config, WallClock::starting_at(0), 7, START);
             let mut harness = Harness::new(engine, peer);
             handle.assign(BTreeMap::from([(TopicPartition::new("t", 0), StartAt::Offset(0))]));
             harness.advance(secs(5));

@@ -119,3 +119,19 @@ fn consumer_46_subscription_survives_the_coordinator() {
         }
     }
 }
+
+#[test]
+fn consumer_46_older_and_newer_subscriptions_are_read() {
+    let member = GroupMember { topics: vec!["t".into()], ..Default::default() };
+    let current = encode_subscription(&member, Assignor::Range).expect("short names");
+    // Each version adds fields at the end.
+    for (version, length) in [(0, 13), (1, 17), (2, 21), (9, 99)] {
+        let mut sent = current.to_vec();
+        sent[1] = version;
+        sent.resize(length, 0);
+        assert_eq!(
+            decode_subscription(String::new(), None, &sent.into(), Assignor::Range).expect("a subscription"),
+            member
+        );
+    }
+}

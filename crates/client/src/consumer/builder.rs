@@ -6,7 +6,7 @@ use milena_core::consumer::{
     ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig,
 };
 
-use super::Consumer;
+use super::{Consumer, ConsumerControl};
 use crate::{
     client_config::{ClientConfig, Settings},
     clock::Clock,
@@ -74,11 +74,12 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, handle) = ConsumerEngine::new(&config, rand::random(), clock.now());
+        let (engine, handle) = ConsumerEngine::new(&config, clock.wall(), rand::random(), clock.now());
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.max_response_size();
         let driver =
             driver::spawn("milena-consumer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
-        Ok(Consumer { handle, clock, driver, timeout: config.api_timeout, out_of_range: None }.into())
+        Ok(Consumer { control: ConsumerControl { handle, clock, timeout: config.api_timeout }, driver }
+            .into())
     }
 }

@@ -1,6 +1,6 @@
 //! [`ConsumerControl`]: pause, seek and close, from other tasks.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use milena_core::{
     cluster::TopicPartition,
@@ -16,16 +16,14 @@ use crate::{
 /// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method waits.
 #[derive(Clone, Debug)]
 pub struct ConsumerControl {
-    handle: ConsumerHandle,
-    clock: Arc<Clock>,
+    pub(crate) handle: ConsumerHandle,
+    pub(crate) clock: Arc<Clock>,
+    /// default.api.timeout.ms.
+    pub(crate) timeout: Duration,
 }
 
 impl ConsumerControl {
-    pub(super) fn new(handle: ConsumerHandle, clock: Arc<Clock>) -> Self {
-        Self { handle, clock }
-    }
-
-    /// Stops returning records of a partition until it is [resumed](Self::resume). Keeps its fetched records.
+    /// Stops returning records of a partition until it is [resumed](Self::resume). Keeps its position.
     ///
     /// # Errors
     /// The partition is not assigned.
@@ -39,6 +37,11 @@ impl ConsumerControl {
     /// The partition is not assigned.
     pub fn resume(&self, partition: &TopicPartition) -> Result<()> {
         assigned(partition, self.handle.resume(partition))
+    }
+
+    /// Returns the paused partitions.
+    pub fn paused(&self) -> Vec<TopicPartition> {
+        self.handle.paused()
     }
 
     /// Continues reading a partition at `start`, even if it has failed before.

@@ -4,40 +4,38 @@
 //! |---|---|
 //! | `builder.rs` | [`ConsumerBuilder`]: the settings |
 //! | `control.rs` | [`ConsumerControl`]: pause, seek and close, from other tasks |
+//! | `lookups.rs` | partitions and offsets, for both kinds of consumers |
 //! | `records.rs` | [`ConsumerRecords`] and [`ConsumerRecord`] |
 //! | `stream.rs` | [`ConsumerStream`]: the records one by one |
 
 mod builder;
 mod control;
+mod lookups;
 mod records;
 mod stream;
 
 use std::{
     collections::BTreeMap,
     future::poll_fn,
-    pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
 pub use builder::ConsumerBuilder;
 pub use control::ConsumerControl;
 use milena_core::{
     cluster::{PartitionInfo, TopicPartition},
-    consumer::{ConsumerHandle, PartitionError, PendingOffsets, StartAt},
-    metadata::{MetadataError, MetadataWait},
+    consumer::{OffsetAndTimestamp, StartAt},
+    metadata::MetadataError,
 };
-use milena_protocol::ErrorCode;
-pub(crate) use records::Cursor;
 pub use records::{ConsumerRecord, ConsumerRecords, ConsumerRecordsIter};
 pub use stream::ConsumerStream;
+pub(crate) use stream::StreamedRecords;
 
 use crate::{
     client_config::ClientConfig,
-    clock::Clock,
     driver::DriverHandle,
-    error::{Error, ErrorKind, Fault, Result, out_of_range},
+    error::{Error, ErrorKind, Fault, Result},
     metadata::MetadataWatch,
 };
 
@@ -62,21 +60,8 @@ use crate::{
 /// Dropping the consumer closes it in the background.
 #[derive(Debug)]
 pub struct Consumer {
-    handle: ConsumerHandle,
-    clock: Arc<Clock>,
+    control: ConsumerControl,
     driver: DriverHandle,
-    timeout: Duration,
-    out_of_range: Option<OutOfRange>,
-}
-
-/// The error of a position that is not in the log, until the leader has returned the available offsets.
-#[derive(Debug)]
-struct OutOfRange {
-    partition: TopicPartition,
-    offset: i64,
-    /// The log start offset, once it is known.
-    start: Option<i64>,
-    pending: PendingOffsets,
 }
 
 impl Consumer {
@@ -97,15 +82,15 @@ impl Consumer {
             .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
     }
 
-    /// Replaces the assigned partitions. Records that were already fetched are not returned.
+    /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, its pause and its fetched
+    /// records. To read it again, [seek](ConsumerControl::seek).
     ///
     /// # Errors
     /// A partition or an offset is negative. The assignment does not change.
     pub fn assign(&mut self, partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>) -> Result<()> {
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
         starts.iter().try_for_each(|(partition, start)| check_start(partition, *start, false))?;
-        self.out_of_range = None;
-        self.handle.assign(starts);
+        self.control.handle.assign(starts);
         Ok(())
     }
 
@@ -114,66 +99,29 @@ impl Consumer {
     ///
     /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the reason.
     ///
-    /// All records are of one partition, and in order. The list is empty if only transaction markers were fetched. If this future
+    /// All records are of one partition, in order, and at most max.poll.records.
+    /// The list is empty if only transaction markers were fetched. If this future
     /// is dropped, no record is lost: the next call returns it.
     ///
     /// # Errors
     /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other partitions, and
-    /// [seek](ConsumerControl::seek) to continue with this one. It is also an error if there is no partition to read.
+    /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues
+    /// by itself when it is allowed. It is also an error if there is no partition to read.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         poll_fn(|cx| self.poll_records(cx)).await
     }
 
     fn poll_records(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<ConsumerRecords>>> {
-        if self.out_of_range.is_none() {
-            match ready!(self.handle.poll_next(cx)) {
-                Some(Ok(fetched)) => return Poll::Ready(Ok(Some(ConsumerRecords::new(fetched)))),
-                Some(Err((partition, PartitionError::OffsetOutOfRange(offset)))) => {
-                    let pending = self.find_offset(&partition, StartAt::Beginning);
-                    self.out_of_range = Some(OutOfRange { partition, offset, start: None, pending });
-                }
-                Some(Err((partition, error))) => {
-                    return Poll::Ready(Err(Error::of_partition(&partition, error)));
-                }
-                None => return Poll::Ready(self.ended()),
-            }
-        }
-        let error = ready!(self.poll_range(cx));
-        self.out_of_range = None;
-        Poll::Ready(Err(error))
-    }
-
-    /// Adds the available offsets to the error of a position that is not in the log. The fetch response does not contain
-    /// them.
-    fn poll_range(&mut self, cx: &mut Context<'_>) -> Poll<Error> {
-        loop {
-            let Some(OutOfRange { partition, offset, start, pending }) = &mut self.out_of_range else {
-                return Poll::Pending;
-            };
-            let found = match ready!(Pin::new(pending).poll(cx)) {
-                Ok(Ok(offsets)) => offsets.get(partition).copied().unwrap_or(0),
-                _ => return Poll::Ready(out_of_range(partition, *offset, None)),
-            };
-            if let Some(start) = *start {
-                return Poll::Ready(out_of_range(partition, *offset, Some((start, found))));
-            }
-            *start = Some(found);
-            let partition = partition.clone();
-            let end = self.find_offset(&partition, StartAt::End);
-            if let Some(out_of_range) = &mut self.out_of_range {
-                out_of_range.pending = end;
-            }
-        }
-    }
-
-    fn find_offset(&self, partition: &TopicPartition, start: StartAt) -> PendingOffsets {
-        let starts = BTreeMap::from([(partition.clone(), start)]);
-        self.handle.find_offsets(starts, self.clock.now() + self.timeout)
+        Poll::Ready(match ready!(self.control.handle.poll_next(cx)) {
+            Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
+            Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
+            None => self.ended(),
+        })
     }
 
     /// Returns why there are no more records: None if the consumer was closed, otherwise an error.
     fn ended(&self) -> Result<Option<ConsumerRecords>> {
-        let view = self.handle.metadata().view();
+        let view = self.control.handle.metadata().view();
         if let Some(reason) = &view.fatal {
             return Err(Error::of_metadata(&MetadataError::Fatal(Arc::clone(reason)), &view));
         }
@@ -187,8 +135,7 @@ impl Consumer {
     /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its
     /// [control](Self::control).
     ///
-    /// Dropping the stream skips records that it has fetched but not returned. Use [seek](ConsumerControl::seek) to go back to
-    /// them.
+    /// Dropping the stream loses no records: the next poll returns those that the stream has not returned.
     pub fn stream(&mut self) -> ConsumerStream<'_> {
         ConsumerStream::new(self)
     }
@@ -196,12 +143,12 @@ impl Consumer {
     /// Returns a handle that can pause, seek and close this consumer from other tasks, and while a stream
     /// borrows it.
     pub fn control(&self) -> ConsumerControl {
-        ConsumerControl::new(self.handle.clone(), Arc::clone(&self.clock))
+        self.control.clone()
     }
 
     /// Returns the metadata of the cluster that this consumer has.
     pub fn metadata(&self) -> MetadataWatch {
-        MetadataWatch::new(self.handle.metadata().clone(), Arc::clone(&self.clock))
+        MetadataWatch::new(self.control.handle.metadata().clone(), Arc::clone(&self.control.clock))
     }
 
     /// Returns the partitions of a topic, sorted by id. Dropping the future has no effect.
@@ -209,27 +156,7 @@ impl Consumer {
     /// # Errors
     /// There is no such topic ([`ErrorKind::UnknownTopic`]), or no broker answers within default.api.timeout.ms.
     pub async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
-        let (clock, metadata) = (&self.clock, self.handle.metadata());
-        let deadline = clock.now() + self.timeout;
-        let mut wait = MetadataWait::new(topic, None, deadline);
-        let known = metadata.view().version;
-        loop {
-            let changed = metadata.listen();
-            let outcome = wait.poll(metadata, clock.now());
-            let view = metadata.view_full();
-            if let Poll::Ready(outcome) = outcome {
-                outcome.map_err(|error| Error::of_metadata(&error, &view))?;
-                return Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()));
-            }
-            // A consumer never creates topics, so there is no need to wait for one that does not exist. But an answer from before
-            // this call may be outdated.
-            let error = view.topic_errors.get(topic).filter(|_| view.version > known);
-            if let Some(&code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = error {
-                let topic = topic.into();
-                return Err(Error::of_metadata(&MetadataError::Topic { topic, code }, &view));
-            }
-            let _ = self.handle.client().until(deadline, changed).await;
-        }
+        self.control.partitions_for(topic).await
     }
 
     /// Returns the offsets for these starts, for example the ends of partitions, or their first records of a day. Sends all
@@ -252,25 +179,32 @@ impl Consumer {
         &self,
         starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
-        let starts = starts.into_iter().collect();
-        let found = self.handle.find_offsets(starts, self.clock.now() + self.timeout).await;
-        let view = self.handle.metadata().view();
-        found
-            .map_err(|error| Error::of_request(error, &view))?
-            .map_err(|error| Error::of_leader(error, &view))
+        self.control.offsets_for(starts).await
+    }
+
+    /// Returns the first record of each partition with this timestamp or a later one, in milliseconds since the Unix epoch.
+    /// Partitions without such a record are not in the map. Dropping the future has no effect.
+    ///
+    /// # Errors
+    /// A timestamp is negative, or like [`offsets_for`](Self::offsets_for).
+    pub async fn offsets_for_times(
+        &self,
+        times: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndTimestamp>> {
+        self.control.offsets_for_times(times).await
     }
 
     /// Closes the consumer, and waits until its connections are closed. If this future is dropped, the consumer closes in
     /// the background.
     pub async fn close(self) {
-        self.handle.close(self.clock.now());
+        self.control.close();
         self.driver.ended().await;
     }
 }
 
 impl Drop for Consumer {
     fn drop(&mut self) {
-        self.handle.close(self.clock.now());
+        self.control.close();
     }
 }
 
@@ -287,22 +221,6 @@ pub(crate) fn check_start(partition: &TopicPartition, start: StartAt, has_group:
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn cancelled_poll_returns_its_error_later() -> Result<(), Box<dyn std::error::Error>> {
-        let mut consumer = Consumer::builder("127.0.0.1:1").build()?;
-        let partition = TopicPartition::new("t", 0);
-        let pending = consumer.find_offset(&partition, StartAt::Beginning);
-        consumer.out_of_range = Some(OutOfRange { partition, offset: 7, start: None, pending });
-        // The call is dropped while the leader is being asked for the available offsets.
-        assert!(tokio::time::timeout(Duration::ZERO, consumer.poll()).await.is_err());
-        consumer.control().close();
-        let error = consumer.poll().await.expect_err("the first call did not return the error");
-        assert_eq!((error.kind(), error.offset()), (ErrorKind::OffsetOutOfRange, Some(7)), "{error}");
-        consumer.driver.ended().await;
-        assert!(consumer.poll().await?.is_none(), "closed");
-        Ok(())
-    }
 
     #[tokio::test]
     async fn poll_without_partitions_is_an_error() -> Result<(), Box<dyn std::error::Error>> {

@@ -5,14 +5,14 @@ use std::{str, sync::Arc};
 use bytes::Bytes;
 use milena_core::{
     cluster::TopicPartition,
-    consumer::FetchedBatches,
+    consumer::{Bookmark, FetchedBatches, leader_epoch_of},
     record::{Record, RecordBuf},
 };
 use milena_protocol::records::{
     AnyRecordBatch, AnyRecords, Headers, NO_TIMESTAMP, RecordsError, TimestampType,
 };
 
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, Result};
 
 /// The maximum size of a decompressed batch in bytes.
 const DECOMPRESSED_MAX: usize = 256 << 20;
@@ -36,12 +36,13 @@ pub struct ConsumerRecords {
     pub partition: i32,
     /// The offset after the last record that consumers can read.
     pub high_watermark: i64,
-    /// The offset at which the next fetch starts. Transaction markers can follow the last record, so it may be
+    /// The offset at which the next poll continues. Transaction markers can follow the last record, so it may be
     /// higher than the last offset plus one.
     pub next_offset: i64,
-    /// The first offset to return. The first batch may contain earlier records.
+    /// The first offset to return. The first batch may contain earlier records, and the last one later ones.
     from: i64,
     batches: Vec<AnyRecordBatch>,
+    bookmark: Bookmark,
 }
 
 /// A record from a partition. Key, value and headers are slices of the fetch response, and keep the whole
@@ -55,6 +56,8 @@ pub struct ConsumerRecord {
     pub partition: i32,
     /// The record's offset in the partition.
     pub offset: i64,
+    /// The leader epoch in which the record was written, if known. It is committed with the offset.
+    pub leader_epoch: Option<i32>,
     /// Milliseconds since the Unix epoch; -1 when the record has none.
     pub timestamp: i64,
     /// Whether the producer or the broker has set the timestamp (message.timestamp.type).
@@ -75,6 +78,7 @@ impl ConsumerRecord {
             topic: topic.into(),
             partition,
             offset,
+            leader_epoch: None,
             timestamp: NO_TIMESTAMP,
             timestamp_type: TimestampType::CreateTime,
             key: None,
@@ -105,7 +109,7 @@ impl ConsumerRecord {
             let text = format!(
                 "the {what} of the record at offset {offset} of {topic}-{partition} is not valid UTF-8: {error}"
             );
-            Error::new(ErrorKind::Corrupt, Fault::Caller, text)
+            Error::of_record(&TopicPartition::new(Arc::clone(topic), *partition), *offset, text)
         })
     }
 }
@@ -148,6 +152,7 @@ impl ConsumerRecords {
             next_offset: fetched.next_offset,
             from: fetched.from,
             batches: fetched.batches,
+            bookmark: fetched.bookmark,
         }
     }
 
@@ -155,6 +160,18 @@ impl ConsumerRecords {
     /// and continues with the next one.
     pub fn iter(&self) -> ConsumerRecordsIter<'_> {
         ConsumerRecordsIter { records: self, cursor: Cursor::default() }
+    }
+
+    /// Returns the records of a batch. If polls return it in parts, each continues where the one before has stopped.
+    fn open(&self, batch: &AnyRecordBatch) -> Result<AnyRecords, RecordsError> {
+        if let Some(rest) = self.bookmark.get(batch, self.from) {
+            return Ok(rest);
+        }
+        let records = batch.records(DECOMPRESSED_MAX)?;
+        if batch.next_offset() > self.next_offset {
+            self.bookmark.set(batch.base_offset(), &records);
+        }
+        Ok(records)
     }
 
     fn unreadable(&self, batch: &AnyRecordBatch, error: &RecordsError) -> Error {
@@ -203,18 +220,25 @@ impl Cursor {
             let batch = records.batches.get(self.batch)?;
             let next = match &mut self.open {
                 Some(open) => open.next(),
-                None => match batch.records(DECOMPRESSED_MAX) {
+                None => match records.open(batch) {
                     Ok(open) => self.open.insert(open).next(),
                     Err(error) => Some(Err(error)),
                 },
             };
             match next {
                 Some(Ok(record)) if record.offset < records.from => {}
-                Some(Ok(record)) => {
+                Some(Ok(record)) if record.offset < records.next_offset => {
+                    if record.offset + 1 == records.next_offset
+                        && batch.next_offset() > records.next_offset
+                        && let Some(rest) = &self.open
+                    {
+                        records.bookmark.set(records.next_offset, rest);
+                    }
                     return Some(Ok(ConsumerRecord {
                         topic: Arc::clone(&records.topic),
                         partition: records.partition,
                         offset: record.offset,
+                        leader_epoch: leader_epoch_of(batch),
                         timestamp: record.timestamp,
                         timestamp_type: batch.timestamp_type(),
                         key: record.key,
@@ -243,7 +267,15 @@ mod tests {
     fn records(from: i64, batches: Vec<u8>) -> ConsumerRecords {
         let batches = AnyRecordBatches::new(batches.into()).collect::<Result<_, _>>().expect("whole batches");
         let (topic, partition) = (Arc::from("t"), 0);
-        ConsumerRecords { topic, partition, high_watermark: 12, next_offset: 12, from, batches }
+        ConsumerRecords {
+            topic,
+            partition,
+            high_watermark: 12,
+            next_offset: 12,
+            from,
+            batches,
+            bookmark: Bookmark::default(),
+        }
     }
 
     /// Two records in a compressed message of format 1, at 10 and 11, with LogAppendTime 5000: as the Java client writes them,
@@ -253,6 +285,14 @@ mod tests {
              49fdc77f3733724038c21dff8100c860cecf4b852a6004297271fda882a9a8a43c1f007f9d70254a000000";
         let digits = hex.as_bytes().chunks_exact(2).filter_map(|pair| str::from_utf8(pair).ok());
         digits.filter_map(|pair| u8::from_str_radix(pair, 16).ok()).collect()
+    }
+
+    #[test]
+    fn consumer_27_value_that_is_no_text_names_its_record() {
+        let record =
+            ConsumerRecord { value: Some(Bytes::from_static(b"\xff")), ..ConsumerRecord::new("t", 2, 7) };
+        let error = record.value_str().expect_err("not UTF-8");
+        assert_eq!((error.topic(), error.partition(), error.offset()), (Some("t"), Some(2), Some(7)));
     }
 
     #[test]

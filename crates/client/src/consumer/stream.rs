@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures_core::Stream;
+use milena_core::consumer::ConsumerHandle;
 
 use super::{
     Consumer, ConsumerRecords,
@@ -21,12 +22,12 @@ use crate::error::Result;
 #[must_use = "a stream does nothing until it is polled"]
 pub struct ConsumerStream<'a> {
     consumer: &'a mut Consumer,
-    current: Option<(ConsumerRecords, Cursor)>,
+    records: StreamedRecords,
 }
 
 impl<'a> ConsumerStream<'a> {
     pub(super) fn new(consumer: &'a mut Consumer) -> Self {
-        Self { consumer, current: None }
+        Self { records: StreamedRecords::new(&consumer.control.handle), consumer }
     }
 
     /// Waits for the next record. None when the consumer was closed. If this future is dropped, no record is lost.
@@ -43,17 +44,54 @@ impl Stream for ConsumerStream<'_> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            if let Some((records, cursor)) = &mut self.current
-                && let Some(record) = cursor.next(records)
-            {
+            if let Some(record) = self.records.next() {
                 return Poll::Ready(Some(record));
             }
-            self.current = None;
             match ready!(self.consumer.poll_records(cx)) {
-                Ok(Some(records)) => self.current = Some((records, Cursor::default())),
+                Ok(Some(records)) => self.records.set(records),
                 Ok(None) => return Poll::Ready(None),
                 Err(error) => return Poll::Ready(Some(Err(error))),
             }
         }
+    }
+}
+
+/// The records of a stream's last poll. The consumer's position moves with each one that is returned.
+#[derive(Debug)]
+pub(crate) struct StreamedRecords {
+    handle: ConsumerHandle,
+    current: Option<(ConsumerRecords, Cursor)>,
+}
+
+impl StreamedRecords {
+    pub(crate) fn new(handle: &ConsumerHandle) -> Self {
+        handle.set_streaming(true);
+        Self { handle: handle.clone(), current: None }
+    }
+
+    pub(crate) fn set(&mut self, records: ConsumerRecords) {
+        self.current = Some((records, Cursor::default()));
+    }
+
+    /// Returns the next record. None at the end, and after a seek, a pause or a revocation of the partition.
+    pub(crate) fn next(&mut self) -> Option<Result<ConsumerRecord>> {
+        let (records, cursor) = self.current.as_mut()?;
+        let next = cursor.next(records);
+        let next_offset = match &next {
+            Some(Ok(record)) => record.offset + 1,
+            Some(Err(_)) => return next,
+            None => records.next_offset,
+        };
+        if self.handle.advance_stream(next_offset) && next.is_some() {
+            return next;
+        }
+        self.current = None;
+        None
+    }
+}
+
+impl Drop for StreamedRecords {
+    fn drop(&mut self) {
+        self.handle.set_streaming(false);
     }
 }

@@ -163,7 +163,15 @@ impl Error {
     pub(crate) fn of_partition(partition: &TopicPartition, error: PartitionError) -> Self {
         let topic = &partition.topic;
         match error {
-            PartitionError::OffsetOutOfRange(offset) => no_offset(partition, offset, None),
+            PartitionError::OffsetOutOfRange { offset, range } => no_offset(partition, offset, range),
+            PartitionError::LogTruncated { diverging_offset, .. } => {
+                let text = format!("{partition}: {error}. Seek to continue, or set auto.offset.reset");
+                let details = Details::new(ErrorKind::LogTruncated, Fault::Peer, text);
+                Details { offset: Some(diverging_offset), ..details }
+            }
+            PartitionError::CommittedUnavailable { ref source, .. } => {
+                Details { cause: format!("{partition}: {error}").into(), ..of_leader(source.clone(), None) }
+            }
             PartitionError::NotCommitted { group } => Details::new(
                 ErrorKind::OffsetOutOfRange,
                 Fault::Caller,
@@ -201,9 +209,11 @@ impl Error {
         .into()
     }
 
-    /// The error of a consumer that cannot be a member of its group.
-    pub(crate) fn of_membership(error: MembershipError) -> Self {
+    /// The error of a consumer that has failed in the background.
+    pub(crate) fn of_membership(error: MembershipError, view: &MetadataView) -> Self {
         match &error {
+            MembershipError::Topic { topic, code } => Details::of_code(*code, error.clone()).topic(topic),
+            MembershipError::AutoCommit(error) => return Self::of_commit(error.clone(), view),
             MembershipError::Refused { code, .. } => {
                 Details { is_fatal: error.is_fenced(), ..Details::of_code(*code, error) }
             }
@@ -228,7 +238,7 @@ impl Error {
                 Details::of_code(*code, error.clone()).at(partition)
             }
             CommitError::Request(failure) => of_failure(failure.clone(), Some(view)),
-            CommitError::TimedOut(_) => {
+            CommitError::TimedOut { .. } => {
                 Details { is_retriable: true, ..Details::new(timeout_kind(view), Fault::Environment, error) }
             }
         }
@@ -262,10 +272,6 @@ impl From<DecodeError> for Error {
 }
 
 /// The error of a position that is not in the log. `range` contains the log start offset and the high watermark.
-pub(crate) fn out_of_range(partition: &TopicPartition, offset: i64, range: Option<(i64, i64)>) -> Error {
-    no_offset(partition, offset, range).at(partition).into()
-}
-
 fn no_offset(partition: &TopicPartition, offset: i64, range: Option<(i64, i64)>) -> Details {
     let available = range.map(|(start, end)| format!("; the log starts at {start} and ends at {end}"));
     let cause = format!("offset {offset} of {partition} is not in the log{}", available.unwrap_or_default());
@@ -339,6 +345,9 @@ fn of_leader(error: LeaderRequestError, view: Option<&MetadataView>) -> Details 
     match error {
         LeaderRequestError::Request(failure) => of_failure(failure, view),
         LeaderRequestError::Refused(code) => Details::of_code(code, format!("{code}: {}", code.message())),
+        LeaderRequestError::NotAuthorized(ref partition) => {
+            Details::of_code(ErrorCode::TOPIC_AUTHORIZATION_FAILED, error.clone()).at(partition)
+        }
         LeaderRequestError::Incomplete(partition) => {
             Details::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's answer lacks {partition}"))
                 .at(&partition)

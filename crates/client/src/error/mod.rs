@@ -12,8 +12,6 @@ use milena_core::cluster::TopicPartition;
 pub use milena_core::producer::Fault;
 pub use milena_protocol::ErrorCode;
 
-pub(crate) use from_core::out_of_range;
-
 /// The result type of this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -67,6 +65,8 @@ pub enum ErrorKind {
     Fenced,
     /// The position is not in the partition's log, or the group has committed none.
     OffsetOutOfRange,
+    /// The partition's new leader lacks records that were read. [`Error::offset`] is the first offset at which the logs differ.
+    LogTruncated,
     /// The group is rebalancing. The call may succeed afterwards.
     RebalanceInProgress,
     /// Offsets were not committed, because the partitions have moved to other members of the group. These members get the
@@ -185,6 +185,15 @@ impl Error {
         let text = format!("no broker can be reached: {}", failures.join("; "));
         Details { is_retriable: true, ..Details::new(ErrorKind::Unreachable, Fault::Environment, text) }
             .into()
+    }
+
+    /// The error of a record whose key or value the application cannot use.
+    pub(crate) fn of_record(partition: &TopicPartition, offset: i64, text: String) -> Self {
+        Details {
+            offset: Some(offset),
+            ..Details::new(ErrorKind::Corrupt, Fault::Caller, text).at(partition)
+        }
+        .into()
     }
 
     /// The error of an invalid call for a partition.

@@ -5,7 +5,8 @@ use std::{fmt, sync::Arc};
 use milena_core::consumer::{ConsumerEngine, OffsetReset, group::GroupConfig};
 
 use super::{
-    GroupConsumer, GroupControl, PartitionSource, RebalanceListener, rebalance_listener::AnyListener,
+    GroupConsumer, GroupControl, PartitionSource, RebalanceListener,
+    rebalance_listener::{AnyListener, Callbacks},
 };
 use crate::{client_config::Settings, clock::Clock, driver, error::Result};
 
@@ -59,12 +60,17 @@ impl GroupConsumerBuilder {
         config.consumer.client.validate()?;
         config.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, handle) = ConsumerEngine::new_member(&config, rand::random(), clock.now());
+        let (engine, handle) = ConsumerEngine::new_member(&config, clock.wall(), rand::random(), clock.now());
         let signal = Arc::clone(handle.consumer().client().signal());
         let max_frame = config.consumer.max_response_size();
         let driver = driver::spawn("milena-group", engine, signal, Arc::clone(&clock), channels, max_frame)?;
-        let control = GroupControl { handle, clock, timeout: config.consumer.api_timeout };
-        Ok(GroupConsumer { control, driver, listener: self.listener, source: PartitionSource::None })
+        let control = GroupControl { handle, clock };
+        Ok(GroupConsumer {
+            control,
+            driver,
+            callbacks: Callbacks::new(self.listener),
+            source: PartitionSource::None,
+        })
     }
 }
 

@@ -3,18 +3,18 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use milena_core::{
-    admin::AdminError,
+    admin::{AdminError, OffsetAndMetadata},
     cluster::TopicPartition,
     consumer::{
         StartAt,
-        group::{CommitError, CommitScope, GroupHandle, OffsetToCommit},
+        group::{CommitError, CommitMode, CommitScope, GroupHandle, GroupMetadata, MembershipError},
     },
     metadata::MetadataError,
 };
 
 use crate::{
     clock::Clock,
-    consumer::{ConsumerRecord, check_start},
+    consumer::{ConsumerControl, ConsumerRecord, check_start},
     error::{Error, Result},
 };
 
@@ -26,7 +26,6 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct GroupControl {
     pub(super) handle: GroupHandle,
     pub(super) clock: Arc<Clock>,
-    pub(super) timeout: Duration,
 }
 
 impl GroupControl {
@@ -45,20 +44,34 @@ impl GroupControl {
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
-        self.commit_offsets([(partition_of(last_handled), last_handled.offset + 1)]).await
+        self.commit_offsets([(partition_of(last_handled), offset_after(last_handled))]).await
     }
 
-    /// Commits these offsets. Each is the offset of the next record to handle.
+    /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next record to handle.
     ///
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_offsets(
         &self,
-        offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
+        offsets: impl IntoIterator<Item = (TopicPartition, impl Into<OffsetAndMetadata>)>,
     ) -> Result<()> {
-        let to_commit = |offset| OffsetToCommit { offset, leader_epoch: None, metadata: String::new() };
-        let offsets = offsets.into_iter().map(|(partition, offset)| (partition, to_commit(offset)));
-        self.commit_scope(CommitScope::Offsets(offsets.collect())).await
+        let offsets: BTreeMap<_, OffsetAndMetadata> =
+            offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
+        offsets
+            .iter()
+            .try_for_each(|(partition, of)| check_start(partition, StartAt::Offset(of.offset), true))?;
+        self.commit_scope(CommitScope::Offsets(offsets)).await
+    }
+
+    /// Starts a commit of all records that `poll` has returned, and does not retry it. Await the future for the result, or drop it:
+    /// the commit is sent in either case, in order with all other commits. Kafka: `commitAsync`.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit), but retriable errors are returned at once.
+    pub fn commit_async(&self) -> impl Future<Output = Result<()>> + Send + use<> {
+        let pending = self.handle.commit(CommitScope::All, CommitMode::Async, self.clock.now());
+        let control = self.clone();
+        async move { control.commit_outcome(pending.await) }
     }
 
     pub(super) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
@@ -66,8 +79,7 @@ impl GroupControl {
     }
 
     async fn commit_scope(&self, what: CommitScope) -> Result<()> {
-        let now = self.clock.now();
-        let pending = self.handle.commit(what, now, now + self.timeout);
+        let pending = self.handle.commit(what, CommitMode::Sync, self.clock.now());
         self.commit_outcome(pending.await)
     }
 
@@ -97,9 +109,35 @@ impl GroupControl {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
-        let pending =
-            self.handle.committed(partitions.into_iter().collect(), self.clock.now() + self.timeout);
+        let committed = self.committed_with_metadata(partitions).await?;
+        Ok(committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect())
+    }
+
+    /// Like [`committed`](Self::committed), with the leader epoch and the metadata of each offset.
+    ///
+    /// # Errors
+    /// Like [`committed`](Self::committed).
+    pub async fn committed_with_metadata(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
+        let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
         self.commit_outcome(pending.await)
+    }
+
+    /// Like [`GroupConsumer::store`](super::GroupConsumer::store).
+    pub fn store(&self, last_handled: &ConsumerRecord) {
+        self.handle.store(&partition_of(last_handled), &offset_after(last_handled));
+    }
+
+    /// Returns the identity of the current membership. It changes before the callbacks of a rebalance run.
+    pub fn group_metadata(&self) -> GroupMetadata {
+        self.handle.group_metadata()
+    }
+
+    /// Returns the paused partitions.
+    pub fn paused(&self) -> Vec<TopicPartition> {
+        self.handle.consumer().paused()
     }
 
     /// Returns the consumer's partitions whose start offset is known.
@@ -107,7 +145,7 @@ impl GroupControl {
         self.handle.owned()
     }
 
-    /// Stops returning records of a partition until it is [resumed](Self::resume) or assigned again.
+    /// Stops returning records of a partition until it is [resumed](Self::resume) or revoked.
     ///
     /// # Errors
     /// The partition does not belong to the consumer.
@@ -126,13 +164,10 @@ impl GroupControl {
     /// Continues reading a partition at `start`.
     ///
     /// # Errors
-    /// The partition does not belong to the consumer, or the start is a negative offset or [`StartAt::Committed`].
+    /// The partition does not belong to the consumer, or the start is a negative offset.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> Result<()> {
         check_start(partition, start, true)?;
-        if start == StartAt::Committed {
-            return Err(Error::misuse(partition, "cannot seek to the committed offset: use another start"));
-        }
-        owned(partition, self.handle.seek(partition, start))
+        owned(partition, self.handle.consumer().seek(partition, start))
     }
 
     /// Returns the offset of the next record that `poll` will return. None until the start offset is known.
@@ -145,9 +180,18 @@ impl GroupControl {
         self.handle.consumer().lag(partition)
     }
 
-    /// Closes the consumer in the background. Its `poll` then returns None.
+    /// Closes the consumer in the background, without callbacks. Its `poll` then returns None.
     pub fn close(&self) {
         self.handle.close(self.clock.now() + DROP_TIMEOUT);
+    }
+
+    pub(super) fn lookups(&self) -> ConsumerControl {
+        let timeout = self.handle.config().consumer.api_timeout;
+        ConsumerControl { handle: self.handle.consumer().clone(), clock: Arc::clone(&self.clock), timeout }
+    }
+
+    pub(super) fn error_of(&self, error: MembershipError) -> Error {
+        Error::of_membership(error, &self.handle.consumer().metadata().view())
     }
 
     /// Returns why there are no more records: None if the consumer was closed, otherwise an error.
@@ -168,6 +212,10 @@ fn owned(partition: &TopicPartition, is_owned: bool) -> Result<()> {
     }
 }
 
-pub(super) fn partition_of(record: &ConsumerRecord) -> TopicPartition {
+fn offset_after(record: &ConsumerRecord) -> OffsetAndMetadata {
+    OffsetAndMetadata::from(record.offset + 1).leader_epoch(record.leader_epoch)
+}
+
+fn partition_of(record: &ConsumerRecord) -> TopicPartition {
     TopicPartition::new(Arc::clone(&record.topic), record.partition)
 }

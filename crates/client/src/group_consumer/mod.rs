@@ -5,12 +5,14 @@
 //! | `builder.rs` | [`GroupConsumerBuilder`]: the settings |
 //! | `control.rs` | [`GroupControl`]: commit, pause, seek and close, from other tasks |
 //! | `partitions.rs` | [`Partitions`]: reads each partition in its own task |
+//! | `pattern.rs` | [`Pattern`]: a regular expression for the names of topics |
 //! | `stream.rs` | [`GroupStream`]: the records one by one |
 //! | `rebalance_listener.rs` | [`RebalanceListener`]: callbacks for a rebalance |
 
 mod builder;
 mod control;
 mod partitions;
+mod pattern;
 mod rebalance_listener;
 mod stream;
 
@@ -24,17 +26,17 @@ use std::{
 
 pub use builder::GroupConsumerBuilder;
 pub use control::GroupControl;
-use control::partition_of;
 use milena_core::{
-    cluster::TopicPartition,
+    cluster::{PartitionInfo, TopicPartition},
     consumer::{
-        StartAt,
-        group::{GroupEvent, TopicFilter, TopicSelection},
+        OffsetAndTimestamp, StartAt,
+        group::{GroupEvent, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection},
     },
 };
 pub use partitions::{PartitionReader, Partitions};
+pub use pattern::Pattern;
+use rebalance_listener::Callbacks;
 pub use rebalance_listener::RebalanceListener;
-use rebalance_listener::{AnyListener, handle_event};
 pub use stream::GroupStream;
 
 use crate::{
@@ -69,7 +71,7 @@ use crate::{
 pub struct GroupConsumer {
     control: GroupControl,
     driver: DriverHandle,
-    listener: Option<Box<dyn AnyListener>>,
+    callbacks: Callbacks,
     source: PartitionSource,
 }
 
@@ -83,7 +85,8 @@ impl fmt::Debug for GroupConsumer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PartitionSource {
     None,
-    Subscribed,
+    Names,
+    Pattern,
     Assigned,
 }
 
@@ -91,13 +94,8 @@ enum PartitionSource {
 struct PollGuard<'a>(&'a GroupControl);
 
 impl<'a> PollGuard<'a> {
-    fn new(control: &'a GroupControl) -> Self {
-        control.handle.begin_poll();
-        Self(control)
-    }
-
-    /// Creates the guard of a poll that has already begun.
-    fn of_begun(control: &'a GroupControl) -> Self {
+    fn new(control: &'a GroupControl, of: Option<&TopicPartition>) -> Self {
+        control.handle.begin_poll(of);
         Self(control)
     }
 }
@@ -122,15 +120,38 @@ impl GroupConsumer {
 
     /// Replaces the subscription with these topics. The next [`poll`](Self::poll) joins the group.
     ///
+    /// An empty list unsubscribes. The next `poll`, [`unsubscribe`](Self::unsubscribe) or `close` then releases the partitions.
+    ///
     /// # Errors
-    /// The list or a name is empty. The subscription does not change.
+    /// A name is empty, or the consumer has a pattern or assigned partitions. The subscription does not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
-        if names.is_empty() || names.iter().any(|name| name.is_empty()) {
-            let text = "cannot subscribe: the list of topics or a name is empty. Call `unsubscribe` to end a subscription";
-            return Err(Error::new(ErrorKind::Refused, Fault::Caller, text));
+        if names.is_empty() {
+            self.end_source();
+            return Ok(());
         }
-        self.select(TopicSelection::Names(names))
+        if names.iter().any(|name| name.trim().is_empty()) {
+            return Err(refused("cannot subscribe: the name of a topic is empty"));
+        }
+        self.select(TopicSelection::Names(names), PartitionSource::Names)
+    }
+
+    /// Replaces the subscription with all topics that match a pattern, including those that are created later.
+    ///
+    /// # Errors
+    /// The consumer has named topics or assigned partitions: call [`unsubscribe`](Self::unsubscribe) first. Or a pattern
+    /// [for the broker](Pattern::for_broker) is empty, or the consumer uses the classic protocol.
+    pub fn subscribe_pattern(&mut self, pattern: Pattern) -> Result<()> {
+        let is_classic = self.control.handle.config().protocol == GroupProtocol::Classic;
+        match pattern.0 {
+            TopicSelection::BrokerRegex(regex) if regex.is_empty() => {
+                Err(refused("cannot subscribe: the pattern is empty"))
+            }
+            TopicSelection::BrokerRegex(_) if is_classic => {
+                Err(refused("a pattern for the broker needs `group.protocol=consumer`: use `Pattern::new`"))
+            }
+            selection => self.select(selection, PartitionSource::Pattern),
+        }
     }
 
     /// Replaces the subscription with all topics whose names `matches` accepts. This includes topics that are created later,
@@ -144,17 +165,18 @@ impl GroupConsumer {
     /// ```
     ///
     /// # Errors
-    /// The program has assigned partitions: call [`unsubscribe`](Self::unsubscribe) first.
+    /// The consumer has named topics or assigned partitions: call [`unsubscribe`](Self::unsubscribe) first.
     pub fn subscribe_matching(
         &mut self,
         matches: impl Fn(&str) -> bool + Send + Sync + 'static,
     ) -> Result<()> {
         let filter: TopicFilter = Arc::new(matches);
-        self.select(TopicSelection::Matching(filter))
+        self.select(TopicSelection::Matching(filter), PartitionSource::Pattern)
     }
 
     /// Replaces the assigned partitions. The consumer does not share them with the members of its group, but it commits offsets
-    /// for the group, and [`StartAt::Committed`] continues at these.
+    /// for the group, and [`StartAt::Committed`] continues at these. A partition that stays with the same start keeps its
+    /// position and its pause.
     ///
     /// # Errors
     /// A partition or an offset is negative, or the consumer subscribes to topics: call [`unsubscribe`](Self::unsubscribe)
@@ -167,45 +189,56 @@ impl GroupConsumer {
         Ok(())
     }
 
-    fn select(&mut self, selection: TopicSelection) -> Result<()> {
-        self.change_source(PartitionSource::Subscribed)?;
+    fn select(&mut self, selection: TopicSelection, source: PartitionSource) -> Result<()> {
+        self.change_source(source)?;
         self.control.handle.select(Some(selection));
         Ok(())
     }
 
     fn change_source(&mut self, source: PartitionSource) -> Result<()> {
-        if self.source != PartitionSource::None && self.source != source {
-            let text =
-                "a consumer cannot both subscribe to topics and assign partitions: call `unsubscribe` first";
-            return Err(Error::new(ErrorKind::Refused, Fault::Caller, text));
+        let is_leaving = source == PartitionSource::Assigned && self.control.handle.is_member();
+        if is_leaving || ![PartitionSource::None, source].contains(&self.source) {
+            return Err(refused(
+                "topic names, a pattern and assigned partitions exclude each other: call `unsubscribe` first",
+            ));
         }
         self.source = source;
         Ok(())
     }
 
+    fn end_source(&mut self) {
+        match std::mem::replace(&mut self.source, PartitionSource::None) {
+            PartitionSource::Assigned => {
+                self.control.handle.assign(BTreeMap::new(), self.control.clock.now());
+            }
+            _ => self.control.handle.select(None),
+        }
+    }
+
+    fn check_source(&self) -> Result<()> {
+        match self.source {
+            PartitionSource::None => {
+                Err(refused("the consumer has no subscription: call `subscribe` or `assign` first"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Releases all partitions and leaves the group. The returned records count as handled: with auto-commit, their offsets are
     /// committed.
     ///
-    /// If this future is dropped, the consumer leaves the group in the background.
+    /// If this future is dropped, the next `unsubscribe`, `poll` or `close` completes it.
     ///
     /// # Errors
     /// The first error of the [`RebalanceListener`].
     pub async fn unsubscribe(&mut self) -> Result<()> {
-        if std::mem::replace(&mut self.source, PartitionSource::None) == PartitionSource::Assigned {
-            self.control.handle.assign(BTreeMap::new(), self.control.clock.now());
-        }
-        self.control.handle.handle_all();
-        self.control.handle.select(None);
-        let _poll = PollGuard::new(&self.control);
-        let mut outcome = Ok(());
-        while let Some(event) = poll_fn(|cx| self.control.handle.poll_rebalance(cx)).await {
-            let handled = handle_event(&mut self.listener, &self.control, &event).await;
-            outcome = outcome.and(handled);
-        }
-        outcome
+        self.end_source();
+        let _poll = PollGuard::new(&self.control, None);
+        self.callbacks.run_until_left(&self.control).await
     }
 
-    /// Waits for the next records. All of them are of one partition, and in order. Returns None when the consumer was closed
+    /// Waits for the next records. All of them are of one partition, in order, and at most max.poll.records.
+    /// Returns None when the consumer was closed
     /// through its [control](Self::control).
     ///
     /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the reason.
@@ -215,23 +248,23 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// A partition cannot be read ([`Error::partition`] names it); the consumer has lost its membership (the next call joins the
-    /// group again); or the [`RebalanceListener`] has returned an error.
+    /// group again); or the [`RebalanceListener`] has returned an error. After [`ErrorKind::NotAuthorized`] the consumer
+    /// continues by itself when it is allowed.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         if self.source == PartitionSource::None {
-            let text = "the consumer has no subscription: call `subscribe` or `assign` first";
-            return Err(Error::new(ErrorKind::Refused, Fault::Caller, text));
+            self.unsubscribe().await?;
         }
-        let _poll = PollGuard::new(&self.control);
+        self.check_source()?;
+        let _poll = PollGuard::new(&self.control, None);
         loop {
+            self.callbacks.check(&self.control).await?;
             match poll_fn(|cx| self.control.handle.poll_event(cx)).await {
                 Some(GroupEvent::Fetched(Ok(fetched))) => return Ok(Some(ConsumerRecords::new(fetched))),
                 Some(GroupEvent::Fetched(Err((partition, error)))) => {
                     return Err(Error::of_partition(&partition, error));
                 }
-                Some(GroupEvent::Failed(error)) => return Err(Error::of_membership(error)),
-                Some(GroupEvent::Rebalance(event)) => {
-                    handle_event(&mut self.listener, &self.control, &event).await?;
-                }
+                Some(GroupEvent::Failed(error)) => return Err(self.control.error_of(error)),
+                Some(GroupEvent::Rebalance(event)) => self.callbacks.run(&self.control, &event).await,
                 None => return self.control.ended(),
             }
         }
@@ -241,7 +274,7 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// [`ErrorKind::CommitFailed`] if partitions have moved to other members, which then get the records again. Retriable errors
-    /// are returned only after default.api.timeout.ms.
+    /// are returned only after default.api.timeout.ms. [`ErrorKind::RebalanceInProgress`] means: poll, and commit again.
     pub async fn commit(&self) -> Result<()> {
         self.control.commit().await
     }
@@ -256,10 +289,10 @@ impl GroupConsumer {
     }
 
     /// Marks this record and all earlier ones of its partition as handled, for the next auto-commit. From the first call on,
-    /// auto-commit commits only records that were marked so.
+    /// auto-commit commits only records that were marked so. Set `enable.auto.offset.store=false` if a second poll
+    /// can come before the first call.
     pub fn store(&self, last_handled: &ConsumerRecord) {
-        let partition = partition_of(last_handled);
-        self.control.handle.store(&partition, last_handled.offset + 1, None);
+        self.control.store(last_handled);
     }
 
     /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its
@@ -287,19 +320,59 @@ impl GroupConsumer {
         MetadataWatch::new(metadata, Arc::clone(&self.control.clock))
     }
 
+    /// Like [`Consumer::partitions_for`](crate::Consumer::partitions_for).
+    ///
+    /// # Errors
+    /// The same as there.
+    pub async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
+        self.control.lookups().partitions_for(topic).await
+    }
+
+    /// Like [`Consumer::offsets_for`](crate::Consumer::offsets_for).
+    ///
+    /// # Errors
+    /// The same as there.
+    pub async fn offsets_for(
+        &self,
+        starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        self.control.lookups().offsets_for(starts).await
+    }
+
+    /// Like [`Consumer::offsets_for_times`](crate::Consumer::offsets_for_times).
+    ///
+    /// # Errors
+    /// The same as there.
+    pub async fn offsets_for_times(
+        &self,
+        times: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndTimestamp>> {
+        self.control.lookups().offsets_for_times(times).await
+    }
+
     /// With auto-commit, commits the returned records. Then releases the partitions, leaves the group, and closes the
     /// connections. Takes at most `timeout`.
     ///
     /// # Errors
     /// The first error of the [`RebalanceListener`], or [`ErrorKind::Timeout`].
-    pub async fn close(mut self, timeout: Duration) -> Result<()> {
+    pub async fn close(self, timeout: Duration) -> Result<()> {
+        self.close_with(timeout, GroupMembershipOperation::Default).await
+    }
+
+    /// Like [`close`](Self::close), and decides whether the member leaves its group (KIP-1092).
+    ///
+    /// # Errors
+    /// Like [`close`](Self::close).
+    pub async fn close_with(mut self, timeout: Duration, operation: GroupMembershipOperation) -> Result<()> {
+        self.control.handle.set_leave_operation(operation);
         let deadline = self.control.clock.now() + timeout;
         let client = self.control.handle.consumer().client().clone();
         let left = client.until(deadline, self.unsubscribe()).await;
+        let obstacle = self.control.handle.leave_obstacle();
         self.control.handle.close(deadline);
         self.driver.ended().await;
         left.unwrap_or_else(|| {
-            let text = format!("the consumer has not left its group within {} ms", timeout.as_millis());
+            let text = format!("close has timed out after {} ms waiting for {obstacle}", timeout.as_millis());
             Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
         })
     }
@@ -309,4 +382,8 @@ impl Drop for GroupConsumer {
     fn drop(&mut self) {
         self.control.close();
     }
+}
+
+fn refused(text: &'static str) -> Error {
+    Error::new(ErrorKind::Refused, Fault::Caller, text)
 }

@@ -1,6 +1,6 @@
 //! [`Partitions`]: reads each partition in its own task.
 
-use std::future::poll_fn;
+use std::{future::poll_fn, time::Duration};
 
 use milena_core::cluster::TopicPartition;
 
@@ -43,7 +43,8 @@ impl Partitions {
     }
 
     /// Waits for the next partition that needs a reader: a new one, or one whose reader was dropped while it was still assigned.
-    /// The latter continues at its committed offset, after a second. Returns None when the consumer was closed through its
+    /// The latter continues at its committed offset, after a pause of 100 ms to 1 s.
+    /// Returns None when the consumer was closed through its
     /// [control](GroupConsumer::control).
     ///
     /// If this future is dropped, no partition is lost.
@@ -51,11 +52,12 @@ impl Partitions {
     /// # Errors
     /// The consumer has lost its membership. The next call joins the group again.
     pub async fn next(&mut self) -> Result<Option<PartitionReader>> {
+        self.consumer.check_source()?;
         let control = &self.consumer.control;
-        let _poll = PollGuard::new(control);
+        let _poll = PollGuard::new(control, None);
         match poll_fn(|cx| control.handle.poll_partition(cx)).await {
             Some(Ok(partition)) => Ok(Some(PartitionReader { control: control.clone(), partition })),
-            Some(Err(error)) => Err(Error::of_membership(error)),
+            Some(Err(error)) => Err(control.error_of(error)),
             None => control.ended(),
         }
     }
@@ -63,6 +65,14 @@ impl Partitions {
     /// Returns a handle that can commit, seek and close from other tasks.
     pub fn control(&self) -> GroupControl {
         self.consumer.control()
+    }
+
+    /// Ends all readers and waits until they are dropped; they can still commit. Then closes the consumer. Takes at most `timeout`.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::close`].
+    pub async fn close(self, timeout: Duration) -> Result<()> {
+        self.consumer.close(timeout).await
     }
 }
 
@@ -88,8 +98,7 @@ impl PartitionReader {
     /// The partition cannot be read. Drop this reader; [`Partitions::next`] then returns a new one.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         let handle = &self.control.handle;
-        handle.begin_reading(&self.partition);
-        let _poll = PollGuard::of_begun(&self.control);
+        let _poll = PollGuard::new(&self.control, Some(&self.partition));
         match poll_fn(|cx| handle.poll_fetched(&self.partition, cx)).await {
             Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
             Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
@@ -116,6 +125,6 @@ impl PartitionReader {
 
 impl Drop for PartitionReader {
     fn drop(&mut self) {
-        self.control.handle.end_reading(&self.partition);
+        self.control.handle.end_reading(&self.partition, self.control.clock.now());
     }
 }

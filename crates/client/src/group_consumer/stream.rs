@@ -8,11 +8,10 @@ use std::{
 };
 
 use futures_core::Stream;
-use milena_core::consumer::StartAt;
 
-use super::{GroupConsumer, partition_of};
+use super::GroupConsumer;
 use crate::{
-    consumer::{ConsumerRecord, ConsumerRecords, Cursor},
+    consumer::{ConsumerRecord, ConsumerRecords, StreamedRecords},
     error::Result,
 };
 
@@ -21,21 +20,27 @@ type PendingPoll<'a> =
     Pin<Box<dyn Future<Output = (&'a mut GroupConsumer, Result<Option<ConsumerRecords>>)> + Send + 'a>>;
 
 enum StreamState<'a> {
-    Reading(&'a mut GroupConsumer, Option<(ConsumerRecords, Cursor)>),
+    Reading(&'a mut GroupConsumer),
     Polling(PendingPoll<'a>),
     Ended,
 }
 
 /// The records of a [`GroupConsumer`] as a `Stream`, made by [`GroupConsumer::stream`].
 ///
-/// With each request for a record, the records before it count as handled. The stream continues after an
-/// error.
+/// With each request for a record, the records before it count as handled. A [commit](super::GroupControl::commit)
+/// covers the records that the stream has returned. The stream continues after an error.
 #[must_use = "a stream does nothing until it is polled"]
-pub struct GroupStream<'a>(StreamState<'a>);
+pub struct GroupStream<'a> {
+    state: StreamState<'a>,
+    records: StreamedRecords,
+}
 
 impl<'a> GroupStream<'a> {
     pub(super) fn new(consumer: &'a mut GroupConsumer) -> Self {
-        Self(StreamState::Reading(consumer, None))
+        Self {
+            records: StreamedRecords::new(consumer.control.handle.consumer()),
+            state: StreamState::Reading(consumer),
+        }
     }
 
     /// Waits for the next record. None when the consumer was closed. If this future is dropped, no record is lost.
@@ -53,50 +58,29 @@ impl fmt::Debug for GroupStream<'_> {
     }
 }
 
-impl Drop for GroupStream<'_> {
-    /// Moves the position back to the first record that was not returned.
-    fn drop(&mut self) {
-        if let StreamState::Reading(consumer, Some((records, cursor))) = &mut self.0
-            && let Some(Ok(next)) = cursor.next(records)
-        {
-            consumer.control.handle.seek(&partition_of(&next), StartAt::Offset(next.offset));
-        }
-    }
-}
-
 impl Stream for GroupStream<'_> {
     type Item = Result<ConsumerRecord>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
-            self.0 = match std::mem::replace(&mut self.0, StreamState::Ended) {
-                StreamState::Reading(consumer, mut current) => {
-                    let next = current.as_mut().and_then(|(records, cursor)| cursor.next(records));
-                    if next.is_some() {
-                        self.0 = StreamState::Reading(consumer, current);
-                        return Poll::Ready(next);
-                    }
-                    StreamState::Polling(Box::pin(async move {
-                        let polled = consumer.poll().await;
-                        (consumer, polled)
-                    }))
-                }
-                StreamState::Polling(mut pending) => {
-                    let Poll::Ready((consumer, polled)) = pending.as_mut().poll(cx) else {
-                        self.0 = StreamState::Polling(pending);
-                        return Poll::Pending;
-                    };
-                    let Some(records) = polled.transpose() else { return Poll::Ready(None) };
-                    match records {
-                        Ok(records) => StreamState::Reading(consumer, Some((records, Cursor::default()))),
-                        Err(error) => {
-                            self.0 = StreamState::Reading(consumer, None);
-                            return Poll::Ready(Some(Err(error)));
-                        }
-                    }
-                }
+            if let Some(record) = self.records.next() {
+                return Poll::Ready(Some(record));
+            }
+            let mut pending = match std::mem::replace(&mut self.state, StreamState::Ended) {
+                StreamState::Polling(pending) => pending,
+                StreamState::Reading(consumer) => Box::pin(async move {
+                    let polled = consumer.poll().await;
+                    (consumer, polled)
+                }),
                 StreamState::Ended => return Poll::Ready(None),
             };
+            let Poll::Ready((consumer, polled)) = pending.as_mut().poll(cx) else {
+                self.state = StreamState::Polling(pending);
+                return Poll::Pending;
+            };
+            let Some(records) = polled.transpose() else { return Poll::Ready(None) };
+            self.state = StreamState::Reading(consumer);
+            self.records.set(records?);
         }
     }
 }

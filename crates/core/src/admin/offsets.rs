@@ -57,6 +57,20 @@ pub struct OffsetAndMetadata {
     pub metadata: String,
 }
 
+impl OffsetAndMetadata {
+    /// Sets the leader epoch.
+    #[must_use]
+    pub fn leader_epoch(self, leader_epoch: Option<i32>) -> Self {
+        Self { leader_epoch, ..self }
+    }
+
+    /// Sets the metadata.
+    #[must_use]
+    pub fn metadata(self, metadata: impl Into<String>) -> Self {
+        Self { metadata: metadata.into(), ..self }
+    }
+}
+
 impl From<i64> for OffsetAndMetadata {
     fn from(offset: i64) -> Self {
         Self { offset, leader_epoch: None, metadata: String::new() }

@@ -23,6 +23,9 @@ use crate::{
     time::Instant,
 };
 
+/// After this time without a response, a second broker is asked for a coordinator.
+const LOOKUP_HEDGE: Duration = Duration::from_millis(500);
+
 /// The metadata and connections of a client, and all requests in progress.
 #[derive(Debug)]
 pub struct ClientCore {
@@ -113,6 +116,16 @@ impl ClientCore {
         }
     }
 
+    /// Looks up a coordinator again before the next request, if its error means that it has moved. For managers that build a new
+    /// request instead of calling [`retry`](Self::retry).
+    pub fn note_coordinator_error(&mut self, target: &Target, code: ErrorCode) {
+        if let Target::Coordinator(key) = target
+            && code.is_stale_coordinator()
+        {
+            self.coordinators.forget(key);
+        }
+    }
+
     /// The broker that has a submitted request and has not answered it yet.
     pub fn asked_node(&self, token: RequestToken) -> Option<NodeId> {
         self.unsent.asked_node(token)
@@ -183,6 +196,7 @@ impl ClientCore {
             let token = self.network.next_token(RequestOwner::Coordinators);
             let request = UnsentRequest {
                 retries_lost: true,
+                hedge_after: Some(LOOKUP_HEDGE),
                 ..UnsentRequest::new(FindCoordinator(key.clone()), deadline)
             };
             self.unsent.submit(token, Target::Any, request, now);
@@ -249,7 +263,7 @@ impl ClientCore {
                             continue;
                         }
                         RequestOwner::Submitted => {
-                            self.unsent.handle_response(response, now);
+                            self.unsent.handle_response(response, &mut self.coordinators, now);
                             continue;
                         }
                     }

@@ -17,7 +17,7 @@ use crate::{
 const COORDINATORS_MAX: usize = 10_000;
 
 /// Interval for looking up a suspected coordinator again.
-const SUSPICION_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const SUSPICION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The first version that can contain several coordinator keys.
 const FIRST_VERSION_WITH_KEYS: i16 = 4;
@@ -112,16 +112,17 @@ pub(super) struct Coordinators {
 }
 
 impl Coordinators {
-    /// Returns the coordinator. If it is unknown, starts a lookup and returns `None`.
+    /// Returns the coordinator. If it is unknown, or was found longer ago than `max_age` says for it, starts a lookup
+    /// and returns `None`.
     pub(super) fn find(
         &mut self,
         key: &CoordinatorKey,
-        is_suspected: impl Fn(NodeId) -> bool,
+        max_age: impl Fn(NodeId) -> Duration,
         deadline: Instant,
         now: Instant,
     ) -> Option<NodeId> {
         match self.lookups.get(key) {
-            Some(Lookup::Found { node, at }) if !is_suspected(*node) || now < *at + SUSPICION_INTERVAL => {
+            Some(Lookup::Found { node, at }) if now < *at + max_age(*node) => {
                 return Some(*node);
             }
             Some(Lookup::Asked(_)) => return None,

@@ -22,6 +22,8 @@ pub struct UnsentRequest {
     pub deadline: Instant,
     /// How long the broker may intentionally delay the response. Only a longer silence makes the broker suspicious.
     pub may_wait: Duration,
+    /// How long one attempt waits for its response. None means request.timeout.ms plus `may_wait`.
+    pub timeout: Option<Duration>,
     /// Whether to repeat the request after a lost connection or request.timeout.ms. Only for requests that the broker may process twice.
     pub retries_lost: bool,
     /// Whether the broker may receive the request twice without harm. If so, the client repeats it on a second connection when the first
@@ -42,6 +44,7 @@ impl UnsentRequest {
             request,
             deadline,
             may_wait: Duration::ZERO,
+            timeout: None,
             retries_lost: false,
             may_repeat,
             lane: Lane::Main,

@@ -10,7 +10,7 @@ use rand::{SeedableRng, rngs::SmallRng};
 
 use super::{
     Completion, Target, UnsentRequest,
-    coordinators::{CoordinatorKey, Coordinators},
+    coordinators::{CoordinatorKey, Coordinators, SUSPICION_INTERVAL},
     submitted_request::SubmittedRequest,
 };
 use crate::{
@@ -26,6 +26,10 @@ use crate::{
 
 /// The minimum time between two attempts to find a broker for a request that is due.
 const LOOK_AGAIN_MIN: Duration = Duration::from_millis(1);
+
+/// The interval for looking up a coordinator that delays its response. JoinGroup may rightly wait for minutes, so a dead
+/// coordinator does not become suspected.
+const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Where a request can be sent now.
 enum Route {
@@ -148,11 +152,22 @@ impl UnsentRequests {
         for submitted in late {
             self.time_out(submitted, metadata, network, coordinators, now);
         }
+        let mut stranded = Vec::new();
         for submitted in requests.values_mut() {
             let look_again_at = self.advance(submitted, metadata, network, coordinators, now);
             self.wake_at = self.wake_at.min(submitted.request.deadline).min(look_again_at);
+            match watch_coordinator(submitted, network, coordinators, now) {
+                Ok(watch_at) => self.wake_at = self.wake_at.min(watch_at),
+                Err(former) => stranded.extend(submitted.attempts.tokens().map(|token| (token, former))),
+            }
         }
         self.requests = requests;
+        for (token, former) in stranded {
+            let reason = "another broker is the coordinator now".into();
+            let failure = RequestFailure::Disconnected { node_address: network.address(former), reason };
+            self.end_attempt(token, former.into(), Err(failure), now);
+            self.wake_at = now;
+        }
     }
 
     /// The time of the next [`poll`](Self::poll), if no event comes before.
@@ -170,8 +185,29 @@ impl UnsentRequests {
     }
 
     /// Handles the result of an attempt.
-    pub(super) fn handle_response(&mut self, response: ClientResponse, now: Instant) {
+    pub(super) fn handle_response(
+        &mut self,
+        response: ClientResponse,
+        coordinators: &mut Coordinators,
+        now: Instant,
+    ) {
         let ClientResponse { token, node, result, .. } = response;
+        let submitted = self.attempts.get(&token).and_then(|request| self.requests.get(request));
+        if let Some(SubmittedRequest { target: Target::Coordinator(key), .. }) = submitted
+            && result.as_ref().is_err_and(is_lost)
+        {
+            coordinators.forget(key);
+        }
+        self.end_attempt(token, node, result, now);
+    }
+
+    fn end_attempt(
+        &mut self,
+        token: RequestToken,
+        node: NodeLane,
+        result: Result<Response, RequestFailure>,
+        now: Instant,
+    ) {
         let Some(request) = self.attempts.remove(&token) else { return };
         let Some(mut submitted) = self.requests.remove(&request) else { return };
         submitted.attempts.remove(token);
@@ -279,8 +315,8 @@ impl UnsentRequests {
             return network.poll_delay(lane, now);
         }
         submitted.unroutable_at = None;
-        let UnsentRequest { request, may_wait, may_repeat, .. } = submitted.request.clone();
-        let timeout = self.request_timeout + may_wait;
+        let UnsentRequest { request, may_wait, may_repeat, timeout, .. } = submitted.request.clone();
+        let timeout = timeout.unwrap_or(self.request_timeout + may_wait);
         let request = ClientRequest { may_wait, may_repeat, ..ClientRequest::new(request, timeout) };
         // A broker with too many requests in flight will respond to one of them, which triggers another attempt.
         let Ok(token) = network.send(lane, RequestOwner::Submitted, request, now) else {
@@ -302,7 +338,8 @@ fn route(
     if let Target::Coordinator(key) = &submitted.target {
         // Another broker may have taken over from one that is silent or cannot be reached.
         let is_suspected = |node| network.is_suspected(node) || network.unavailability(node, now).is_some();
-        let found = coordinators.find(key, is_suspected, submitted.request.deadline, now);
+        let max_age = |node| if is_suspected(node) { SUSPICION_INTERVAL } else { Duration::MAX };
+        let found = coordinators.find(key, max_age, submitted.request.deadline, now);
         let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some();
         // The result of the lookup triggers another attempt.
         return found.map_or(Route::Wait(Instant::FAR_FUTURE), |node| {
@@ -313,6 +350,29 @@ fn route(
         return submitted.target.node_in(metadata.cluster()).map_or(Route::Unknown, Route::To);
     }
     submitted.attempts.next_node(network, |_| false, now).map_or_else(Route::Wait, Route::To)
+}
+
+/// Looks up the coordinator again while a request waits for it. Returns when to do that next.
+///
+/// # Errors
+/// The broker that has the request, if it is no longer the coordinator.
+fn watch_coordinator(
+    submitted: &SubmittedRequest,
+    network: &NetworkClient,
+    coordinators: &mut Coordinators,
+    now: Instant,
+) -> Result<Instant, NodeId> {
+    let Target::Coordinator(key) = &submitted.target else { return Ok(Instant::FAR_FUTURE) };
+    let asked = submitted.attempts.last_node();
+    let is_suspected = asked.is_some_and(|asked| network.is_suspected(asked));
+    if !is_suspected && now < submitted.submitted_at + WATCH_INTERVAL {
+        return Ok(now + SUSPICION_INTERVAL);
+    }
+    let max_age = if is_suspected { SUSPICION_INTERVAL } else { WATCH_INTERVAL };
+    match asked.zip(coordinators.find(key, |_| max_age, submitted.request.deadline, now)) {
+        Some((asked, found)) if asked != found => Err(asked),
+        _ => Ok(now + SUSPICION_INTERVAL),
+    }
 }
 
 /// Requests the missing metadata, once for each version of the metadata.

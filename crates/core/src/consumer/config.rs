@@ -6,7 +6,7 @@ use super::start_at::OffsetLookup;
 use crate::config::{
     ClientConfig, ConfigError,
     setting::settings,
-    value::{INT_MAX, between, invalid, millis, text},
+    value::{INT_MAX, between, boolean, invalid, millis, text},
 };
 
 /// Which transactional records a consumer returns (isolation.level).
@@ -30,6 +30,7 @@ impl IsolationLevel {
 
 /// Where to continue when a position is not in the log (auto.offset.reset).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum OffsetReset {
     /// Do not continue: return an error.
     None,
@@ -37,6 +38,8 @@ pub enum OffsetReset {
     Earliest,
     /// At the end of the log.
     Latest,
+    /// At the first record that is at most this old, or at the end if there is none (KIP-1106).
+    ByDuration(Duration),
 }
 
 settings! {
@@ -53,6 +56,10 @@ settings! {
     "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, between::<0, INT_MAX, _>;
     /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned.
     "max.partition.fetch.bytes" max_partition_fetch_bytes: i32 = 1 << 20, between::<0, INT_MAX, _>;
+    /// The maximum number of records that one poll returns. It does not limit fetches.
+    "max.poll.records" max_poll_records: i64 = 500, between::<1, INT_MAX, _>;
+    /// Whether the consumer checks the checksums of batches.
+    "check.crcs" check_crcs: bool = true, boolean;
     /// The rack of the consumer. It then reads from a replica in this rack, if the leader names one
     /// (KIP-392).
     "client.rack" rack: String = String::new(), text;
@@ -87,9 +94,35 @@ fn offset_reset(key: &str, value: &str) -> Result<Option<OffsetReset>, ConfigErr
         "none" => OffsetReset::None,
         "earliest" => OffsetReset::Earliest,
         "latest" => OffsetReset::Latest,
-        _ => return Err(invalid(key, value, "`none`, `earliest` or `latest`")),
+        _ => {
+            let expected = "`none`, `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`";
+            let age = value.strip_prefix("by_duration:").and_then(iso_duration);
+            OffsetReset::ByDuration(age.ok_or_else(|| invalid(key, value, expected))?)
+        }
     };
     Ok(Some(policy))
+}
+
+/// Parses the durations of ISO 8601 that Java's `Duration` accepts, except negative ones.
+fn iso_duration(text: &str) -> Option<Duration> {
+    let text = text.to_ascii_uppercase();
+    let units = text.strip_prefix('P').filter(|units| !units.is_empty() && !units.ends_with('T'))?;
+    let (date, time) = units.split_once('T').unwrap_or((units, ""));
+    let mut seconds = 0.0;
+    for (mut rest, units) in
+        [(date, &[('D', 86_400.0)][..]), (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])]
+    {
+        for (unit, length) in units {
+            let Some((number, after)) = rest.split_once(*unit) else { continue };
+            let is_plain = number.chars().all(|c| c.is_ascii_digit() || (c, *unit) == ('.', 'S'));
+            seconds += number.parse::<f64>().ok().filter(|_| is_plain)? * length;
+            rest = after;
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+    }
+    Duration::try_from_secs_f64(seconds).ok()
 }
 
 impl ConsumerConfig {
@@ -99,12 +132,23 @@ impl ConsumerConfig {
         self.client.max_response_size.saturating_add(fetched)
     }
 
+    /// fetch.max.bytes. It always allows one batch: otherwise nothing would be read with a limit of 0.
+    pub(super) fn broker_limit(&self) -> usize {
+        usize::try_from(self.fetch_max_bytes).unwrap_or(0).max(1)
+    }
+
+    /// max.partition.fetch.bytes. It always allows one batch, too.
+    pub(super) fn partition_limit(&self) -> usize {
+        usize::try_from(self.max_partition_fetch_bytes).unwrap_or(0).max(1)
+    }
+
     /// The offset to look up when a position must be reset. None if auto.offset.reset is `none`.
     pub(super) fn reset_lookup(&self) -> Option<OffsetLookup> {
         match self.offset_reset {
             None | Some(OffsetReset::None) => None,
             Some(OffsetReset::Earliest) => Some(OffsetLookup::First { min: 0 }),
             Some(OffsetReset::Latest) => Some(OffsetLookup::End { back: 0 }),
+            Some(OffsetReset::ByDuration(age)) => Some(OffsetLookup::Age(age)),
         }
     }
 }
@@ -114,6 +158,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn consumer_10_malformed_or_negative_duration_is_refused() {
+        for (text, millis) in
+            [("P1DT2H3M4.5S", 93_784_500), ("pt5m", 300_000), ("P2D", 172_800_000), ("PT0S", 0)]
+        {
+            assert_eq!(iso_duration(text), Some(Duration::from_millis(millis)), "{text}");
+        }
+        for text in
+            ["", "P", "PT", "P1DT", "5M", "P5M", "-PT5M", "PT-5M", "PT1S1M", "PT1.5H", "PT1E9S", "PTS"]
+        {
+            let set = ConsumerConfig::default().set("auto.offset.reset", &format!("by_duration:{text}"));
+            assert!(set.is_err(), "{text}");
+        }
+    }
+
+    #[test]
     fn wrong_value_names_what_is_expected() {
         let mut config = ConsumerConfig::default();
         config.set("isolation.level", "read_committed").expect("valid");
@@ -121,7 +180,10 @@ mod tests {
         assert_eq!(config.isolation_level, IsolationLevel::ReadCommitted);
         for (key, expected) in [
             ("fetch.min.bytes", "`fetch.min.bytes=x`: expected a whole number from 0 to 2147483647"),
-            ("auto.offset.reset", "`auto.offset.reset=x`: expected `none`, `earliest` or `latest`"),
+            (
+                "auto.offset.reset",
+                "`auto.offset.reset=x`: expected `none`, `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`",
+            ),
         ] {
             assert_eq!(config.set(key, "x").expect_err(key).to_string(), expected);
         }

@@ -9,7 +9,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{FetchBuffer, FetchId, FetchOutcome, LeaderRequestError, StartAt};
+use super::{FetchBuffer, FetchOutcome, LeaderRequestError, StartAt};
 use crate::{
     admin::{AdminError, Pending, Slot},
     client::ClientHandle,
@@ -20,10 +20,22 @@ use crate::{
 
 /// How long a close waits until the brokers have closed the fetch sessions. Brokers also remove unused
 /// sessions themselves.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// An offset that a partition's leader has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OffsetAndTimestamp {
+    /// The offset.
+    pub offset: i64,
+    /// The record's timestamp in milliseconds since the Unix epoch; -1 if the offset was not found by a timestamp.
+    pub timestamp: i64,
+    /// The leader epoch of the record, if known.
+    pub leader_epoch: Option<i32>,
+}
 
 /// Offsets by partition.
-pub type Offsets = BTreeMap<TopicPartition, i64>;
+pub type Offsets = BTreeMap<TopicPartition, OffsetAndTimestamp>;
 
 /// The future result of [`ConsumerHandle::find_offsets`].
 pub type PendingOffsets = Pending<Result<Offsets, LeaderRequestError>>;
@@ -32,21 +44,16 @@ pub type PendingOffsets = Pending<Result<Offsets, LeaderRequestError>>;
 #[derive(Debug)]
 pub(super) struct OffsetsCall {
     pub(super) starts: BTreeMap<TopicPartition, StartAt>,
+    /// Whether a timestamp after the last record gives the end of the log, instead of no offset.
+    pub(super) falls_back_to_end: bool,
     pub(super) deadline: Instant,
     pub(super) slot: Slot<Result<Offsets, LeaderRequestError>>,
 }
 
-/// Requests of the application that the driver has not processed yet. The driver applies them in the order of
-/// the fields.
+/// Calls that the driver has not processed yet.
 #[derive(Debug, Default)]
-pub(super) struct ConsumerMail {
-    /// The new assignment.
-    pub(super) assignment: Option<(FetchId, BTreeMap<TopicPartition, StartAt>)>,
-    pub(super) seeks: BTreeMap<TopicPartition, (FetchId, StartAt)>,
-    /// True for partitions to pause, false for partitions to resume.
-    pub(super) pauses: BTreeMap<TopicPartition, bool>,
-    /// Calls that wait for offsets.
-    pub(super) calls: Vec<OffsetsCall>,
+struct ConsumerMail {
+    calls: Vec<OffsetsCall>,
     /// The error for new calls, if they are refused.
     refusal: Option<AdminError>,
 }
@@ -56,10 +63,8 @@ pub(super) struct ConsumerMail {
 pub(super) struct Mailbox(Mutex<ConsumerMail>);
 
 impl Mailbox {
-    pub(super) fn take(&self) -> ConsumerMail {
-        let mut mail = self.0.lock();
-        let refusal = mail.refusal.clone();
-        std::mem::replace(&mut *mail, ConsumerMail { refusal, ..Default::default() })
+    pub(super) fn take(&self) -> Vec<OffsetsCall> {
+        std::mem::take(&mut self.0.lock().calls)
     }
 
     /// Refuses new calls. Returns the calls that the driver has not processed, and the error for them.
@@ -96,37 +101,44 @@ impl ConsumerHandle {
         starts: BTreeMap<TopicPartition, StartAt>,
         deadline: Instant,
     ) -> PendingOffsets {
+        self.call(starts, true, deadline)
+    }
+
+    /// Looks up the first records with these timestamps or later ones. The result lacks partitions without such a record.
+    pub fn find_times(&self, times: BTreeMap<TopicPartition, i64>, deadline: Instant) -> PendingOffsets {
+        let starts = times.into_iter().map(|(partition, millis)| (partition, StartAt::Timestamp(millis)));
+        self.call(starts.collect(), false, deadline)
+    }
+
+    fn call(
+        &self,
+        starts: BTreeMap<TopicPartition, StartAt>,
+        falls_back_to_end: bool,
+        deadline: Instant,
+    ) -> PendingOffsets {
         let (slot, pending) = Slot::new();
         let mut mail = self.mailbox.0.lock();
         match &mail.refusal {
             Some(refusal) => slot.complete(Err(refusal.clone())),
-            None => mail.calls.push(OffsetsCall { starts, deadline, slot }),
+            None => mail.calls.push(OffsetsCall { starts, falls_back_to_end, deadline, slot }),
         }
         drop(mail);
         self.client.signal().notify();
         pending
     }
 
-    /// Replaces the assigned partitions.
+    /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, pause and records.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>) {
-        let mut mail = self.mailbox.0.lock();
-        let id = self.buffer.assign(&starts);
-        mail.seeks.clear();
-        mail.pauses.clear();
-        mail.assignment = Some((id, starts));
-        drop(mail);
+        self.buffer.assign(starts);
         self.client.signal().notify();
     }
 
     /// Continues reading a partition at `start`, even if it has failed before. Returns false if it is not
     /// assigned.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
-        let mut mail = self.mailbox.0.lock();
-        let Some(id) = self.buffer.seek(partition, start) else { return false };
-        mail.seeks.insert(partition.clone(), (id, start));
-        drop(mail);
+        let is_assigned = self.buffer.seek(partition, start);
         self.client.signal().notify();
-        true
+        is_assigned
     }
 
     /// Stops returning records of a partition until it is resumed. Returns false if it is not assigned.
@@ -140,20 +152,32 @@ impl ConsumerHandle {
     }
 
     fn set_paused(&self, partition: &TopicPartition, is_paused: bool) -> bool {
-        let mut mail = self.mailbox.0.lock();
-        if !self.buffer.set_paused(partition, is_paused) {
-            return false;
-        }
-        mail.pauses.insert(partition.clone(), is_paused);
-        drop(mail);
+        let is_assigned = self.buffer.set_paused(partition, is_paused);
         self.client.signal().notify();
-        true
+        is_assigned
+    }
+
+    /// Returns the paused partitions.
+    pub fn paused(&self) -> Vec<TopicPartition> {
+        self.buffer.paused()
+    }
+
+    /// Sets whether a stream reads. If so, a poll does not move the position: [`advance_stream`](Self::advance_stream) does.
+    pub fn set_streaming(&self, is_streaming: bool) {
+        self.buffer.set_streaming(is_streaming);
+    }
+
+    /// Moves the position within the records of the last poll, without a lock. Returns false after a seek, a pause or a revocation:
+    /// the stream must then drop these records.
+    #[inline]
+    pub fn advance_stream(&self, next_offset: i64) -> bool {
+        self.buffer.advance_stream(next_offset)
     }
 
     /// The offset of the next record that the application gets. None if the partition is not assigned, or its start offset is not
     /// known yet.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
-        self.buffer.position(partition)
+        self.buffer.position(partition).map(|position| position.offset)
     }
 
     /// The distance from the application's position to the end of a partition at the last fetch. None before the first
@@ -165,7 +189,7 @@ impl ConsumerHandle {
     /// Returns the next batches of any partition, or the error that ended the reading of one. None if no partition is being
     /// read, or the client has ended.
     pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
-        self.buffer.poll_take(self.client.signal(), cx)
+        self.buffer.poll_take(None, self.client.signal(), cx)
     }
 
     /// Ends the driver. Calls without an answer fail. Before that, the driver asks the brokers to close its fetch sessions, for

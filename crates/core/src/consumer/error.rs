@@ -4,12 +4,35 @@ use milena_protocol::{ErrorCode, records::RecordsError};
 
 use crate::{cluster::TopicPartition, network::RequestFailure};
 
-/// The consumer cannot continue with a partition. It still reads the other ones.
+/// The consumer cannot read a partition. It still reads the other ones.
+///
+/// It retries after an authorization error, and after [`CommittedUnavailable`](Self::CommittedUnavailable). Other errors need a seek.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum PartitionError {
     /// The position is not in the log, and auto.offset.reset is `none`.
-    #[error("offset {0} is out of range")]
-    OffsetOutOfRange(i64),
+    #[error("offset {offset} is out of range")]
+    OffsetOutOfRange {
+        /// The position.
+        offset: i64,
+        /// The start and the end of the log, if the leader has returned them.
+        range: Option<(i64, i64)>,
+    },
+    /// The new leader lacks records that were read (KIP-320), and auto.offset.reset is `none`.
+    #[error("the log was truncated to offset {diverging_offset}, below the position {offset}")]
+    LogTruncated {
+        /// The position.
+        offset: i64,
+        /// The first offset at which the logs differ.
+        diverging_offset: i64,
+    },
+    /// The coordinator does not return the committed offset.
+    #[error("committed offset of group `{group}` unavailable: {source}")]
+    CommittedUnavailable {
+        /// The group.
+        group: String,
+        /// Why.
+        source: LeaderRequestError,
+    },
     /// The group has committed no offset, and auto.offset.reset is `none`.
     #[error("group `{group}` has committed no offset")]
     NotCommitted {
@@ -47,6 +70,9 @@ pub enum LeaderRequestError {
     /// The leader returned this error.
     #[error("{}: {}", .0, .0.message())]
     Refused(ErrorCode),
+    /// The client may not describe the partition's topic.
+    #[error("not authorized to access topic `{}`", .0.topic)]
+    NotAuthorized(TopicPartition),
     /// The response does not contain the partition.
     #[error("the broker's answer lacks {0}")]
     Incomplete(TopicPartition),

@@ -1,19 +1,20 @@
 //! The records of a partition in a fetch response.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use milena_protocol::{
     Uuid,
     messages::fetch_response::{AbortedTransaction, PartitionData},
-    records::{AnyRecordBatch, AnyRecordBatches, ControlType, RecordBatch, RecordsError},
+    records::{AnyRecordBatch, AnyRecordBatches, AnyRecords, ControlType, RecordBatch, RecordsError},
 };
+use parking_lot::Mutex;
 
-use super::PartitionError;
+use super::{FetchPosition, PartitionError};
 use crate::cluster::TopicPartition;
 
 /// The complete batches of a partition in a fetch response (Kafka: `CompletedFetch`). The driver reads only the headers. The application's
-/// thread checks the checksums in [`verify`](Self::verify).
+/// thread checks the checksums.
 #[derive(Clone, Debug)]
 pub struct FetchedBatches {
     /// The partition.
@@ -24,7 +25,8 @@ pub struct FetchedBatches {
     pub high_watermark: i64,
     /// The requested offset. The first batch may start before it.
     pub from: i64,
-    /// The next offset to fetch. It may be greater than the last record's offset plus one, if batches without visible records follow.
+    /// The offset at which the next poll continues. The last batch may end before it (transaction markers) or after it
+    /// (max.poll.records).
     pub next_offset: i64,
     /// The batches, in order.
     pub batches: Vec<AnyRecordBatch>,
@@ -32,9 +34,56 @@ pub struct FetchedBatches {
     aborted: Vec<AbortedTransaction>,
     /// The memory of the batches in bytes.
     pub(super) size: usize,
+    /// The leader epochs of the positions `from` and `next_offset`.
+    epochs: (Option<i32>, Option<i32>),
+    /// Shared by all parts of a response.
+    pub bookmark: Bookmark,
+}
+
+/// Where the decoding of a batch has stopped. A batch that is returned by several polls is so decompressed and decoded once.
+#[derive(Clone, Debug, Default)]
+pub struct Bookmark(Arc<Mutex<Option<(i64, AnyRecords)>>>);
+
+impl Bookmark {
+    /// Stores the records of a batch from `offset` on.
+    pub fn set(&self, offset: i64, rest: &AnyRecords) {
+        *self.0.lock() = Some((offset, rest.clone()));
+    }
+
+    /// Returns the stored records if they are of this batch, and start at `from` or before it.
+    pub fn get(&self, batch: &AnyRecordBatch, from: i64) -> Option<AnyRecords> {
+        let usable = batch.base_offset()..=from;
+        if usable.is_empty() {
+            return None;
+        }
+        self.0.lock().as_ref().filter(|(offset, _)| usable.contains(offset)).map(|(_, rest)| rest.clone())
+    }
+}
+
+/// Returns the leader epoch in which a batch was written. None if its format has none.
+#[inline]
+pub fn leader_epoch_of(batch: &AnyRecordBatch) -> Option<i32> {
+    let AnyRecordBatch::Current(batch) = batch else { return None };
+    Some(batch.header().partition_leader_epoch).filter(|epoch| *epoch >= 0)
 }
 
 impl FetchedBatches {
+    /// No batches, at a position.
+    pub(super) fn empty(partition: TopicPartition, topic_id: Uuid, position: FetchPosition) -> Self {
+        Self {
+            partition,
+            topic_id,
+            high_watermark: position.offset,
+            from: position.offset,
+            next_offset: position.offset,
+            batches: Vec::new(),
+            aborted: Vec::new(),
+            size: 0,
+            epochs: (position.offset_epoch, position.offset_epoch),
+            bookmark: Bookmark::default(),
+        }
+    }
+
     /// Reads the complete batches of a response.
     ///
     /// If a batch cannot be used, returns the batches before it and its error. It is also an error if the response has bytes, but no batch
@@ -42,21 +91,13 @@ impl FetchedBatches {
     pub(super) fn read(
         partition: TopicPartition,
         topic_id: Uuid,
-        from: i64,
+        from: FetchPosition,
         data: PartitionData,
     ) -> (Self, Option<PartitionError>) {
         let mut aborted = data.aborted_transactions.unwrap_or_default();
         aborted.sort_by_key(|transaction| transaction.first_offset);
-        let mut fetched = Self {
-            partition,
-            topic_id,
-            high_watermark: data.high_watermark,
-            from,
-            next_offset: from,
-            batches: Vec::new(),
-            aborted,
-            size: 0,
-        };
+        let mut fetched =
+            Self { high_watermark: data.high_watermark, aborted, ..Self::empty(partition, topic_id, from) };
         let error = fetched.read_batches(data.records.unwrap_or_default()).err();
         let offset = fetched.next_offset;
         (fetched, error.map(|source| PartitionError::Records { offset, source }))
@@ -68,6 +109,7 @@ impl FetchedBatches {
         for batch in &mut batches {
             let batch = batch?;
             self.next_offset = self.next_offset.max(batch.next_offset());
+            self.epochs.1 = leader_epoch_of(&batch);
             self.batches.push(batch);
         }
         self.size = length - batches.remaining().len();
@@ -78,30 +120,73 @@ impl FetchedBatches {
         }
     }
 
-    /// The leader epoch of the last batch. `None` if its format has none.
-    pub(super) fn leader_epoch(&self) -> Option<i32> {
-        match self.batches.last() {
-            Some(AnyRecordBatch::Current(batch)) => Some(batch.header().partition_leader_epoch),
-            _ => None,
+    pub(super) fn start(&self) -> FetchPosition {
+        FetchPosition { offset: self.from, offset_epoch: self.epochs.0 }
+    }
+
+    pub(super) fn end(&self) -> FetchPosition {
+        FetchPosition { offset: self.next_offset, offset_epoch: self.epochs.1 }
+    }
+
+    /// Returns the position of an offset in these batches.
+    pub(super) fn position_at(&self, offset: i64) -> FetchPosition {
+        if offset >= self.next_offset {
+            return self.end();
         }
-        .filter(|epoch| *epoch >= 0)
+        let batch = self.batches.get(self.batches.partition_point(|batch| batch.next_offset() < offset));
+        FetchPosition { offset, offset_epoch: batch.map_or(self.epochs.1, leader_epoch_of) }
+    }
+
+    /// Returns at most `max_records` records, beginning at `from`. Only a batch with more records than that is split. A message of
+    /// the formats before Kafka 0.11 counts as one record.
+    pub(super) fn part(&self, from: i64, max_records: i64) -> Self {
+        let rest = &self.batches[self.batches.partition_point(|batch| batch.next_offset() <= from)..];
+        let (mut count, mut records, mut next_offset) = (rest.len(), 0, self.next_offset);
+        for (index, batch) in rest.iter().enumerate() {
+            let first = batch.base_offset().max(from);
+            records += match batch {
+                AnyRecordBatch::Current(current) => {
+                    batch.next_offset().saturating_sub(first).min(current.header().record_count.into()).max(0)
+                }
+                _ => 1,
+            };
+            if records > max_records {
+                (count, next_offset) = match rest[..index].last() {
+                    Some(last) if last.next_offset() > from => (index, last.next_offset()),
+                    _ => (index + 1, first.saturating_add(max_records).min(next_offset)),
+                };
+                break;
+            }
+        }
+        Self {
+            partition: self.partition.clone(),
+            from,
+            next_offset,
+            batches: rest[..count].to_vec(),
+            aborted: Vec::new(),
+            epochs: (self.position_at(from).offset_epoch, self.position_at(next_offset).offset_epoch),
+            bookmark: self.bookmark.clone(),
+            ..*self
+        }
     }
 
     /// Checks the checksums, and removes control batches and batches of aborted transactions.
     ///
     /// # Errors
     /// The error of the first damaged batch. The batches before it stay, and [`next_offset`](Self::next_offset) is the offset after them.
-    pub fn verify(&mut self) -> Result<(), PartitionError> {
+    pub(super) fn verify(&mut self, check_crcs: bool) -> Result<(), PartitionError> {
         let mut aborted = std::mem::take(&mut self.aborted).into_iter().peekable();
         let mut ongoing = BTreeSet::new();
-        let mut offset = self.from;
+        let (mut offset, mut epoch) = (self.from, self.epochs.0);
         let mut damage = None;
         self.batches.retain(|batch| {
-            damage = damage.take().or_else(|| batch.check_crc().err());
+            if check_crcs && damage.is_none() {
+                damage = batch.check_crc().err();
+            }
             if damage.is_some() {
                 return false;
             }
-            offset = offset.max(batch.next_offset());
+            (offset, epoch) = (offset.max(batch.next_offset()), leader_epoch_of(batch));
             let AnyRecordBatch::Current(batch) = batch else { return true };
             while let Some(begun) =
                 aborted.next_if(|begun| begun.first_offset <= batch.header().last_offset())
@@ -111,7 +196,7 @@ impl FetchedBatches {
             is_visible(batch, &mut ongoing)
         });
         let Some(source) = damage else { return Ok(()) };
-        self.next_offset = offset;
+        (self.next_offset, self.epochs.1) = (offset, epoch);
         Err(PartitionError::Records { offset, source })
     }
 }
@@ -146,7 +231,7 @@ pub(super) mod tests {
 
     fn read(from: i64, records: Vec<u8>) -> (FetchedBatches, Option<PartitionError>) {
         let data = PartitionData { records: Some(records.into()), ..Default::default() };
-        FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, from, data)
+        FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, FetchPosition::new(from), data)
     }
 
     /// Otherwise the consumer would fetch the same bytes again and again.
@@ -181,7 +266,7 @@ pub(super) mod tests {
         *damaged.last_mut().expect("a byte") ^= 1;
         let (mut fetched, error) = read(10, [batch_at(10), damaged, batch_at(12)].concat());
         assert!(error.is_none(), "the driver checks only the headers");
-        let error = fetched.verify().expect_err("a wrong checksum");
+        let error = fetched.verify(true).expect_err("a wrong checksum");
         assert!(matches!(error, PartitionError::Records { offset: 11, .. }), "{error}");
         assert_eq!((fetched.next_offset, fetched.batches.len()), (11, 1));
     }
@@ -203,8 +288,9 @@ pub(super) mod tests {
         for (aborted, visible) in [(Some(vec![aborted]), vec![1, 3]), (None, vec![0, 1, 3])] {
             let records = Some(log.concat().into());
             let data = PartitionData { records, aborted_transactions: aborted, ..Default::default() };
-            let (mut fetched, error) = FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, 0, data);
-            assert!(error.is_none() && fetched.verify().is_ok());
+            let (mut fetched, error) =
+                FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, FetchPosition::new(0), data);
+            assert!(error.is_none() && fetched.verify(true).is_ok());
             let offsets: Vec<_> = fetched.batches.iter().map(AnyRecordBatch::base_offset).collect();
             assert_eq!(offsets, visible);
             assert_eq!(fetched.next_offset, 6, "consumer_19: beyond the markers");

@@ -9,14 +9,16 @@ use milena_protocol::{
         FetchRequest, FetchResponse,
         fetch_response::{NodeEndpoint, PartitionData},
     },
+    records::RecordsError,
 };
 use rand::{SeedableRng, rngs::SmallRng};
 
 use super::{
-    ConsumerConfig, ConsumerState, FetchPosition, FetchState, FetchedBatches, LeaderRequestError,
+    ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, LeaderRequestError,
     PartitionError,
+    consumer_handle::CLOSE_TIMEOUT,
     fetch_session_handler::{FetchSessionHandler, PartitionFetch},
-    missing_topics::MissingTopics,
+    missing_topics::{MissingTopics, refused_topics},
     offset_query::passes,
 };
 use crate::{
@@ -28,9 +30,8 @@ use crate::{
     time::Instant,
 };
 
-/// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
-/// with little memory.
-const READ_AHEAD_SHARE: usize = 4;
+/// The shortest wait of a fetch that lacks a partition because its reader is behind.
+const WAIT_MIN: Duration = Duration::from_millis(2);
 
 /// Sends fetches to the leaders of the assigned partitions, and puts the records into the
 /// [`FetchBuffer`](super::FetchBuffer).
@@ -48,7 +49,10 @@ pub(super) struct Fetcher {
     /// Until this time, fetches do not contain client.rack. Otherwise the leader would name the unresponsive
     /// follower again.
     name_rack_at: Instant,
-    is_closing: bool,
+    /// The version of the metadata whose topic errors were reported.
+    metadata_version: u64,
+    /// When the close stops waiting for the brokers. None before the close.
+    close_at: Option<Instant>,
 }
 
 /// The state of fetching from one broker.
@@ -61,6 +65,8 @@ struct NodeFetch {
     /// The number of consecutive fetches that have failed.
     failures: u32,
     retry_at: Instant,
+    /// When a partition last left the session because its reader was behind.
+    reader_behind_at: Option<Instant>,
 }
 
 impl Fetcher {
@@ -75,7 +81,8 @@ impl Fetcher {
             rng: SmallRng::seed_from_u64(seed),
             touch_topics_at: Instant::ORIGIN,
             name_rack_at: Instant::ORIGIN,
-            is_closing: false,
+            metadata_version: 0,
+            close_at: None,
         }
     }
 
@@ -86,10 +93,10 @@ impl Fetcher {
             self.missing_topics.check(&partition.topic, &turn.client.metadata);
             self.leave_deleted_log(&partition, turn);
         }
-        // A first batch that is larger is still returned.
-        let limit = usize::try_from(self.config.max_partition_fetch_bytes).unwrap_or(0).max(1);
-        let is_full = turn.state.buffer.is_full(&partition, limit);
-        let target = if is_full { None } else { target_of(&partition, turn) };
+        let mut target = target_of(&partition, turn);
+        if let Some((node, _)) = target.take_if(|(node, _)| turn.state.buffer.is_behind(&partition, *node)) {
+            self.nodes.entry(node).or_default().reader_behind_at = Some(turn.now);
+        }
         let before = self.placed.get(&partition).copied();
         if let Some(before) = before.filter(|before| target.is_none_or(|(node, _)| node != *before))
             && let Some(node) = self.nodes.get_mut(&before)
@@ -132,12 +139,8 @@ impl Fetcher {
             return node.retry_at;
         }
         let config = &self.config;
-        // Always allow one batch. Otherwise nothing would be read with a limit of 0.
-        let limit = usize::try_from(config.fetch_max_bytes).unwrap_or(0).max(1);
         // The application wakes the driver when it has read enough.
-        let Some(unread) = turn.state.buffer.unread(id, limit.div_ceil(READ_AHEAD_SHARE)) else {
-            return Instant::FAR_FUTURE;
-        };
+        let Some(room) = turn.state.buffer.room(id) else { return Instant::FAR_FUTURE };
         let lane = (id, Lane::Fetch);
         if !turn.client.network.ready(lane, turn.now) {
             return turn.client.network.poll_delay(lane, turn.now);
@@ -145,11 +148,13 @@ impl Fetcher {
         if !turn.client.network.can_send(lane, turn.now) {
             return Instant::FAR_FUTURE;
         }
+        // A reader that was just behind soon needs records again. It must not wait for a long fetch of idle partitions.
+        let wait = node.reader_behind_at.map_or(Duration::MAX, |at| (turn.now - at).max(WAIT_MIN));
         let mut request = FetchRequest {
             replica_id: -1,
-            max_wait_ms: i32::try_from(config.fetch_max_wait.as_millis()).unwrap_or(i32::MAX),
+            max_wait_ms: i32::try_from(config.fetch_max_wait.min(wait).as_millis()).unwrap_or(i32::MAX),
             min_bytes: config.fetch_min_bytes,
-            max_bytes: i32::try_from(limit - unread).unwrap_or(i32::MAX),
+            max_bytes: i32::try_from(room).unwrap_or(i32::MAX),
             isolation_level: config.isolation_level.to_wire(),
             ..Default::default()
         };
@@ -165,6 +170,19 @@ impl Fetcher {
         };
         node.in_flight = turn.client.send(lane, request, turn.now).ok();
         Instant::FAR_FUTURE
+    }
+
+    /// Reports the topics that brokers refuse to describe. Their partitions have no leader, so they get no error from a fetch.
+    fn report_topic_errors(&mut self, turn: &Turn<'_, ConsumerState>) {
+        let metadata = &turn.client.metadata;
+        if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
+            return;
+        }
+        for (topic, code) in refused_topics(metadata) {
+            for partition in turn.state.subscription.partitions_of(topic) {
+                turn.state.report(&partition, PartitionError::Refused(code));
+            }
+        }
     }
 
     /// Marks the topics as used, so that the metadata keeps them even if there are no new records.
@@ -204,7 +222,12 @@ impl Fetcher {
     fn handle_response(&mut self, id: NodeId, response: FetchResponse, turn: &mut Turn<'_, ConsumerState>) {
         let endpoints: Vec<Node> = response.node_endpoints.into_iter().filter_map(node_of).collect();
         for topic in response.responses {
-            for data in topic.partitions {
+            for mut data in topic.partitions {
+                if self.config.isolation_level == IsolationLevel::ReadCommitted
+                    && data.last_stable_offset >= 0
+                {
+                    data.high_watermark = data.last_stable_offset;
+                }
                 let index = data.partition_index;
                 let session = self.nodes.get(&id).map(|node| &node.session);
                 let requested =
@@ -237,7 +260,7 @@ fn handle_partition(
     turn: &mut Turn<'_, ConsumerState>,
 ) {
     let Some(known) = turn.state.subscription.get(partition) else { return };
-    let (id, offset) = (known.id, known.position.offset);
+    let (id, position) = (known.id, known.position);
     // A follower may not have the newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
         return turn.state.subscription.retry_later(partition, turn.now);
@@ -245,8 +268,21 @@ fn handle_partition(
     match data.error_code {
         ErrorCode::NONE => {}
         ErrorCode::OFFSET_OUT_OF_RANGE => return turn.state.subscription.await_reset(partition),
+        // A refresh does not help: the broker lags behind the metadata, or has a problem of its own.
+        code @ (ErrorCode::UNKNOWN_LEADER_EPOCH | ErrorCode::UNKNOWN_SERVER_ERROR) => {
+            tracing::info!(%partition, %code, "the fetch failed and will be retried");
+            return turn.state.subscription.retry_later(partition, turn.now);
+        }
+        code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+            turn.state.report(partition, PartitionError::Refused(code));
+            return turn.state.subscription.retry_later(partition, turn.now);
+        }
         // If the leader cannot read its disk, a retry does not help.
-        code if code.is_retriable() && code != ErrorCode::CORRUPT_MESSAGE => {
+        ErrorCode::CORRUPT_MESSAGE => {
+            let source = RecordsError::Malformed { what: "the broker has returned CORRUPT_MESSAGE" };
+            return turn.state.fail(partition, PartitionError::Records { offset: position.offset, source });
+        }
+        code if code.is_retriable() => {
             tracing::debug!(%partition, %code, "the fetch failed and will be retried");
             let hint = LeaderHint {
                 leader_id: data.current_leader.leader_id,
@@ -261,14 +297,13 @@ fn handle_partition(
         }
         code => return turn.state.fail(partition, PartitionError::Refused(code)),
     }
-    let (fetched, error) = FetchedBatches::read(partition.clone(), topic_id, offset, data);
-    if fetched.batches.is_empty() {
-        turn.state.buffer.update_high_watermark(id, partition, fetched.high_watermark);
-    } else {
-        let position = FetchPosition { offset: fetched.next_offset, offset_epoch: fetched.leader_epoch() };
-        if turn.state.buffer.push(id, node, fetched) {
-            turn.state.subscription.advance(partition, position);
-        }
+    let (fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
+    let end = fetched.end();
+    if !turn.state.buffer.push(id, node, fetched) {
+        return;
+    }
+    if end != position {
+        turn.state.subscription.advance(partition, end);
     }
     if let Some(error) = error {
         turn.state.fail(partition, error);
@@ -316,15 +351,10 @@ fn target_of(
 
 impl RequestManager<ConsumerState> for Fetcher {
     fn poll(&mut self, turn: &mut Turn<'_, ConsumerState>) -> Instant {
-        if self.is_closing {
-            return Instant::FAR_FUTURE;
+        if let Some(close_at) = self.close_at {
+            return close_at;
         }
-        for partition in turn.state.buffer.take_damaged() {
-            turn.state.subscription.remove(&partition);
-        }
-        for partition in turn.state.buffer.take_drained() {
-            turn.state.subscription.note_change(&partition);
-        }
+        self.report_topic_errors(turn);
         let timeout = self.config.missing_topic_timeout;
         for topic in self.missing_topics.take_expired(timeout, &turn.client.metadata) {
             for partition in turn.state.subscription.partitions_of(&topic) {
@@ -341,7 +371,7 @@ impl RequestManager<ConsumerState> for Fetcher {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ConsumerState>) {
-        if self.is_closing {
+        if self.close_at.is_some() {
             let closing = self.nodes.values_mut().map(|node| &mut node.closing);
             return closing.for_each(|closing| *closing = closing.filter(|token| *token != completion.token));
         }
@@ -365,7 +395,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         let may_pass = match &error {
             LeaderRequestError::Request(failure) => passes(failure),
             LeaderRequestError::Refused(code) => code.is_retriable(),
-            LeaderRequestError::Incomplete(_) => false,
+            LeaderRequestError::Incomplete(_) | LeaderRequestError::NotAuthorized(_) => false,
         };
         if may_pass {
             tracing::debug!(node = id, %error, "a fetch failed and will be retried");
@@ -406,7 +436,9 @@ impl RequestManager<ConsumerState> for Fetcher {
     /// Closes the fetch sessions (KIP-227). This uses another connection than the fetches, because the last fetch may
     /// still wait for records.
     fn close(&mut self, turn: &mut Turn<'_, ConsumerState>) -> bool {
-        self.is_closing = true;
+        if turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT) {
+            return true;
+        }
         let (network, now) = (&turn.client.network, turn.now);
         self.nodes.retain(|id, _| !network.is_suspected(*id) && !network.connection_failed(*id, now));
         let mut is_done = true;

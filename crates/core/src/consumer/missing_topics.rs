@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use milena_protocol::ErrorCode;
+
 use crate::{metadata::Metadata, time::Instant};
 
 /// Assigned topics that do not exist according to a broker: they were deleted, or not created yet.
@@ -38,4 +40,11 @@ impl MissingTopics {
         });
         expired
     }
+}
+
+/// Returns the topics that brokers refuse to describe, with the reason.
+pub(super) fn refused_topics(metadata: &Metadata) -> impl Iterator<Item = (&Arc<str>, ErrorCode)> {
+    let cluster = metadata.cluster();
+    let denied = cluster.unauthorized_topics().map(|topic| (topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    denied.chain(cluster.invalid_topics().map(|topic| (topic, ErrorCode::INVALID_TOPIC_EXCEPTION)))
 }

@@ -5,7 +5,7 @@
 //! | file | what it is |
 //! |---|---|
 //! | `consumer_handle.rs` | [`ConsumerHandle`]: the application's handle |
-//! | `fetch_buffer.rs` | `FetchBuffer`: fetched records that the application has not read yet |
+//! | `fetch_buffer/` | `FetchBuffer`: the application's partitions, with their unread records and positions |
 //! | `fetched_batches.rs` | [`FetchedBatches`]: the batches of one partition from one fetch |
 //! | `start_at.rs` | [`StartAt`]: where to start reading a partition, and how to look up that offset |
 //! | `subscription_state.rs` | `SubscriptionState`: the assigned partitions and their positions |
@@ -34,19 +34,23 @@ mod subscription_state;
 use std::sync::Arc;
 
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
-pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
+pub use consumer_handle::{ConsumerHandle, OffsetAndTimestamp, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
 pub use fetch_buffer::FetchOutcome;
-pub use fetched_batches::FetchedBatches;
+pub use fetched_batches::{Bookmark, FetchedBatches, leader_epoch_of};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
-use crate::{client::ClientEngine, cluster::TopicPartition, metadata::MetadataTopics, time::Instant};
-use consumer_handle::Mailbox;
-use fetch_buffer::{FetchBuffer, FetchId};
+use crate::{
+    client::ClientEngine,
+    cluster::TopicPartition,
+    metadata::MetadataTopics,
+    time::{Instant, WallClock},
+};
+use fetch_buffer::FetchBuffer;
 use fetcher::Fetcher;
 use group::MemberState;
 use offsets_manager::OffsetsManager;
-use subscription_state::{FetchPosition, FetchState, SubscriptionState};
+use subscription_state::{FetchId, FetchPosition, FetchStart, FetchState, SubscriptionState};
 
 /// The maximum number of requests in flight to one broker: one fetch, and lookups of offsets.
 const IN_FLIGHT_MAX: usize = 100;
@@ -61,6 +65,38 @@ pub struct ConsumerState {
 }
 
 impl ConsumerState {
+    /// Applies the changes of the application's partitions. Returns true if a partition needs its committed offset.
+    fn apply_changes(&mut self) -> bool {
+        let mut needs_committed = false;
+        for (partition, wanted) in self.buffer.take_changes() {
+            let Some(wanted) = wanted else {
+                self.subscription.remove(&partition);
+                continue;
+            };
+            if self.subscription.apply(&partition, wanted) {
+                let is_committed = wanted.start == FetchStart::At(StartAt::Committed);
+                self.group.note_start(partition, is_committed);
+                needs_committed |= is_committed;
+            }
+        }
+        needs_committed
+    }
+
+    /// Continues a partition at a position that is valid for the leader of this epoch.
+    fn move_to(&mut self, partition: &TopicPartition, position: FetchPosition, leader_epoch: Option<i32>) {
+        if let Some(known) = self.subscription.get(partition) {
+            self.buffer.set_position(known.id, partition, position, known.topic_id);
+            self.subscription.complete(partition, position, leader_epoch);
+        }
+    }
+
+    /// Returns an error to the application once, while the driver retries.
+    fn report(&self, partition: &TopicPartition, error: PartitionError) {
+        if let Some(known) = self.subscription.get(partition) {
+            self.buffer.report(known.id, partition, error);
+        }
+    }
+
     /// Stops reading a partition. The application gets the error after the last records.
     fn fail(&mut self, partition: &TopicPartition, error: PartitionError) {
         if let Some(known) = self.subscription.get(partition) {
@@ -83,29 +119,31 @@ pub type ConsumerEngine = ClientEngine<ConsumerState>;
 impl ConsumerEngine {
     /// Creates an engine without assigned partitions, and the application's handle. The consumer never creates topics,
     /// whatever allow.auto.create.topics is. `seed` initializes the random numbers.
-    pub fn new(config: &ConsumerConfig, seed: u64, now: Instant) -> (Self, ConsumerHandle) {
-        Self::with_state(config, MemberState::default(), seed, now)
+    pub fn new(config: &ConsumerConfig, clock: WallClock, seed: u64, now: Instant) -> (Self, ConsumerHandle) {
+        Self::with_group(config, MemberState::default(), clock, seed, now, |engine, handle| (engine, handle))
     }
 
-    fn with_state(
+    /// `add_group` adds the managers of a member. They close first, so that no leader can delay the last commit.
+    fn with_group<H>(
         config: &ConsumerConfig,
         group: MemberState,
+        clock: WallClock,
         seed: u64,
         now: Instant,
-    ) -> (Self, ConsumerHandle) {
+        add_group: impl FnOnce(Self, ConsumerHandle) -> (Self, H),
+    ) -> (Self, H) {
         let mut config = config.clone();
         config.client.allow_auto_create_topics = false;
         config.client.max_in_flight = IN_FLIGHT_MAX;
         let config = Arc::new(config);
-        let buffer = Arc::<FetchBuffer>::default();
+        let buffer = Arc::new(FetchBuffer::new(&config));
         let subscription = SubscriptionState::new(&config.client, seed ^ 4);
         let state = ConsumerState { subscription, buffer: Arc::clone(&buffer), group };
         let (engine, client) =
             Self::without_managers(&config.client, MetadataTopics::Wanted, state, seed, now);
-        let mailbox = Arc::<Mailbox>::default();
-        let engine = engine
-            .with(OffsetsManager::new(&config, &mailbox, seed ^ 5))
-            .with(Fetcher::new(&config, seed ^ 6));
-        (engine, ConsumerHandle { client, mailbox, buffer })
+        let mailbox = Arc::default();
+        let offsets = OffsetsManager::new(&config, &mailbox, clock, seed ^ 5);
+        let (engine, handle) = add_group(engine, ConsumerHandle { client, mailbox, buffer });
+        (engine.with(offsets).with(Fetcher::new(&config, seed ^ 6)), handle)
     }
 }

@@ -22,6 +22,9 @@ use crate::{
 /// The first version of OffsetForLeaderEpoch for consumers (KIP-320).
 const EPOCH_VERSION_MIN: i16 = 3;
 
+/// The maximum number of partitions that a timeout names.
+const NAMED_MAX: usize = 20;
+
 /// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OffsetQuestion {
@@ -32,16 +35,24 @@ pub(super) enum OffsetQuestion {
 }
 
 /// The leader's result for one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct OffsetAnswer {
     /// `None` if there is no such offset.
     pub(super) offset: Option<i64>,
+    pub(super) timestamp: Option<i64>,
     pub(super) offset_epoch: Option<i32>,
     /// The leader epoch in the request.
     pub(super) leader_epoch: Option<i32>,
 }
 
-/// The final result for one partition.
+impl OffsetAnswer {
+    /// Returns the epoch if it belongs to this offset. It does not belong to a computed one.
+    pub(super) fn epoch_of(self, offset: i64) -> Option<i32> {
+        self.offset_epoch.filter(|_| self.offset == Some(offset))
+    }
+}
+
+/// The result for one partition. It is final, except for [`LeaderRequestError::NotAuthorized`].
 #[derive(Debug)]
 pub(super) struct QueriedOffset {
     pub(super) partition: TopicPartition,
@@ -166,7 +177,7 @@ impl OffsetQuery {
         {
             client.metadata.request_update(RefreshReason::Requested);
         }
-        let mut ended = Vec::new();
+        let (mut ended, mut denied) = (Vec::new(), Vec::new());
         for (partition, queried) in &mut self.partitions {
             let Some(asked) = queried.asked.take_if(|asked| asked.token == completion.token) else {
                 continue;
@@ -183,6 +194,11 @@ impl OffsetQuery {
                 if code.is_ok() { Ok(answer) } else { Err(LeaderRequestError::Refused(code)) }
             });
             let error = match &answer {
+                Err(error @ LeaderRequestError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => {
+                    let result = Err(LeaderRequestError::NotAuthorized(partition.clone()));
+                    denied.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
+                    error.to_string()
+                }
                 Err(LeaderRequestError::Refused(code)) if code.is_retriable() => {
                     if code.is_invalid_metadata() {
                         client.metadata.add_topic(&partition.topic, now);
@@ -206,6 +222,7 @@ impl OffsetQuery {
         for queried in &ended {
             self.partitions.remove(&queried.partition);
         }
+        ended.append(&mut denied);
         ended
     }
 
@@ -232,8 +249,10 @@ impl OffsetQuery {
         let cause = self.last_error.clone().or_else(obstacle);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
         let mut target = first.map_or_else(String::new, |partition| leader_of(partition).to_string());
-        if self.partitions.len() > 1 {
-            target += &format!(" and {} more", self.partitions.len() - 1);
+        target
+            .extend(self.partitions.keys().take(NAMED_MAX).skip(1).map(|partition| format!(", {partition}")));
+        if self.partitions.len() > NAMED_MAX {
+            target += &format!(" and {} more", self.partitions.len() - NAMED_MAX);
         }
         let cause = cause.unwrap_or_else(|| "no broker has answered".into());
         RequestFailure::DeadlinePassed { target: target.into(), waited, cause }
@@ -306,9 +325,10 @@ fn decode(
     now: Instant,
 ) -> Result<Answers, RequestFailure> {
     let mut answers = Answers::new();
-    let mut add = |topic: &Arc<str>, partition, code, offset: i64, epoch: i32| {
+    let mut add = |topic: &Arc<str>, partition, code, offset: i64, epoch: i32, timestamp| {
         let answer = OffsetAnswer {
             offset: (offset >= 0).then_some(offset),
+            timestamp,
             offset_epoch: (epoch >= 0).then_some(epoch),
             leader_epoch: None,
         };
@@ -319,7 +339,14 @@ fn decode(
             for topic in client.decode::<ListOffsetsRequest>(completion, now)?.topics {
                 let name = Arc::from(topic.name);
                 for found in topic.partitions {
-                    add(&name, found.partition_index, found.error_code, found.offset, found.leader_epoch);
+                    add(
+                        &name,
+                        found.partition_index,
+                        found.error_code,
+                        found.offset,
+                        found.leader_epoch,
+                        Some(found.timestamp),
+                    );
                 }
             }
         }
@@ -327,7 +354,7 @@ fn decode(
             for topic in client.decode::<OffsetForLeaderEpochRequest>(completion, now)?.topics {
                 let name = Arc::from(topic.topic);
                 for found in topic.partitions {
-                    add(&name, found.partition, found.error_code, found.end_offset, found.leader_epoch);
+                    add(&name, found.partition, found.error_code, found.end_offset, found.leader_epoch, None);
                 }
             }
         }

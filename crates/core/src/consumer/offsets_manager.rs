@@ -5,11 +5,12 @@ use std::{
     sync::Arc,
 };
 
+use milena_protocol::{ErrorCode, records::NO_TIMESTAMP};
 use rand::{SeedableRng, rngs::SmallRng};
 
 use super::{
-    ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, LeaderRequestError, Offsets,
-    PartitionError, StartAt,
+    ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, LeaderRequestError,
+    OffsetAndTimestamp, Offsets, PartitionError,
     consumer_handle::{Mailbox, OffsetsCall},
     offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset},
     start_at::{LookupStep, OffsetLookup},
@@ -21,7 +22,7 @@ use crate::{
     cluster::TopicPartition,
     metadata::MetadataChange,
     network::RequestFailure,
-    time::Instant,
+    time::{Instant, WallClock},
 };
 
 /// The purpose of a query.
@@ -40,8 +41,13 @@ struct WaitingCall {
     slot: Slot<Result<Offsets, LeaderRequestError>>,
     /// The partitions whose lookup is not complete.
     lookups: BTreeMap<TopicPartition, OffsetLookup>,
+    falls_back_to_end: bool,
     found: Offsets,
+    /// `called_at` in milliseconds since the Unix epoch.
+    wall_millis: i64,
     called_at: Instant,
+    /// The version of the metadata at `called_at`.
+    metadata_version: u64,
     deadline: Instant,
 }
 
@@ -57,6 +63,7 @@ struct Query {
 pub(super) struct OffsetsManager {
     config: Arc<ConsumerConfig>,
     mailbox: Arc<Mailbox>,
+    clock: WallClock,
     /// At most one query for each waiting call, and one for each turn in which partitions have lost their
     /// position.
     queries: Vec<Query>,
@@ -65,11 +72,17 @@ pub(super) struct OffsetsManager {
 }
 
 impl OffsetsManager {
-    pub(super) fn new(config: &Arc<ConsumerConfig>, mailbox: &Arc<Mailbox>, seed: u64) -> Self {
+    pub(super) fn new(
+        config: &Arc<ConsumerConfig>,
+        mailbox: &Arc<Mailbox>,
+        clock: WallClock,
+        seed: u64,
+    ) -> Self {
         let client = &config.client;
         Self {
             config: Arc::clone(config),
             mailbox: Arc::clone(mailbox),
+            clock,
             queries: Vec::new(),
             backoff: ExponentialBackoff::new(client.retry_backoff, client.retry_backoff_max),
             rng: SmallRng::seed_from_u64(seed),
@@ -77,31 +90,34 @@ impl OffsetsManager {
     }
 
     fn take_mail(&mut self, turn: &mut Turn<'_, ConsumerState>) {
-        let mail = self.mailbox.take();
-        if let Some((id, mut starts)) = mail.assignment {
-            turn.state.group.expect_positions(starts.keys(), turn.now);
-            starts.retain(|_, start| *start != StartAt::Committed);
-            turn.state.subscription.assign(id, starts);
-        }
-        for (partition, (id, start)) in mail.seeks {
-            turn.state.subscription.seek(&partition, id, start);
-        }
-        for (partition, is_paused) in mail.pauses {
-            turn.state.subscription.set_paused(&partition, is_paused);
-        }
-        for OffsetsCall { starts, deadline, slot } in mail.calls {
+        for OffsetsCall { starts, falls_back_to_end, deadline, slot } in self.mailbox.take() {
+            let wall_millis = self.clock.millis_at(turn.now);
             let (lookups, found) = (BTreeMap::new(), Offsets::new());
-            let mut call = WaitingCall { slot, lookups, found, called_at: turn.now, deadline };
+            let mut call = WaitingCall {
+                slot,
+                lookups,
+                falls_back_to_end,
+                found,
+                wall_millis,
+                called_at: turn.now,
+                metadata_version: turn.client.metadata.version(),
+                deadline,
+            };
             let mut asked = OffsetQuery::default();
             for (partition, start) in starts {
-                call.take_step(partition, start.first_step(), &mut asked);
+                call.take_step(partition, start.first_step(), OffsetAnswer::default(), &mut asked);
             }
             self.queries.push(Query { purpose: Purpose::Call(call), asked });
         }
     }
 
     /// Starts queries for partitions whose position is unknown or must be validated.
-    fn query_positions(&mut self, unpositioned: &BTreeSet<TopicPartition>, state: &mut ConsumerState) {
+    fn query_positions(
+        &mut self,
+        unpositioned: &BTreeSet<TopicPartition>,
+        turn: &mut Turn<'_, ConsumerState>,
+    ) {
+        let state = &mut *turn.state;
         let (mut lookups, mut validations) = (OffsetQuery::default(), OffsetQuery::default());
         for partition in unpositioned {
             let Some(known) = state.subscription.get(partition) else { continue };
@@ -110,12 +126,12 @@ impl OffsetsManager {
                     lookups.insert(
                         partition.clone(),
                         known.id,
-                        OffsetQuestion::Timestamp(lookup.timestamp()),
+                        OffsetQuestion::Timestamp(lookup.timestamp(self.clock.millis_at(turn.now))),
                     );
                 }
                 (FetchState::AwaitReset, None, _) => {
-                    let error = PartitionError::OffsetOutOfRange(known.position.offset);
-                    state.fail(partition, error);
+                    state.subscription.set_state(partition, FetchState::AwaitRange { start: None });
+                    turn.poll_again = true;
                 }
                 (FetchState::AwaitValidation, _, Some(epoch)) => {
                     validations.insert(partition.clone(), known.id, OffsetQuestion::EndOfEpoch(epoch));
@@ -133,9 +149,10 @@ impl OffsetsManager {
 
 impl RequestManager<ConsumerState> for OffsetsManager {
     fn poll(&mut self, turn: &mut Turn<'_, ConsumerState>) -> Instant {
+        turn.poll_again |= turn.state.apply_changes();
         self.take_mail(turn);
         let unpositioned = turn.state.subscription.take_unpositioned();
-        self.query_positions(&unpositioned, turn.state);
+        self.query_positions(&unpositioned, turn);
         let Self { config, queries, backoff, rng, .. } = self;
         let timeout = config.client.request_timeout;
         let mut pause = |failures| backoff.after(failures, rng);
@@ -171,6 +188,12 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                         }
                     },
                     _ if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) => {}
+                    _ if matches!(result, Err(LeaderRequestError::NotAuthorized(_))) => {
+                        turn.state.report(
+                            &partition,
+                            PartitionError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+                        );
+                    }
                     Purpose::Position => take_position(&partition, result, config, turn.state),
                     Purpose::Validation => validate(&partition, result, config, turn.state),
                 }
@@ -208,16 +231,31 @@ impl Query {
                 call.slot.complete(Ok(Err(failure.into())));
                 return false;
             }
-            Purpose::Call(_) => return true,
+            Purpose::Call(call) => {
+                // An answer from before the call may be outdated.
+                let metadata = &turn.client.metadata;
+                let mut denied = metadata
+                    .cluster()
+                    .unauthorized_topics()
+                    .filter(|_| metadata.version() > call.metadata_version);
+                let denied =
+                    denied.find_map(|topic| call.lookups.keys().find(|partition| partition.topic == *topic));
+                if let Some(partition) = denied {
+                    call.slot.complete(Ok(Err(LeaderRequestError::NotAuthorized(partition.clone()))));
+                }
+                return denied.is_none();
+            }
             Purpose::Position => true,
             Purpose::Validation => false,
         };
         let is_wanted = |partition: &TopicPartition, id| {
             let known = turn.state.subscription.get(partition).filter(|known| known.id == id);
             known.is_some_and(|known| match known.state {
-                FetchState::AwaitOffset(_) | FetchState::AwaitReset => is_position,
+                FetchState::AwaitOffset(_) | FetchState::AwaitReset | FetchState::AwaitRange { .. } => {
+                    is_position
+                }
                 FetchState::AwaitValidation => !is_position,
-                FetchState::Fetching => false,
+                FetchState::Fetching | FetchState::AwaitCommitted => false,
             })
         };
         self.asked.retain(is_wanted);
@@ -227,16 +265,28 @@ impl Query {
 
 impl WaitingCall {
     fn take_answer(&mut self, partition: TopicPartition, answer: OffsetAnswer, asked: &mut OffsetQuery) {
-        if let Some(lookup) = self.lookups.remove(&partition) {
-            self.take_step(partition, lookup.next_step(answer.offset), asked);
+        if let Some(lookup) = self.lookups.remove(&partition)
+            && (answer.offset.is_some() || self.falls_back_to_end)
+        {
+            self.take_step(partition, lookup.next_step(answer.offset), answer, asked);
         }
     }
 
-    fn take_step(&mut self, partition: TopicPartition, step: LookupStep, asked: &mut OffsetQuery) {
+    fn take_step(
+        &mut self,
+        partition: TopicPartition,
+        step: LookupStep,
+        answer: OffsetAnswer,
+        asked: &mut OffsetQuery,
+    ) {
         match step {
-            LookupStep::Found(offset) => drop(self.found.insert(partition, offset)),
+            LookupStep::Found(offset) => {
+                let timestamp = answer.timestamp.unwrap_or(NO_TIMESTAMP);
+                let leader_epoch = answer.epoch_of(offset);
+                self.found.insert(partition, OffsetAndTimestamp { offset, timestamp, leader_epoch });
+            }
             LookupStep::Ask(lookup) => {
-                let question = OffsetQuestion::Timestamp(lookup.timestamp());
+                let question = OffsetQuestion::Timestamp(lookup.timestamp(self.wall_millis));
                 asked.insert(partition.clone(), FetchId::default(), question);
                 self.lookups.insert(partition, lookup);
             }
@@ -249,6 +299,8 @@ fn lookup_of(state: FetchState, config: &ConsumerConfig) -> Option<OffsetLookup>
     match state {
         FetchState::AwaitOffset(lookup) => Some(lookup),
         FetchState::AwaitReset => config.reset_lookup(),
+        FetchState::AwaitRange { start: None } => Some(OffsetLookup::First { min: 0 }),
+        FetchState::AwaitRange { start: Some(_) } => Some(OffsetLookup::End { back: 0 }),
         _ => None,
     }
 }
@@ -261,22 +313,34 @@ fn take_position(
     state: &mut ConsumerState,
 ) {
     let Some(known) = state.subscription.get(partition) else { return };
-    let (id, Some(lookup)) = (known.id, lookup_of(known.state, config)) else { return };
+    if let FetchState::AwaitRange { start } = known.state {
+        let (offset, found) = (known.position.offset, result.ok().and_then(|answer| answer.offset));
+        return match (start, found) {
+            (None, Some(_)) => {
+                state.subscription.set_state(partition, FetchState::AwaitRange { start: found });
+            }
+            _ => state.fail(partition, PartitionError::OffsetOutOfRange { offset, range: start.zip(found) }),
+        };
+    }
+    let Some(lookup) = lookup_of(known.state, config) else { return };
     let answer = match result {
         Ok(answer) => answer,
         Err(error) => return state.fail(partition, error.into()),
     };
     let offset = match lookup.next_step(answer.offset) {
         LookupStep::Found(offset) => offset,
-        LookupStep::Ask(lookup) => return state.subscription.await_offset(partition, lookup),
+        LookupStep::Ask(lookup) => {
+            return state.subscription.set_state(partition, FetchState::AwaitOffset(lookup));
+        }
     };
     if known.state == FetchState::AwaitReset {
         tracing::info!(%partition, offset, "the position was reset by auto.offset.reset");
     }
-    // The epoch in the answer belongs to the offset in the answer, not to a computed one.
-    let offset_epoch = answer.offset_epoch.filter(|_| answer.offset == Some(offset));
-    state.buffer.set_position(id, partition, offset);
-    state.subscription.complete(partition, FetchPosition { offset, offset_epoch }, answer.leader_epoch);
+    state.move_to(
+        partition,
+        FetchPosition { offset, offset_epoch: answer.epoch_of(offset) },
+        answer.leader_epoch,
+    );
 }
 
 /// Continues at the position if the new leader has it. Otherwise continues where the new leader's log differs
@@ -305,9 +369,12 @@ fn validate(
         Some(end) if config.reset_lookup().is_some() => {
             tracing::warn!(%partition, offset = position.offset, end, "the new leader's log ends before the position");
             let position = FetchPosition { offset: end, offset_epoch: answer.offset_epoch };
-            state.subscription.complete(partition, position, answer.leader_epoch);
+            state.move_to(partition, position, answer.leader_epoch);
         }
-        _ => state.subscription.await_reset(partition),
+        Some(diverging_offset) => {
+            state.fail(partition, PartitionError::LogTruncated { offset: position.offset, diverging_offset });
+        }
+        None => state.subscription.await_reset(partition),
     }
 }
 

@@ -1,5 +1,7 @@
 //! [`StartAt`]: where to start reading a partition, and how to look up that offset.
 
+use std::time::Duration;
+
 /// The timestamp in ListOffsets for the log start offset. Kafka: `ListOffsetsRequest.EARLIEST_TIMESTAMP`.
 pub const EARLIEST_TIMESTAMP: i64 = -2;
 /// The timestamp in ListOffsets for the end of the log. Kafka: `ListOffsetsRequest.LATEST_TIMESTAMP`.
@@ -36,7 +38,7 @@ impl StartAt {
     /// Returns the first step of the lookup.
     pub(super) fn first_step(self) -> LookupStep {
         match self {
-            // The `CommitManager` has already looked for a committed offset, and there is none.
+            // Leaders know no committed offsets. `SubscriptionState` passes such a start to the group instead.
             Self::Beginning | Self::Committed => LookupStep::Ask(OffsetLookup::First { min: 0 }),
             Self::End => LookupStep::Ask(OffsetLookup::End { back: 0 }),
             Self::Offset(offset) => LookupStep::Found(offset),
@@ -55,6 +57,8 @@ pub(super) enum OffsetLookup {
     End { back: i64 },
     /// The first record with this timestamp or a later one. If there is none, the end of the log.
     Time(i64),
+    /// Like `Time`, this long before the lookup.
+    Age(Duration),
 }
 
 /// The next step of a lookup.
@@ -65,13 +69,16 @@ pub(super) enum LookupStep {
 }
 
 impl OffsetLookup {
-    /// The timestamp in the ListOffsets request.
-    pub(super) fn timestamp(self) -> i64 {
+    /// The timestamp in the ListOffsets request. `now_millis` is the time since the Unix epoch.
+    pub(super) fn timestamp(self, now_millis: i64) -> i64 {
         match self {
             Self::First { .. } => EARLIEST_TIMESTAMP,
             Self::End { .. } => LATEST_TIMESTAMP,
             // Negative timestamps have a special meaning, and no record is older than 1970.
             Self::Time(millis) => millis.max(0),
+            Self::Age(age) => {
+                now_millis.saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX)).max(0)
+            }
         }
     }
 
@@ -84,8 +91,8 @@ impl OffsetLookup {
             (Self::End { back }, end) => {
                 LookupStep::Ask(Self::First { min: end.unwrap_or(0).saturating_sub(back) })
             }
-            (Self::Time(_), Some(offset)) => LookupStep::Found(offset),
-            (Self::Time(_), None) => LookupStep::Ask(Self::End { back: 0 }),
+            (Self::Time(_) | Self::Age(_), Some(offset)) => LookupStep::Found(offset),
+            (Self::Time(_) | Self::Age(_), None) => LookupStep::Ask(Self::End { back: 0 }),
         }
     }
 }
@@ -102,7 +109,7 @@ mod tests {
                 LookupStep::Found(offset) => return offset,
                 LookupStep::Ask(lookup) => lookup,
             };
-            step = lookup.next_step(match lookup.timestamp() {
+            step = lookup.next_step(match lookup.timestamp(0) {
                 EARLIEST_TIMESTAMP => Some(10),
                 LATEST_TIMESTAMP => Some(20),
                 time => (time < 20).then_some(time.max(10)),

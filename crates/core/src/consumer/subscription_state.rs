@@ -10,7 +10,7 @@ use milena_protocol::Uuid;
 use rand::{SeedableRng, rngs::SmallRng};
 
 use super::{
-    FetchId, StartAt,
+    StartAt,
     start_at::{LookupStep, OffsetLookup},
 };
 use crate::{
@@ -27,6 +27,34 @@ pub(super) const RETRY_MIN: Duration = Duration::from_millis(1);
 /// How long the consumer ignores a leader with an older epoch. After that it accepts it, because a cluster that was restored
 /// from a backup never returns to the newer epoch.
 const OLDER_EPOCH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Identifies an assignment or seek of a partition. Records that were fetched for an earlier one are dropped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FetchId(u64);
+
+impl FetchId {
+    /// Moves to the next id, and returns it.
+    pub(super) fn advance(&mut self) -> Self {
+        self.0 += 1;
+        *self
+    }
+}
+
+/// Where the driver starts to fetch a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FetchStart {
+    At(StartAt),
+    /// A position that was reached before, in the topic with this id.
+    Resume(FetchPosition, Uuid),
+}
+
+/// How the application wants a partition to be fetched.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WantedFetch {
+    pub(super) id: FetchId,
+    pub(super) start: FetchStart,
+    pub(super) is_paused: bool,
+}
 
 /// The position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,10 +73,15 @@ impl FetchPosition {
 /// Whether a partition can be fetched, or what must happen before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FetchState {
+    /// The group's coordinator must return the committed offset.
+    AwaitCommitted,
     /// The leader must return the start offset.
     AwaitOffset(OffsetLookup),
     /// The position is not in the log. The leader must return the offset for auto.offset.reset.
     AwaitReset,
+    /// The position is not in the log, and auto.offset.reset is `none`. The leader must return the start of the log, and then its
+    /// end, for the error.
+    AwaitRange { start: Option<i64> },
     /// There is a new leader, whose log may end before the position (KIP-320).
     AwaitValidation,
     /// The partition can be fetched.
@@ -69,14 +102,14 @@ pub(super) struct AssignedPartition {
     /// Changes with each assignment and seek.
     pub(super) id: FetchId,
     /// The id of the topic that the position belongs to. [`Uuid::ZERO`] if it is not known.
-    topic_id: Uuid,
+    pub(super) topic_id: Uuid,
     pub(super) state: FetchState,
     /// The position of the next fetch. The application may not have read that far.
     pub(super) position: FetchPosition,
     /// The newest leader epoch in which the position was valid. It is kept when the partition is assigned
     /// again.
     leader_epoch: Option<i32>,
-    /// The topic id that `validated_epoch` belongs to, if it is from an earlier assignment.
+    /// The topic id that `leader_epoch` belongs to, if it is from an earlier assignment.
     assigned_topic_id: Uuid,
     /// Since when the metadata has a leader with an older epoch.
     older_epoch_since: Option<Instant>,
@@ -135,69 +168,45 @@ impl SubscriptionState {
         }
     }
 
-    /// Replaces the assigned partitions.
-    pub(super) fn assign(&mut self, id: FetchId, starts: BTreeMap<TopicPartition, StartAt>) {
-        let before = std::mem::take(&mut self.partitions);
-        self.changed.extend(before.keys().cloned());
-        self.unpositioned.clear();
-        self.retries.clear();
-        for (partition, start) in starts {
-            self.begin(&partition, id, start, before.get(&partition));
+    /// Applies a change of the application. Returns true if the partition starts anew, after an assignment or a seek.
+    pub(super) fn apply(&mut self, partition: &TopicPartition, wanted: WantedFetch) -> bool {
+        let WantedFetch { id, start, is_paused } = wanted;
+        if let Some(known) = self.partitions.get_mut(partition).filter(|known| known.id == id) {
+            known.is_paused = is_paused;
+            self.note_change(partition);
+            return false;
         }
-    }
-
-    /// Continues reading a partition at `start`, even if it has failed before.
-    pub(super) fn seek(&mut self, partition: &TopicPartition, id: FetchId, start: StartAt) {
-        let before = self.partitions.remove(partition);
-        self.begin(partition, id, start, before.as_ref());
-        self.set_paused(partition, before.is_some_and(|before| before.is_paused));
-    }
-
-    fn begin(
-        &mut self,
-        partition: &TopicPartition,
-        id: FetchId,
-        start: StartAt,
-        before: Option<&AssignedPartition>,
-    ) {
-        let (state, offset) = match start.first_step() {
-            LookupStep::Found(offset) => (FetchState::Fetching, offset),
-            LookupStep::Ask(lookup) => (FetchState::AwaitOffset(lookup), 0),
-        };
-        self.insert(partition.clone(), id, FetchPosition::new(offset), before);
-        self.set_state(partition, state);
-    }
-
-    /// Adds a partition. `before` is its state from an earlier assignment.
-    pub(super) fn insert(
-        &mut self,
-        partition: TopicPartition,
-        id: FetchId,
-        position: FetchPosition,
-        before: Option<&AssignedPartition>,
-    ) {
-        let assigned = AssignedPartition {
+        let before = self.partitions.get(partition);
+        let mut assigned = AssignedPartition {
             id,
             topic_id: Uuid::ZERO,
             state: FetchState::Fetching,
-            position,
+            position: FetchPosition::new(0),
             leader_epoch: before.and_then(|before| before.leader_epoch),
             assigned_topic_id: before.map_or(Uuid::ZERO, AssignedPartition::last_topic_id),
             older_epoch_since: None,
             read_replica: None,
             failures: 0,
             retry_at: Instant::ORIGIN,
-            is_paused: false,
+            is_paused,
         };
-        self.changed.insert(partition.clone());
-        self.partitions.insert(partition, assigned);
-    }
-
-    /// Pauses or resumes a partition.
-    pub(super) fn set_paused(&mut self, partition: &TopicPartition, is_paused: bool) {
-        let Some(known) = self.partitions.get_mut(partition) else { return };
-        known.is_paused = is_paused;
-        self.changed.insert(partition.clone());
+        match start {
+            FetchStart::At(StartAt::Committed) => {
+                (assigned.state, assigned.leader_epoch) = (FetchState::AwaitCommitted, None);
+            }
+            FetchStart::At(start) => match start.first_step() {
+                LookupStep::Found(offset) => assigned.position.offset = offset,
+                LookupStep::Ask(lookup) => assigned.state = FetchState::AwaitOffset(lookup),
+            },
+            FetchStart::Resume(position, topic_id) => {
+                (assigned.position, assigned.topic_id) = (position, topic_id);
+                assigned.leader_epoch = position.offset_epoch;
+            }
+        }
+        let state = assigned.state;
+        self.partitions.insert(partition.clone(), assigned);
+        self.set_state(partition, state);
+        true
     }
 
     /// Marks a partition as changed, so that the `Fetcher` processes it again.
@@ -289,18 +298,16 @@ impl SubscriptionState {
         let Some(known) = known.filter(|_| !topic_id.is_zero()) else { return false };
         let before = std::mem::replace(&mut known.topic_id, topic_id);
         if before.is_zero() {
-            known.leader_epoch = known.leader_epoch.filter(|_| known.assigned_topic_id == topic_id);
+            known.leader_epoch = known
+                .leader_epoch
+                .filter(|_| known.assigned_topic_id == topic_id)
+                .or(known.position.offset_epoch);
             return false;
         }
         known.leader_epoch = None;
         known.position.offset_epoch = None;
         // A pending lookup will return an offset of the new log.
-        !matches!(known.state, FetchState::AwaitOffset(_))
-    }
-
-    /// Requests another offset from the leader, to find the position.
-    pub(super) fn await_offset(&mut self, partition: &TopicPartition, lookup: OffsetLookup) {
-        self.set_state(partition, FetchState::AwaitOffset(lookup));
+        !matches!(known.state, FetchState::AwaitOffset(_) | FetchState::AwaitCommitted)
     }
 
     /// Finds a new position by auto.offset.reset.
@@ -362,7 +369,7 @@ impl SubscriptionState {
         self.set_state(partition, FetchState::Fetching);
     }
 
-    fn set_state(&mut self, partition: &TopicPartition, state: FetchState) {
+    pub(super) fn set_state(&mut self, partition: &TopicPartition, state: FetchState) {
         let Some(known) = self.partitions.get_mut(partition) else { return };
         known.state = state;
         self.changed.insert(partition.clone());
@@ -402,7 +409,8 @@ mod tests {
     fn subscription() -> (SubscriptionState, TopicPartition) {
         let mut subscription = SubscriptionState::new(&ClientConfig::default(), 1);
         let partition = TopicPartition::new("t", 0);
-        subscription.assign(FetchId::default(), BTreeMap::from([(partition.clone(), StartAt::Offset(5))]));
+        let start = FetchStart::At(StartAt::Offset(5));
+        subscription.apply(&partition, WantedFetch { id: FetchId::default(), start, is_paused: false });
         subscription.take_changed(Instant::ORIGIN);
         (subscription, partition)
     }

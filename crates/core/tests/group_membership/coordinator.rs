@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use milena_core::{cluster::TopicPartition, network::ConnectionId, time::Instant};
 use milena_protocol::{
-    ApiKey, ErrorCode, Message,
+    ApiKey, ErrorCode, Message, Uuid,
     messages::{
         ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FetchRequest, FetchResponse,
         FetchableTopicResponse, FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest,
@@ -102,6 +102,10 @@ pub struct FakeGroup {
     pub logs: BTreeMap<TopicPartition, i64>,
     /// Errors for the next requests of these APIs.
     pub refusals: VecDeque<(ApiKey, ErrorCode)>,
+    /// Errors of partitions in all answers to OffsetCommit and OffsetFetch.
+    pub partition_errors: BTreeMap<TopicPartition, ErrorCode>,
+    /// The assignment in all answers to ConsumerGroupHeartbeat, instead of a computed one.
+    pub forced: Option<Assignment>,
     /// Answers that are ready to be sent.
     pub due: Vec<(Owed, Bytes)>,
     members_ever: u32,
@@ -118,6 +122,11 @@ fn frame(request: &PeerRequest, response: &impl Message) -> Bytes {
     }
 }
 
+/// The name of a topic in a request, which has either its name or its id.
+fn name_of(name: &str, id: Uuid, cluster: &FakeCluster) -> String {
+    cluster.topics.iter().find(|(_, topic)| topic.id == id).map_or(name, |(name, _)| name).to_owned()
+}
+
 impl FakeGroup {
     pub fn new(node: i32) -> Self {
         Self {
@@ -131,6 +140,8 @@ impl FakeGroup {
             committed: BTreeMap::new(),
             logs: BTreeMap::new(),
             refusals: VecDeque::new(),
+            partition_errors: BTreeMap::new(),
+            forced: None,
             due: Vec::new(),
             members_ever: 0,
             pending: BTreeSet::new(),
@@ -153,8 +164,8 @@ impl FakeGroup {
             ApiKey::Heartbeat => self.heartbeat(request, refusal),
             ApiKey::ConsumerGroupHeartbeat => self.assign(request, refusal, cluster),
             ApiKey::LeaveGroup => self.leave(request, refusal),
-            ApiKey::OffsetCommit => self.commit(request, refusal),
-            ApiKey::OffsetFetch => self.fetch_offsets(request, refusal.unwrap_or_default()),
+            ApiKey::OffsetCommit => self.commit(request, refusal, cluster),
+            ApiKey::OffsetFetch => self.fetch_offsets(request, refusal.unwrap_or_default(), cluster),
             ApiKey::Fetch => self.fetch(request, cluster),
             ApiKey::ListOffsets => self.list_offsets(request),
             _ => Reply::AsUsual,
@@ -198,10 +209,18 @@ impl FakeGroup {
             if let Some(before) = before.map(|(before, _)| before.clone()) {
                 // A returning static member keeps its place without a rebalance.
                 let member = self.members.remove(&before).expect("just found");
+                let is_leader = self.leader == before;
+                let own = JoinGroupResponseMember {
+                    member_id: id.clone(),
+                    metadata: member.protocols[0].1.clone(),
+                    ..Default::default()
+                };
                 let response = JoinGroupResponse {
+                    skip_assignment: is_leader,
+                    members: is_leader.then_some(own).into_iter().collect(),
                     generation_id: self.generation,
                     protocol_name: Some(self.protocol.clone()),
-                    leader: if self.leader == before { before.clone() } else { self.leader.clone() },
+                    leader: if is_leader { id.clone() } else { self.leader.clone() },
                     member_id: id.clone(),
                     ..Default::default()
                 };
@@ -352,7 +371,7 @@ impl FakeGroup {
             member.epoch = generation;
             target.difference(&of_others).copied().collect()
         };
-        let is_new = assigned != member.assigned || asked.member_epoch == 0;
+        let is_new = assigned != member.assigned || asked.rebalance_timeout_ms >= 0;
         member.assigned.clone_from(&assigned);
         let topic =
             TopicPartitions { topic_id: cluster.topics["t"].id, partitions: assigned.into_iter().collect() };
@@ -360,7 +379,7 @@ impl FakeGroup {
             member_id: Some(asked.member_id),
             member_epoch: member.epoch,
             heartbeat_interval_ms: 1_000,
-            assignment: is_new.then(|| Assignment { topic_partitions: vec![topic] }),
+            assignment: self.forced.clone().or(is_new.then(|| Assignment { topic_partitions: vec![topic] })),
             ..Default::default()
         })
     }
@@ -371,7 +390,7 @@ impl FakeGroup {
             return (member.epoch != generation).then_some(ErrorCode::STALE_MEMBER_EPOCH);
         }
         match self.members.get(member_id) {
-            None => Some(ErrorCode::UNKNOWN_MEMBER_ID),
+            None => (generation >= 0).then_some(ErrorCode::UNKNOWN_MEMBER_ID),
             Some(_) if generation != self.generation => Some(ErrorCode::ILLEGAL_GENERATION),
             Some(_) => None,
         }
@@ -443,18 +462,22 @@ impl FakeGroup {
         request.answer(&LeaveGroupResponse { error_code: refusal.unwrap_or_default(), ..Default::default() })
     }
 
-    fn commit(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>) -> Reply {
+    fn commit(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>, cluster: &FakeCluster) -> Reply {
         let asked: OffsetCommitRequest = request.decode();
         let refusal = refusal.or_else(|| self.check(&asked.member_id, asked.generation_id_or_member_epoch));
-        let error_code = refusal.unwrap_or_default();
+        let refusal =
+            refusal.or((self.phase == GroupPhase::Completing).then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         let mut topics = Vec::new();
         for topic in asked.topics {
             let mut partitions = Vec::new();
             for of in topic.partitions {
                 let partition_index = of.partition_index;
+                let partition =
+                    TopicPartition::new(name_of(&topic.name, topic.topic_id, cluster), partition_index);
+                let error_code =
+                    refusal.or(self.partition_errors.get(&partition).copied()).unwrap_or_default();
                 partitions.push(OffsetCommitResponsePartition { partition_index, error_code });
                 if error_code.is_ok() {
-                    let partition = TopicPartition::new(topic.name.as_str(), partition_index);
                     self.committed.insert(partition.clone(), of.committed_offset);
                     self.commits.push(AcceptedCommit {
                         generation: asked.generation_id_or_member_epoch,
@@ -464,27 +487,30 @@ impl FakeGroup {
                     });
                 }
             }
-            topics.push(OffsetCommitResponseTopic { name: topic.name, partitions, ..Default::default() });
+            topics.push(OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions });
         }
         request.answer(&OffsetCommitResponse { topics, ..Default::default() })
     }
 
-    fn fetch_offsets(&self, request: &PeerRequest, error_code: ErrorCode) -> Reply {
+    fn fetch_offsets(&self, request: &PeerRequest, error_code: ErrorCode, cluster: &FakeCluster) -> Reply {
         let asked: OffsetFetchRequest = request.decode();
         assert!(asked.require_stable);
         let group = asked.groups[0].clone();
         let topics = group.topics.expect("names of topics").into_iter().map(|topic| {
             let partition = |partition_index: &i32| {
-                let partition = TopicPartition::new(topic.name.as_str(), *partition_index);
+                let partition =
+                    TopicPartition::new(name_of(&topic.name, topic.topic_id, cluster), *partition_index);
+                let last = self.commits.iter().rfind(|commit| commit.partition == partition);
                 OffsetFetchResponsePartitions {
                     partition_index: *partition_index,
                     committed_offset: self.committed.get(&partition).copied().unwrap_or(-1),
                     metadata: Some(String::new()),
-                    ..Default::default()
+                    committed_leader_epoch: last.map_or(-1, |commit| commit.leader_epoch),
+                    error_code: self.partition_errors.get(&partition).copied().unwrap_or_default(),
                 }
             };
             let partitions = topic.partition_indexes.iter().map(partition).collect();
-            OffsetFetchResponseTopics { name: topic.name.clone(), partitions, ..Default::default() }
+            OffsetFetchResponseTopics { name: topic.name.clone(), topic_id: topic.topic_id, partitions }
         });
         let topics = if error_code.is_ok() { topics.collect() } else { Vec::new() };
         let group = OffsetFetchResponseGroup { group_id: group.group_id, topics, error_code };

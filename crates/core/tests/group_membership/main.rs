@@ -1,6 +1,12 @@
 //! Tests of group members with a fake coordinator.
 
+mod classic;
+mod closing;
+mod commits;
+mod consumer_protocol;
 mod coordinator;
+mod readers;
+mod subscriptions;
 #[path = "../support/mod.rs"]
 mod support;
 mod world;
@@ -420,7 +426,7 @@ fn committed_offsets_are_those_of_the_coordinator() {
         let pending = world.members[0].committed(&[0, 1]);
         outcome(&mut world, pending)
     };
-    let expected = BTreeMap::from([(partition(0), 7)]);
+    let expected = BTreeMap::from([(partition(0), 7.into())]);
     assert_eq!(ask(None).expect("an answer"), expected, "none of partition 1");
     assert_eq!(ask(Some(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)).expect("asked again"), expected);
     let error = ask(Some(ErrorCode::GROUP_AUTHORIZATION_FAILED)).expect_err("refused").to_string();
@@ -428,7 +434,7 @@ fn committed_offsets_are_those_of_the_coordinator() {
 }
 
 #[test]
-fn missing_committed_offset_without_reset_is_an_error() {
+fn consumer_10_no_offset_and_no_policy_is_an_error() {
     let mut world = World::new(1);
     world.add(&[("auto.offset.reset", "none")]);
     world.run(secs(5));

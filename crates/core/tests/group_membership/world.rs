@@ -15,13 +15,14 @@ use milena_core::{
     consumer::{
         ConsumerEngine, PartitionError,
         group::{
-            CommitError, CommitScope, GroupConfig, GroupEvent, GroupHandle, MembershipError, OffsetToCommit,
+            CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupHandle, MembershipError,
             PendingCommit, PendingCommitted, RebalanceEvent, TopicSelection,
         },
     },
     engine::Event,
+    time::WallClock,
 };
-use milena_protocol::ApiKey;
+use milena_protocol::{ApiKey, ErrorCode, Request};
 
 use crate::{
     coordinator::FakeGroup,
@@ -77,6 +78,52 @@ impl World {
 
     /// Adds a consumer that subscribes to `t` and polls. Returns its number.
     pub fn add(&mut self, set: &[(&str, &str)]) -> usize {
+        let number = self.add_unsubscribed(set);
+        self.members[number].subscribe(&["t"]);
+        number
+    }
+
+    /// A group of one member that has its partitions, and has committed its start.
+    pub fn of_one(partitions: usize, set: &[(&str, &str)]) -> Self {
+        let mut world = Self::new(partitions);
+        world.add(set);
+        world.settle();
+        world.run(secs(6));
+        world
+    }
+
+    pub fn refuse(&self, api: ApiKey, code: ErrorCode, times: usize) {
+        self.group().refusals.extend(std::iter::repeat_n((api, code), times));
+    }
+
+    /// The brokers of the first member.
+    pub fn peer(&mut self) -> &mut Peer {
+        &mut self.members[0].harness.peer
+    }
+
+    /// The requests of the first member.
+    pub fn sent<R: Request>(&mut self) -> Vec<R> {
+        self.peer().asked(R::API_KEY).iter().map(PeerRequest::decode).collect()
+    }
+
+    pub fn last_sent<R: Request>(&mut self) -> R {
+        self.sent().pop().expect("a request")
+    }
+
+    /// Lets the first member poll until a callback is due. It stays in the callback until its `polls` is set again.
+    pub fn enter_callback(&mut self) -> RebalanceEvent {
+        self.members[0].polls = false;
+        let mut event = None;
+        self.run_until(secs(20), |world| {
+            if let Some(GroupEvent::Rebalance(due)) = world.members[0].poll_once() {
+                event = Some(due);
+            }
+            event.is_some()
+        });
+        event.expect("just checked")
+    }
+
+    pub fn add_unsubscribed(&mut self, set: &[(&str, &str)]) -> usize {
         let number = self.members.len();
         let mut peer = Peer::new(3);
         peer.cluster.create("t", &vec![1; self.partitions]);
@@ -103,13 +150,12 @@ impl World {
         set.iter().for_each(|(key, value)| settings.set(key, value).expect("a valid setting"));
         settings.validate().expect("settings that go together");
         let seed = 7 + u64::try_from(number).expect("few members");
-        let (engine, handle) = ConsumerEngine::new_member(&settings, seed, START);
+        let (engine, handle) = ConsumerEngine::new_member(&settings, WallClock::starting_at(0), seed, START);
         let mut harness = Harness::new(engine, peer);
-        if let Some(other) = self.members.first() {
+        if let Some(other) = self.members.iter().max_by_key(|member| member.harness.now) {
             let late = other.harness.now - harness.now;
             harness.advance(late);
         }
-        handle.select(Some(TopicSelection::Names(BTreeSet::from(["t".into()]))));
         self.members.push(Member {
             harness,
             handle,
@@ -214,11 +260,11 @@ impl Member {
         if !self.polls {
             return;
         }
-        self.handle.begin_poll();
+        self.handle.begin_poll(None);
         while self.polls && self.handle_event() {
             // The application has handled its records, and polls again.
             self.handle.end_poll(self.harness.now);
-            self.handle.begin_poll();
+            self.handle.begin_poll(None);
         }
         self.handle.end_poll(self.harness.now);
     }
@@ -244,7 +290,7 @@ impl Member {
                         self.owned.retain(|owned| !partitions.contains(owned));
                     }
                 }
-                self.handle.complete_rebalance_event(&event);
+                self.handle.complete_rebalance_event(&event, true);
                 self.events.push(event);
             }
             GroupEvent::Fetched(Ok(fetched)) => {
@@ -263,27 +309,39 @@ impl Member {
     }
 
     pub fn commit_all(&self) -> PendingCommit {
-        self.handle.commit(CommitScope::All, self.harness.now, self.harness.now + secs(30))
+        self.handle.commit(CommitScope::All, CommitMode::Sync, self.harness.now)
     }
 
     pub fn commit(&self, id: i32, offset: i64) -> PendingCommit {
-        let to_commit = OffsetToCommit { offset, leader_epoch: None, metadata: String::new() };
-        let offsets = BTreeMap::from([(partition(id), to_commit)]);
-        self.handle.commit(CommitScope::Offsets(offsets), self.harness.now, self.harness.now + secs(30))
+        let offsets = BTreeMap::from([(partition(id), offset.into())]);
+        self.handle.commit(CommitScope::Offsets(offsets), CommitMode::Sync, self.harness.now)
     }
 
     pub fn committed(&self, ids: &[i32]) -> PendingCommitted {
         let partitions = ids.iter().map(|id| partition(*id)).collect();
-        self.handle.committed(partitions, self.harness.now + secs(30))
+        self.handle.committed(partitions, self.harness.now)
+    }
+
+    pub fn subscribe(&self, topics: &[&str]) {
+        self.handle.select(Some(TopicSelection::Names(topics.iter().map(|topic| (*topic).into()).collect())));
+    }
+
+    pub fn close(&self, timeout: Duration) {
+        self.handle.close(self.harness.now + timeout);
+    }
+
+    /// Polls once, without waiting.
+    pub fn poll_once(&self) -> Option<GroupEvent> {
+        self.handle.begin_poll(None);
+        let polled = self.handle.poll_event(&mut Context::from_waker(Waker::noop()));
+        self.handle.end_poll(self.harness.now);
+        if let Poll::Ready(event) = polled { event } else { None }
     }
 
     /// Takes one batch of records without handling it.
     pub fn take_records(&mut self) -> TopicPartition {
-        self.handle.begin_poll();
-        let mut cx = Context::from_waker(Waker::noop());
-        let polled = self.handle.poll_event(&mut cx);
-        self.handle.end_poll(self.harness.now);
-        let Poll::Ready(Some(GroupEvent::Fetched(Ok(fetched)))) = polled else { panic!("{polled:?}") };
+        let polled = self.poll_once();
+        let Some(GroupEvent::Fetched(Ok(fetched))) = polled else { panic!("{polled:?}") };
         fetched.partition
     }
 
@@ -308,7 +366,7 @@ pub type PendingOutcome<T> = Pending<Result<T, CommitError>>;
 #[track_caller]
 pub fn outcome<T>(world: &mut World, mut pending: PendingOutcome<T>) -> Result<T, CommitError> {
     let mut outcome = None;
-    world.run_until(secs(60), |_| {
+    world.run_until(secs(70), |_| {
         outcome = outcome.take().or_else(|| pending.try_take());
         outcome.is_some()
     });

@@ -11,7 +11,7 @@ use milena_core::consumer::{ConsumerEngine, ConsumerHandle, FetchedBatches, Part
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::driver::{now, run_client};
+use super::driver::{now, run_client, wall_clock};
 use crate::chance::Chance;
 use crate::history::{Abandoned, Assignment, Read, RecordId};
 use crate::note;
@@ -41,7 +41,7 @@ pub(crate) fn start_consumer(
     plan: ConsumerPlan,
     mut chance: Chance,
 ) {
-    let (engine, handle) = ConsumerEngine::new(&plan.config, chance.number(), now(sim));
+    let (engine, handle) = ConsumerEngine::new(&plan.config, wall_clock(), chance.number(), now(sim));
     tasks.spawn(run_client(Arc::clone(sim), id, engine, handle.client().clone()));
     let (sim, positions) = (Arc::clone(sim), (0..sim.plan.partitions_max).map(|id| (id, 0)).collect());
     let consumer = Consumer { sim, id, plan, chance, handle, assignments: 0, positions };
@@ -99,23 +99,21 @@ impl Consumer {
             .positions
             .iter()
             .map(|(id, offset)| (TopicPartition::new(TOPIC, *id), StartAt::Offset(*offset)));
+        // A partition that stays with the same start would continue at its position.
+        self.handle.assign(BTreeMap::new());
         self.handle.assign(offsets.collect());
     }
 
     fn read(&mut self, fetched: &FetchedBatches) {
         let partition = fetched.partition.partition;
-        let records = fetched.batches.iter().flat_map(|batch| batch.records(MAX_INFLATED));
-        let records = records.flatten().flatten().filter(|record| record.offset >= fetched.from);
-        let read = records.filter_map(|record| {
-            Some(Read {
-                at: self.sim.now(),
-                consumer: self.id,
-                assignment: self.assignments - 1,
-                topic_id: fetched.topic_id,
-                partition,
-                offset: record.offset,
-                record: RecordId::parse(record.value.as_deref()?)?,
-            })
+        let read = records_of(fetched).into_iter().map(|(offset, record)| Read {
+            at: self.sim.now(),
+            consumer: self.id,
+            assignment: self.assignments - 1,
+            topic_id: fetched.topic_id,
+            partition,
+            offset,
+            record,
         });
         self.sim.history().read.extend(read);
         let (from, next) = (fetched.from, fetched.next_offset);
@@ -132,10 +130,19 @@ impl Consumer {
             error: error.to_string(),
             is_lost_position: matches!(
                 error,
-                PartitionError::TopicRecreated | PartitionError::OffsetOutOfRange(_)
+                PartitionError::TopicRecreated
+                    | PartitionError::OffsetOutOfRange { .. }
+                    | PartitionError::LogTruncated { .. }
             ),
         });
         self.seek_to_beginning();
         self.assign();
     }
+}
+
+/// The records of a poll, with their offsets.
+pub(crate) fn records_of(fetched: &FetchedBatches) -> Vec<(i64, RecordId)> {
+    let records = fetched.batches.iter().flat_map(|batch| batch.records(MAX_INFLATED)).flatten().flatten();
+    let records = records.filter(|record| (fetched.from..fetched.next_offset).contains(&record.offset));
+    records.filter_map(|record| Some((record.offset, RecordId::parse(record.value.as_deref()?)?))).collect()
 }

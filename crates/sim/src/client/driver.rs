@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use milena_core::client::ClientHandle;
 use milena_core::engine::Engine;
-use milena_core::time::Instant;
+use milena_core::time::{Instant, WallClock};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use super::wire::Wire;
-use crate::sim::Sim;
+use crate::sim::{Sim, client_clock_ms};
 
 /// The maximum number of turns at the same virtual time. More mean that the driver is in an endless loop.
 const TURNS_AT_ONCE: u32 = 10_000;
@@ -19,12 +19,16 @@ const TURNS_AT_ONCE: u32 = 10_000;
 const FOR_EVER: Duration = Duration::from_secs(3_600);
 
 /// The current time of all clients.
-pub(super) fn now(sim: &Sim) -> Instant {
+pub(crate) fn now(sim: &Sim) -> Instant {
     Instant::ORIGIN + sim.now()
 }
 
+pub(crate) fn wall_clock() -> WallClock {
+    WallClock::starting_at(client_clock_ms(Duration::ZERO))
+}
+
 /// Runs a client until it has closed. The application is a separate task, and uses only `handle` and its wakers.
-pub(super) async fn run_client(sim: Arc<Sim>, id: u32, mut engine: impl Engine, handle: ClientHandle) {
+pub(crate) async fn run_client(sim: Arc<Sim>, id: u32, mut engine: impl Engine, handle: ClientHandle) {
     let (mut wire, mut events) = Wire::new(Arc::clone(&sim), id);
     let mut turns = (Duration::ZERO, 0);
     loop {

@@ -1,400 +1,285 @@
-//! [`CommitManager`]: commits offsets, and fetches the committed offsets of assigned partitions.
-//!
-//! Kafka: `CommitRequestManager`.
+//! [`CommitManager`]: commits offsets. Kafka: `CommitRequestManager`.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::Duration,
 };
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
-        offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-    },
-};
+use milena_protocol::{ErrorCode, messages::OffsetCommitRequest};
 
 use super::{
-    CommitError, GroupConfig, GroupMetadata, OffsetToCommit,
-    group_channel::{CommitCall, CommittedCall, GroupChannel},
-    group_requests::{CommitOffsets, CommittedPosition, FetchOffsets, committed_positions},
+    CommitError, CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol, MembershipError,
+    group_channel::GroupChannel,
+    group_requests::is_temporary,
+    offset_calls::{CommitCall, OffsetsToCommit, to_commit},
+    offset_requests::{CommitOffsets, TopicIds, commit_errors},
+    retry_schedule::RetrySchedule,
 };
 use crate::{
     admin::AdminError,
-    client::{Completion, CoordinatorKey, CoordinatorType, RequestManager, Target, Turn, UnsentRequest},
+    client::{Completion, RequestManager, UnsentRequest},
     cluster::TopicPartition,
-    consumer::{ConsumerState, FetchPosition, LeaderRequestError, OffsetReset, PartitionError},
+    consumer::{ConsumerState, subscription_state::RETRY_MIN},
     network::RequestToken,
     time::Instant,
 };
 
-/// Pause before a partition gets a new reader after its reader was dropped. The error that ended the reader
-/// may occur again at once.
-const READ_AGAIN_PAUSE: Duration = Duration::from_secs(1);
+/// An asynchronous commit fails if this many calls wait.
+const CALLS_MAX: usize = 10_000;
 
-type ConsumerTurn<'a> = Turn<'a, ConsumerState>;
+/// Unchanged offsets are sent again at this interval. The offsets of a consumer that is not a member would expire otherwise.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the order of the
-/// calls.
+/// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the order of the calls.
 #[derive(Debug)]
 struct CommitInFlight {
     token: RequestToken,
     /// The member id and generation that the request has.
     member: GroupMetadata,
-    offsets: BTreeMap<TopicPartition, OffsetToCommit>,
+    offsets: OffsetsToCommit,
+    topic_ids: TopicIds,
     calls: Vec<CommitCall>,
-    /// Whether it commits the last offsets of partitions that are being released.
+    /// Whether it has offsets of auto-commit.
+    is_automatic: bool,
+    /// Whether it has the last offsets of revoked partitions.
     ends_release: bool,
+    /// Whether it was sent during a classic rebalance.
+    was_joining: bool,
 }
 
-/// The OffsetFetch in flight. There is only one at a time.
-#[derive(Debug)]
-struct CommittedLookup {
-    token: RequestToken,
-    member: GroupMetadata,
-    partitions: BTreeSet<TopicPartition>,
-}
-
-/// Commits offsets, for calls of the application and for auto-commit, and fetches the committed offsets of new
-/// partitions.
+/// Commits offsets, for calls of the application and for auto-commit.
 #[derive(Debug)]
 pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
-    coordinator: Target,
-    /// Calls that wait for the commit in flight.
+    /// Calls that wait for the commit in flight, or for the backoff.
     calls: VecDeque<CommitCall>,
-    commit: Option<CommitInFlight>,
-    lookup: Option<CommittedLookup>,
-    /// The application's own look-ups, each with a request of its own.
-    committed_calls: BTreeMap<RequestToken, CommittedCall>,
-    /// The last committed offsets. Auto-commit does not send them again.
-    committed: BTreeMap<TopicPartition, OffsetToCommit>,
-    /// Partitions that start at a position from auto.offset.reset or a seek, until that position is known.
-    awaiting_position: BTreeSet<TopicPartition>,
+    in_flight: Option<CommitInFlight>,
+    retry: RetrySchedule,
+    /// The error of the last commit. None after a success.
+    last_error: Option<CommitError>,
     auto_commit_at: Instant,
+    renew_at: Instant,
     is_closing: bool,
 }
 
 impl CommitManager {
-    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>) -> Self {
-        let id = config.group_id.as_str().into();
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
         Self {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
-            coordinator: Target::Coordinator(CoordinatorKey { coordinator_type: CoordinatorType::Group, id }),
             calls: VecDeque::new(),
-            commit: None,
-            lookup: None,
-            committed_calls: BTreeMap::new(),
-            committed: BTreeMap::new(),
-            awaiting_position: BTreeSet::new(),
-            auto_commit_at: Instant::ORIGIN,
+            in_flight: None,
+            retry: RetrySchedule::new(config, seed),
+            last_error: None,
+            auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
+            renew_at: Instant::ORIGIN,
             is_closing: false,
         }
     }
 
-    fn refusal(&self, code: ErrorCode) -> CommitError {
-        CommitError::Refused { group: self.config.group_id.clone(), code }
+    fn take_calls(&mut self, turn: &mut ConsumerTurn<'_>) {
+        let calls = std::mem::take(&mut self.channel.lock().calls.commits);
+        for call in calls {
+            if call.mode == CommitMode::Async && self.calls.len() >= CALLS_MAX {
+                call.slot.complete(Err(AdminError::QueueFull(CALLS_MAX)));
+            } else {
+                self.calls.push_back(call);
+            }
+        }
+        // Only a look-up needs this set, so it costs nothing while no partition waits for one.
+        let group = &mut turn.state.group;
+        let in_flight = self.in_flight.iter().map(|commit| &commit.offsets);
+        let pending = self.calls.iter().map(|call| &call.offsets).chain(in_flight);
+        let is_pending =
+            |partition: &&TopicPartition| pending.clone().any(|offsets| offsets.contains_key(partition));
+        group.committing = group.unpositioned.iter().filter(is_pending).cloned().collect();
     }
-}
 
-/// Start positions.
-impl CommitManager {
-    /// Reads partitions whose readers were dropped again, from their committed offsets.
-    fn take_dropped(&mut self, turn: &mut ConsumerTurn<'_>) {
-        for partition in self.channel.take_dropped() {
-            let dropped = BTreeSet::from([partition.clone()]);
-            turn.state.stop(&dropped);
-            self.channel.forget(&dropped);
-            turn.state.group.unpositioned.insert(partition, turn.now + READ_AGAIN_PAUSE);
+    /// Fails the calls whose deadline has passed.
+    fn time_out(&mut self, now: Instant) {
+        while let Some(call) = self.calls.pop_front_if(|call| now >= call.deadline) {
+            let cause = self.last_error.as_ref().map_or_else(
+                || "the coordinator has not answered earlier requests".to_owned(),
+                ToString::to_string,
+            );
+            call.fail(CommitError::TimedOut { waited: now - call.called_at, cause });
         }
     }
 
-    /// Fetches the committed offsets of all new partitions in one request. Returns when the next request is
-    /// due.
-    fn look_up_offsets(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
-        if self.lookup.is_some() {
-            return Instant::FAR_FUTURE;
+    /// Returns the handled offsets that are not committed yet, if auto-commit is due.
+    fn take_auto_commit(&mut self, turn: &ConsumerTurn<'_>) -> OffsetsToCommit {
+        let group = &turn.state.group;
+        if !self.config.auto_commit || turn.now < self.auto_commit_at && group.released.is_none() {
+            return OffsetsToCommit::new();
         }
-        // A seek in the application's callback has priority over the committed offset (field_38).
-        let subscription = &turn.state.subscription;
-        let sought = turn
-            .state
-            .group
-            .unpositioned
-            .extract_if(.., |partition, _| subscription.get(partition).is_some());
-        self.awaiting_position.extend(sought.map(|(partition, _)| partition));
-        let (now, group) = (turn.now, &turn.state.group);
-        let next_at = group.unpositioned.values().filter(|at| **at > now).min().copied();
-        let due = group.unpositioned.iter().filter(|(_, at)| **at <= now);
-        let partitions: BTreeSet<TopicPartition> = due.map(|(partition, _)| partition.clone()).collect();
-        if partitions.is_empty() {
-            return next_at.unwrap_or(Instant::FAR_FUTURE);
-        }
-        let member = group.member.clone();
-        let token = self.request_offsets(&partitions, Instant::FAR_FUTURE, turn);
-        self.lookup = Some(CommittedLookup { token, member, partitions });
-        Instant::FAR_FUTURE
+        self.auto_commit_at = if self.is_closing {
+            Instant::FAR_FUTURE
+        } else {
+            turn.now + self.config.auto_commit_interval.max(RETRY_MIN)
+        };
+        let mut handled = turn.state.buffer.handled();
+        handled.retain(|(partition, position, _)| group.committed.get(partition) != Some(&position.offset));
+        to_commit(handled)
     }
 
-    fn request_offsets(
-        &self,
-        partitions: &BTreeSet<TopicPartition>,
-        deadline: Instant,
-        turn: &mut ConsumerTurn<'_>,
-    ) -> RequestToken {
-        let mut topics: BTreeMap<Arc<str>, Vec<i32>> = BTreeMap::new();
-        for TopicPartition { topic, partition } in partitions {
-            topics.entry(Arc::clone(topic)).or_default().push(*partition);
-        }
-        let request = FetchOffsets { group_id: self.config.group_id.as_str().into(), topics };
-        let request = UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
-        turn.client.submit(self.coordinator.clone(), request, turn.now)
-    }
-
-    /// Sends the look-ups that the application has called for.
-    fn look_up_for_calls(&mut self, turn: &mut ConsumerTurn<'_>) {
-        for call in self.channel.take_committed_calls() {
-            let token = self.request_offsets(&call.partitions, call.deadline, turn);
-            self.committed_calls.insert(token, call);
-        }
-    }
-
-    /// Completes a look-up that the application has called for.
-    fn handle_committed(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        let answer = turn.client.decode::<OffsetFetchRequest>(&completion, turn.now);
-        let positions = answer.map(|response| {
-            let positions = committed_positions(response)?.into_iter();
-            let offset = |(partition, position): (_, CommittedPosition)| {
-                position.map(|position| Some((partition, position?.offset))).transpose()
+    /// Takes the waiting calls, and adds their offsets. Fails those with a partition that has had another owner since the call.
+    fn merge_calls(&mut self, offsets: &mut OffsetsToCommit, state: &ConsumerState) -> Vec<CommitCall> {
+        let mut calls = Vec::new();
+        for call in self.calls.drain(..) {
+            let is_foreign = |partition: &&TopicPartition| {
+                call.owned_since.is_some_and(|id| !state.buffer.is_owned_since(partition, id))
             };
-            positions.filter_map(offset).collect::<Result<BTreeMap<_, _>, ErrorCode>>()
-        });
-        let outcome = match positions {
-            Ok(Err(code)) if code.is_retriable() => return turn.client.retry(completion, code, turn.now),
-            Ok(Err(code)) => Err(CommitError::Unavailable { group: self.config.group_id.clone(), code }),
-            Ok(Ok(offsets)) => Ok(offsets),
-            Err(failure) => Err(failure.into()),
-        };
-        if let Some(call) = self.committed_calls.remove(&completion.token) {
-            call.slot.complete(Ok(outcome));
-        }
-    }
-
-    fn handle_offsets(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        let answer = turn.client.decode::<OffsetFetchRequest>(&completion, turn.now);
-        let positions = match answer.map(committed_positions) {
-            Ok(Ok(positions)) => positions,
-            Ok(Err(code)) if code.is_retriable() => return turn.client.retry(completion, code, turn.now),
-            Ok(Err(code)) => return self.fail_lookup(&PartitionError::Refused(code), turn),
-            Err(failure) => return self.fail_lookup(&PartitionError::Request(failure.into()), turn),
-        };
-        let unpassed =
-            positions.values().find_map(|position| position.err().filter(|code| code.is_retriable()));
-        if let Some(code) = unpassed {
-            return turn.client.retry(completion, code, turn.now);
-        }
-        let Some(lookup) = self.lookup.take() else { return };
-        // Another member may have owned the partition and committed since the request was sent (field_31).
-        if lookup.member != turn.state.group.member {
-            return;
-        }
-        for partition in lookup.partitions {
-            if turn.state.group.unpositioned.remove(&partition).is_none() {
+            let is_needed = |partition: &TopicPartition, offset| {
+                call.is_explicit
+                    || offsets.contains_key(partition)
+                    || state.group.committed.get(partition) != Some(&offset)
+            };
+            let needed: Vec<_> =
+                call.offsets.iter().filter(|(partition, (of, _))| is_needed(partition, of.offset)).collect();
+            if let Some(foreign) = needed.iter().map(|(partition, _)| *partition).find(is_foreign) {
+                call.fail(CommitError::NotOwned(foreign.clone()));
                 continue;
             }
-            match positions.get(&partition) {
-                Some(Ok(Some(position))) => {
-                    self.committed.insert(partition.clone(), (*position).into());
-                    turn.state.start(&partition, Some(*position));
-                    self.channel.start(&partition, *position);
-                }
-                Some(Ok(None)) if self.config.consumer.offset_reset != Some(OffsetReset::None) => {
-                    self.committed.remove(&partition);
-                    turn.state.start(&partition, None);
-                    self.awaiting_position.insert(partition);
-                }
-                Some(Ok(None)) => {
-                    let group = self.config.group_id.clone();
-                    self.fail(&partition, PartitionError::NotCommitted { group }, turn);
-                }
-                Some(Err(code)) => self.fail(&partition, PartitionError::Refused(*code), turn),
-                None => {
-                    let error = LeaderRequestError::Incomplete(partition.clone());
-                    self.fail(&partition, error.into(), turn);
-                }
-            }
+            offsets.extend(needed.into_iter().map(|(partition, offset)| (partition.clone(), offset.clone())));
+            calls.push(call);
         }
-        turn.poll_again = true;
-    }
-
-    /// Fails the partitions whose committed offsets cannot be fetched. Reading from auto.offset.reset instead
-    /// would lose or repeat records.
-    fn fail_lookup(&mut self, error: &PartitionError, turn: &mut ConsumerTurn<'_>) {
-        self.lookup = None;
-        for partition in std::mem::take(&mut turn.state.group.unpositioned).into_keys() {
-            self.fail(&partition, error.clone(), turn);
-        }
-    }
-
-    /// Returns an error to the application, because an assigned partition cannot be read.
-    fn fail(&self, partition: &TopicPartition, error: PartitionError, turn: &mut ConsumerTurn<'_>) {
-        turn.state.start(partition, Some(FetchPosition::new(0)));
-        turn.state.fail(partition, error);
-        self.channel.offer(partition);
-    }
-
-    /// Stores the start positions from auto.offset.reset or a seek, so that they are committed. Otherwise a new group that starts
-    /// at the end would miss records that arrive while no member runs.
-    fn take_positions(&mut self, turn: &ConsumerTurn<'_>) {
-        self.awaiting_position.retain(|partition| {
-            let Some(known) = turn.state.subscription.get(partition) else { return false };
-            let Some(offset) = turn.state.buffer.position(partition) else { return true };
-            let offset_epoch = known.position.offset_epoch.filter(|_| known.position.offset == offset);
-            self.channel.start(partition, FetchPosition { offset, offset_epoch });
-            false
-        });
-    }
-}
-
-/// Commits.
-impl CommitManager {
-    /// Returns the handled offsets that are not committed yet, of the given partitions or of all.
-    fn uncommitted(&self, of: Option<&BTreeSet<TopicPartition>>) -> BTreeMap<TopicPartition, OffsetToCommit> {
-        let handled = self.channel.handled().into_iter();
-        let handled = handled.filter(|(partition, _)| of.is_none_or(|of| of.contains(partition)));
-        let handled = handled.map(|(partition, position)| (partition, OffsetToCommit::from(position)));
-        handled
-            .filter(|(partition, to_commit)| {
-                self.committed.get(partition).is_none_or(|committed| committed.offset != to_commit.offset)
-            })
-            .collect()
-    }
-
-    /// Returns the offsets that auto-commit must send now.
-    fn take_auto_commit(&mut self, turn: &ConsumerTurn<'_>) -> BTreeMap<TopicPartition, OffsetToCommit> {
-        if !self.config.auto_commit {
-            return BTreeMap::new();
-        }
-        if turn.now >= self.auto_commit_at || self.is_closing {
-            self.auto_commit_at = turn.now + self.config.auto_commit_interval;
-            return self.uncommitted(None);
-        }
-        let released = turn.state.group.released.as_ref().filter(|released| !released.is_committed);
-        released.map_or_else(BTreeMap::new, |released| self.uncommitted(Some(&released.partitions)))
+        calls
     }
 
     /// Sends the offsets of all waiting calls and of auto-commit in one request.
     fn commit(&mut self, turn: &mut ConsumerTurn<'_>) {
-        if self.commit.is_some() {
-            return;
+        if turn.now >= self.renew_at {
+            turn.state.group.committed.clear();
+            self.renew_at = turn.now + RENEWAL_INTERVAL;
         }
-        let mut offsets = self.take_auto_commit(turn);
-        let mut calls: Vec<CommitCall> = self.calls.drain(..).collect();
-        // A partition may have moved to another member since the call.
-        calls.retain(|call| {
-            let Some(foreign) = self.channel.first_foreign(call.offsets.keys()) else { return true };
-            call.slot.complete(Ok(Err(CommitError::NotOwned(foreign.clone()))));
-            false
+        // The last auto-commit must follow the calls, because it may have newer offsets.
+        let is_last = self.calls.is_empty() || !self.is_closing;
+        let mut offsets = if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
+        let is_automatic = !offsets.is_empty();
+        // A call from before these positions must not be sent after them.
+        self.take_calls(turn);
+        let calls = self.merge_calls(&mut offsets, turn.state);
+        // An offset in a deleted topic would skip records of a new one with its name.
+        let cluster = turn.client.metadata.cluster();
+        offsets.retain(|partition, (_, id)| {
+            id.is_zero() || cluster.topic_id(&partition.topic).is_none_or(|current| current == *id)
         });
-        for call in &calls {
-            offsets
-                .extend(call.offsets.iter().map(|(partition, offset)| (partition.clone(), offset.clone())));
-        }
-        offsets.retain(|partition, offset| self.committed.get(partition) != Some(&*offset));
+        let group = &mut turn.state.group;
         if offsets.is_empty() {
             calls.iter().for_each(|call| call.slot.complete(Ok(Ok(()))));
-            return end_release(turn);
+            turn.poll_again |= group.released.take().is_some() || !calls.is_empty();
+            return;
         }
-        let request_timeout = self.config.consumer.client.request_timeout;
-        let deadline = calls.iter().map(|call| call.deadline).fold(turn.now + request_timeout, Instant::max);
-        let member = turn.state.group.member.clone();
-        let request = CommitOffsets(request_for(&offsets, &member));
-        let request = UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
-        let token = turn.client.submit(self.coordinator.clone(), request, turn.now);
-        let ends_release = turn.state.group.released.is_some();
-        self.commit = Some(CommitInFlight { token, member, offsets, calls, ends_release });
+        // Without an answer, the coordinator may have the old offset or the new one.
+        for partition in offsets.keys() {
+            group.committed.remove(partition);
+        }
+        let topic_ids = TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
+        let request = CommitOffsets::new(&offsets, &topic_ids, &group.member, self.config.protocol);
+        let timeout_at = turn.now + self.config.consumer.client.request_timeout;
+        let deadline = calls.iter().map(|call| call.deadline).fold(timeout_at, Instant::min);
+        let token =
+            turn.client.submit(self.config.coordinator(), UnsentRequest::new(request, deadline), turn.now);
+        let (member, ends_release, was_joining) =
+            (group.member.clone(), group.released.is_some(), group.is_joining);
+        self.in_flight = Some(CommitInFlight {
+            token,
+            member,
+            offsets,
+            topic_ids,
+            calls,
+            is_automatic,
+            ends_release,
+            was_joining,
+        });
     }
 
-    fn handle_commit(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        let answer = turn.client.decode::<OffsetCommitRequest>(&completion, turn.now);
-        let codes = answer.map(codes_of);
-        let refusal = codes.as_ref().ok().and_then(|codes| codes.values().copied().find(is_of_group));
-        if let Some(code) = refusal.filter(|code| code.is_retriable()) {
-            return turn.client.retry(completion, code, turn.now);
-        }
-        let Some(commit) = self.commit.take() else { return };
-        let CommitInFlight { member, offsets, calls, ends_release, .. } = commit;
-        if self.is_closing {
-            // The partitions are released after this commit, so a failure is not retried.
-            self.committed.extend(offsets.clone());
-        }
-        match (codes, refusal) {
-            (Err(failure), _) => {
-                tracing::warn!(group = self.config.group_id, %failure, "offsets were not committed");
-                fail_all(&calls, &failure.into());
-            }
-            (Ok(_), Some(code)) => {
-                tracing::warn!(group = self.config.group_id, %code, "offsets were not committed");
-                if member == turn.state.group.member {
-                    turn.state.group.commit_refusal = Some(code);
-                    turn.poll_again = true;
-                }
-                fail_all(&calls, &self.refusal(code));
-            }
-            (Ok(codes), None) => {
-                let refused =
-                    |partition: &TopicPartition| codes.get(partition).copied().filter(|code| !code.is_ok());
-                for call in &calls {
-                    let error = call.offsets.keys().find_map(|partition| {
-                        let code = refused(partition)?;
-                        Some(CommitError::Partition { partition: partition.clone(), code })
-                    });
-                    call.slot.complete(Ok(error.map_or(Ok(()), Err)));
-                }
-                self.committed
-                    .extend(offsets.into_iter().filter(|(partition, _)| refused(partition).is_none()));
-            }
-        }
-        // The next heartbeat brings the new epoch. Then the commit is sent again.
-        if ends_release && refusal != Some(ErrorCode::STALE_MEMBER_EPOCH) {
-            end_release(turn);
-        }
-    }
-
-    /// Fails the calls whose deadline has passed. Returns the next deadline.
-    fn time_out(&mut self, now: Instant) -> Instant {
-        let mut next_at = Instant::FAR_FUTURE;
-        let mut is_waiting = |call: &CommitCall| {
-            if now >= call.deadline {
-                call.slot.complete(Ok(Err(CommitError::TimedOut(now - call.called_at))));
-                return false;
-            }
-            next_at = next_at.min(call.deadline);
-            true
+    /// Handles an answer that has no error of the whole group.
+    fn complete(
+        &mut self,
+        commit: CommitInFlight,
+        errors: &BTreeMap<TopicPartition, ErrorCode>,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
+        let error_in = |offsets: &OffsetsToCommit| {
+            let (partition, code) = errors.iter().find(|(partition, _)| offsets.contains_key(partition))?;
+            Some(CommitError::Partition { partition: partition.clone(), code: *code })
         };
-        self.calls.retain(&mut is_waiting);
-        if let Some(commit) = &mut self.commit {
-            commit.calls.retain(&mut is_waiting);
+        for call in &commit.calls {
+            call.slot.complete(Ok(error_in(&call.offsets).map_or(Ok(()), Err)));
         }
-        next_at
+        self.note_outcome(error_in(&commit.offsets), &commit);
+        self.retry.reset();
+        let group = &mut turn.state.group;
+        let accepted = commit.offsets.into_iter().filter(|(partition, _)| !errors.contains_key(partition));
+        group.committed.extend(accepted.map(|(partition, (of, _))| (partition, of.offset)));
+        group.released.take_if(|_| commit.ends_release);
     }
-}
 
-/// Lets the membership continue: the last offsets of released partitions are committed, or cannot be
-/// committed.
-fn end_release(turn: &mut ConsumerTurn<'_>) {
-    if let Some(released) = turn.state.group.released.as_mut().filter(|released| !released.is_committed) {
-        released.is_committed = true;
-        turn.poll_again = true;
+    /// Logs the first of consecutive errors. If auto-commit cannot recover from it, the next poll returns it.
+    fn note_outcome(&mut self, error: Option<CommitError>, commit: &CommitInFlight) {
+        let is_new = |error: &&CommitError| {
+            self.last_error.as_ref().is_none_or(|last| last.is_permanent() != error.is_permanent())
+        };
+        if let Some(error) = error.as_ref().filter(is_new) {
+            tracing::warn!(group = self.config.group_id, %error, "a commit has failed");
+            if commit.calls.is_empty() && error.is_permanent() {
+                self.channel.fail(MembershipError::AutoCommit(error.clone()));
+            }
+        }
+        self.last_error = error;
     }
-}
 
-fn fail_all(calls: &[CommitCall], error: &CommitError) {
-    calls.iter().for_each(|call| call.slot.complete(Ok(Err(error.clone()))));
+    fn handle_refusal(&mut self, commit: CommitInFlight, mut code: ErrorCode, turn: &mut ConsumerTurn<'_>) {
+        turn.client.note_coordinator_error(&self.config.coordinator(), code);
+        let group = &mut turn.state.group;
+        let is_current = commit.member == group.member;
+        let is_member = group.member.has_generation() && commit.member.member_id == group.member.member_id;
+        // A rebalance ends the generation at the coordinator before the member has the next one. That costs no partitions.
+        let is_overtaken = is_member && (commit.was_joining || group.is_joining || !is_current);
+        match code {
+            ErrorCode::ILLEGAL_GENERATION | ErrorCode::REBALANCE_IN_PROGRESS if is_overtaken => {
+                code = ErrorCode::REBALANCE_IN_PROGRESS;
+            }
+            _ if is_current && !code.is_retriable() && code != ErrorCode::GROUP_AUTHORIZATION_FAILED => {
+                group.commit_refusal = Some(code);
+            }
+            _ => {}
+        }
+        let gets_new_epoch =
+            code == ErrorCode::STALE_MEMBER_EPOCH && self.config.protocol == GroupProtocol::Consumer;
+        let is_retriable =
+            code.is_retriable() || gets_new_epoch && is_member && (group.is_revoking || self.is_closing);
+        self.fail(
+            commit,
+            &CommitError::Refused { group: self.config.group_id.clone(), code },
+            is_retriable,
+            turn,
+        );
+    }
+
+    fn fail(
+        &mut self,
+        mut commit: CommitInFlight,
+        error: &CommitError,
+        is_retriable: bool,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
+        self.note_outcome(Some(error.clone()), &commit);
+        let failed = commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
+        failed.for_each(|call| call.fail(error.clone()));
+        commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
+        if is_retriable {
+            self.retry.back_off(turn.now);
+            if commit.is_automatic {
+                self.auto_commit_at = turn.now;
+            }
+        } else {
+            turn.state.group.released.take_if(|_| commit.ends_release);
+        }
+    }
 }
 
 /// Whether the error concerns the whole commit, although brokers report it for each partition.
@@ -407,6 +292,8 @@ fn is_of_group(code: &ErrorCode) -> bool {
         ErrorCode::ILLEGAL_GENERATION,
         ErrorCode::UNKNOWN_MEMBER_ID,
         ErrorCode::STALE_MEMBER_EPOCH,
+        ErrorCode::FENCED_MEMBER_EPOCH,
+        ErrorCode::GROUP_ID_NOT_FOUND,
         ErrorCode::REBALANCE_IN_PROGRESS,
         ErrorCode::FENCED_INSTANCE_ID,
         ErrorCode::GROUP_AUTHORIZATION_FAILED,
@@ -415,82 +302,44 @@ fn is_of_group(code: &ErrorCode) -> bool {
     .contains(code)
 }
 
-fn request_for(
-    offsets: &BTreeMap<TopicPartition, OffsetToCommit>,
-    member: &GroupMetadata,
-) -> OffsetCommitRequest {
-    let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-    for (TopicPartition { topic, partition }, to_commit) in offsets {
-        let partition = OffsetCommitRequestPartition {
-            partition_index: *partition,
-            committed_offset: to_commit.offset,
-            committed_leader_epoch: to_commit.leader_epoch.unwrap_or(-1),
-            committed_metadata: Some(to_commit.metadata.clone()),
-        };
-        match topics.last_mut().filter(|last| *last.name == **topic) {
-            Some(last) => last.partitions.push(partition),
-            None => topics.push(OffsetCommitRequestTopic {
-                name: topic.to_string(),
-                partitions: vec![partition],
-                ..Default::default()
-            }),
-        }
-    }
-    OffsetCommitRequest {
-        group_id: member.group_id.to_string(),
-        generation_id_or_member_epoch: member.generation,
-        member_id: member.member_id.clone(),
-        group_instance_id: member.instance_id.clone(),
-        topics,
-        ..Default::default()
-    }
-}
-
-fn codes_of(response: OffsetCommitResponse) -> BTreeMap<TopicPartition, ErrorCode> {
-    let mut codes = BTreeMap::new();
-    for topic in response.topics {
-        let name: Arc<str> = topic.name.into();
-        let of_topic = topic.partitions.into_iter();
-        codes.extend(
-            of_topic.map(|of| (TopicPartition::new(Arc::clone(&name), of.partition_index), of.error_code)),
-        );
-    }
-    codes
-}
-
 impl RequestManager<ConsumerState> for CommitManager {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
-        self.calls.extend(self.channel.take_commits());
-        self.take_dropped(turn);
-        self.look_up_for_calls(turn);
-        let look_up_at = self.look_up_offsets(turn);
-        self.take_positions(turn);
-        self.commit(turn);
-        let auto_commit_at =
-            if self.config.auto_commit && self.commit.is_none() && self.channel.has_positions() {
-                self.auto_commit_at
-            } else {
-                Instant::FAR_FUTURE
-            };
-        auto_commit_at.min(look_up_at).min(self.time_out(turn.now))
+        self.time_out(turn.now);
+        self.take_calls(turn);
+        let send_at = self.retry.next_at.max(turn.state.group.epoch_known_at);
+        // The membership must see a refusal before the next commit is built.
+        if turn.state.group.commit_refusal.is_some() {
+            turn.poll_again = true;
+        } else if self.in_flight.is_none() && turn.now >= send_at {
+            self.commit(turn);
+        }
+        let commit_at = match self.in_flight {
+            Some(_) => Instant::FAR_FUTURE,
+            None if turn.now < send_at => send_at,
+            None => self.auto_commit_at,
+        };
+        self.calls.front().map_or(commit_at, |call| call.deadline.min(commit_at))
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        if self.lookup.as_ref().is_some_and(|lookup| lookup.token == completion.token) {
-            self.handle_offsets(completion, turn);
-        } else if self.commit.as_ref().is_some_and(|commit| commit.token == completion.token) {
-            self.handle_commit(completion, turn);
-        } else if self.committed_calls.contains_key(&completion.token) {
-            self.handle_committed(completion, turn);
+        let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else { return };
+        let errors = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
+            Ok(response) => commit_errors(response, &commit.topic_ids),
+            Err(failure) => return self.fail(commit, &failure.clone().into(), is_temporary(&failure), turn),
+        };
+        match errors.values().copied().find(is_of_group) {
+            Some(code) => self.handle_refusal(commit, code, turn),
+            None => self.complete(commit, &errors, turn),
         }
     }
 
-    /// Commits the handled offsets.
+    /// Waits for the application's commits, and then commits the handled offsets.
     fn close(&mut self, turn: &mut ConsumerTurn<'_>) -> bool {
-        self.is_closing = true;
-        self.calls.extend(self.channel.take_commits());
-        self.commit(turn);
-        self.commit.is_none()
+        if !std::mem::replace(&mut self.is_closing, true) && self.config.auto_commit {
+            self.auto_commit_at = turn.now;
+        }
+        self.take_calls(turn);
+        self.in_flight.is_none() && self.calls.is_empty() && self.auto_commit_at == Instant::FAR_FUTURE
     }
 }
 
@@ -498,9 +347,9 @@ impl Drop for CommitManager {
     /// Fails all waiting calls, and refuses new ones. If [`GroupHandle::close`](super::GroupHandle::close) was not called, the
     /// driver has panicked.
     fn drop(&mut self) {
-        let refusal = self.channel.end(AdminError::DriverLost);
-        let in_flight = self.commit.take().into_iter().flat_map(|commit| commit.calls);
-        self.calls.drain(..).chain(in_flight).for_each(|call| call.slot.complete(Err(refusal.clone())));
-        self.committed_calls.values().for_each(|call| call.slot.complete(Err(refusal.clone())));
+        let refusal = self.channel.refuse(AdminError::DriverLost);
+        let unseen = std::mem::take(&mut self.channel.lock().calls.commits);
+        let in_flight = self.in_flight.iter().flat_map(|commit| &commit.calls);
+        in_flight.chain(&self.calls).chain(&unseen).for_each(|call| call.slot.complete(Err(refusal.clone())));
     }
 }

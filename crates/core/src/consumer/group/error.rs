@@ -1,22 +1,36 @@
 //! Errors of group members.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use milena_protocol::{ApiKey, ErrorCode};
 
+use super::group_requests::is_temporary;
 use crate::{cluster::TopicPartition, network::RequestFailure};
 
-/// Why the consumer cannot be a member of its group.
+/// An error that a member has had in the background.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum MembershipError {
     /// The coordinator refuses the member.
-    #[error("group `{group}` refuses this member: {code}: {}{}", .code.message(), advice(*.code))]
+    #[error("group `{group}` refuses this member: {code}: {}{}", .message.as_deref().unwrap_or(.code.message()), advice(*.code))]
     Refused {
         /// The group.
         group: String,
         /// Why.
         code: ErrorCode,
+        /// The coordinator's explanation.
+        message: Option<String>,
     },
+    /// A subscribed topic cannot be read. The member continues with the others, and asks for this one again.
+    #[error("cannot subscribe to topic `{topic}`: {code}: {}", .code.message())]
+    Topic {
+        /// The topic.
+        topic: Arc<str>,
+        /// Why.
+        code: ErrorCode,
+    },
+    /// Auto-commit fails, and a retry alone does not help.
+    #[error("auto-commit has failed: {0}")]
+    AutoCommit(CommitError),
     /// A request to the coordinator failed, and a retry would not help.
     #[error("cannot join group `{group}`: {source}{}", protocol_advice(.source))]
     Request {
@@ -38,7 +52,7 @@ impl MembershipError {
 fn protocol_advice(source: &RequestFailure) -> &'static str {
     match source {
         RequestFailure::UnsupportedVersion { api: ApiKey::ConsumerGroupHeartbeat, .. } => {
-            "; set `group.protocol=classic`, or use brokers of Kafka 4.0 or later"
+            advice(ErrorCode::UNSUPPORTED_VERSION)
         }
         _ => "",
     }
@@ -46,7 +60,12 @@ fn protocol_advice(source: &RequestFailure) -> &'static str {
 
 fn advice(code: ErrorCode) -> &'static str {
     match code {
-        ErrorCode::FENCED_INSTANCE_ID => "; give each member a `group.instance.id` of its own",
+        ErrorCode::UNSUPPORTED_VERSION => {
+            "; set `group.protocol=classic`, or use brokers of Kafka 4.0 or later"
+        }
+        ErrorCode::FENCED_INSTANCE_ID | ErrorCode::UNRELEASED_INSTANCE_ID => {
+            "; give each member a `group.instance.id` of its own"
+        }
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
             "; all members need a strategy of `partition.assignment.strategy` in common"
         }
@@ -82,8 +101,10 @@ pub enum CommitError {
         code: ErrorCode,
     },
     /// The coordinator does not return the committed offsets.
-    #[error("committed offsets of group `{group}` unavailable: {code}: {}", .code.message())]
+    #[error("committed offsets of group `{group}` unavailable{}: {code}: {}", for_partition(.partition.as_ref()), .code.message())]
     Unavailable {
+        /// The partition, unless the error concerns the whole group.
+        partition: Option<TopicPartition>,
         /// The group.
         group: String,
         /// Why.
@@ -92,7 +113,28 @@ pub enum CommitError {
     /// There was no answer from the coordinator.
     #[error(transparent)]
     Request(#[from] RequestFailure),
-    /// Earlier commits took until the deadline.
-    #[error("the offsets were not committed within {} ms: earlier commits have no answer yet", .0.as_millis())]
-    TimedOut(Duration),
+    /// The commit has not succeeded within default.api.timeout.ms.
+    #[error("the commit has timed out after {} ms: {cause}", .waited.as_millis())]
+    TimedOut {
+        /// The time since the call.
+        waited: Duration,
+        /// The last error.
+        cause: String,
+    },
+}
+
+impl CommitError {
+    /// Whether neither a retry nor a rebalance helps.
+    pub(super) fn is_permanent(&self) -> bool {
+        match self {
+            Self::Refused { code, .. } => *code == ErrorCode::GROUP_AUTHORIZATION_FAILED,
+            Self::Partition { code, .. } => !code.is_retriable(),
+            Self::Request(failure) => !is_temporary(failure),
+            _ => false,
+        }
+    }
+}
+
+fn for_partition(partition: Option<&TopicPartition>) -> String {
+    partition.map(|partition| format!(" for {partition}")).unwrap_or_default()
 }

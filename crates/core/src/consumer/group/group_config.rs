@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Assignor;
 use crate::{
+    client::{CoordinatorKey, CoordinatorType, Target},
     config::{
         ConfigError,
         setting::settings,
@@ -49,6 +50,9 @@ settings! {
     "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis;
     /// Whether the consumer commits handled offsets automatically.
     "enable.auto.commit" auto_commit: bool = true, boolean;
+    /// Whether a poll marks the records of the previous one as handled. If not, auto-commit writes only stored offsets. The name
+    /// is librdkafka's.
+    "enable.auto.offset.store" auto_offset_store: bool = true, boolean;
     /// The time between two automatic commits.
     "auto.commit.interval.ms" auto_commit_interval: Duration = Duration::from_secs(5), millis;
     /// Whether a pattern excludes Kafka's internal topics.
@@ -86,6 +90,20 @@ fn assignors(key: &str, value: &str) -> Result<Vec<Assignor>, ConfigError> {
 }
 
 impl GroupConfig {
+    pub(super) fn coordinator(&self) -> Target {
+        Target::Coordinator(CoordinatorKey {
+            coordinator_type: CoordinatorType::Group,
+            id: self.group_id.as_str().into(),
+        })
+    }
+
+    /// Whether a setting that only the classic protocol uses differs from its default.
+    fn has_classic_settings(&self) -> bool {
+        let Self { assignors, session_timeout, heartbeat_interval, .. } = Self::default();
+        (&self.assignors, self.session_timeout, self.heartbeat_interval)
+            != (&assignors, session_timeout, heartbeat_interval)
+    }
+
     /// client.rack, if the consumer has one.
     pub(super) fn rack(&self) -> Option<String> {
         Some(self.consumer.rack.clone()).filter(|rack| !rack.is_empty())
@@ -104,6 +122,11 @@ impl GroupConfig {
     pub fn validate(&self) -> Result<(), ConfigError> {
         let conflict = if self.group_id.trim().is_empty() {
             "`group.id` is empty: set it to the name of the group"
+        } else if self.max_poll_interval.is_zero() || self.heartbeat_interval.is_zero() {
+            "`max.poll.interval.ms` and `heartbeat.interval.ms` must be at least 1"
+        } else if self.protocol == GroupProtocol::Consumer && self.has_classic_settings() {
+            "`partition.assignment.strategy`, `session.timeout.ms` and `heartbeat.interval.ms` need \
+             `group.protocol=classic`: with `consumer` the broker decides them"
         } else if self.heartbeat_interval >= self.session_timeout {
             "`heartbeat.interval.ms` must be less than `session.timeout.ms`; use a third of it or less"
         } else if self.protocol == GroupProtocol::Classic && self.remote_assignor.is_some() {
@@ -142,6 +165,15 @@ mod tests {
         };
         assert_eq!(set(&[("group.id", "g"), ("client.id", "of every client")]), None);
         assert!(set(&[("group.id", " ")]).is_some_and(|error| error.contains("`group.id`")));
+        for (protocol, key, value) in [
+            ("consumer", "session.timeout.ms", "9000"),
+            ("consumer", "heartbeat.interval.ms", "900"),
+            ("consumer", "partition.assignment.strategy", "range"),
+            ("classic", "group.remote.assignor", "range"),
+        ] {
+            let error = set(&[("group.id", "g"), ("group.protocol", protocol), (key, value)]);
+            assert!(error.is_some_and(|error| error.contains(key)), "{key}");
+        }
         let error = set(&[("group.id", "g"), ("heartbeat.interval.ms", "45000")]);
         assert!(error.is_some_and(|error| error.contains("`session.timeout.ms`")));
     }

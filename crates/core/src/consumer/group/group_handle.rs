@@ -7,187 +7,353 @@ use std::{
 };
 
 use super::{
-    ClassicMembership, CommitError, CommitManager, CommitScope, ConsumerMembership, GroupConfig, GroupEvent,
-    GroupMetadata, GroupProtocol, MemberState, MembershipError, RebalanceEvent, TopicSelection,
-    group_channel::{CommittedCall, GroupChannel},
+    CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata,
+    GroupProtocol, MemberState, MembershipError, OffsetsByPartition, RebalanceEvent, TopicSelection,
+    classic_membership::ClassicMembership,
+    commit_manager::CommitManager,
+    consumer_membership::ConsumerMembership,
+    group_channel::{ChannelState, GroupChannel},
+    offset_calls::{CommitCall, CommittedCall, OffsetsToCommit, to_commit},
+    offset_fetch_manager::OffsetFetchManager,
+    partition_readers::{PartitionReaders, ReaderRight},
 };
 use crate::{
-    admin::{AdminError, Pending, Slot},
-    client::ClientHandle,
+    admin::{AdminError, OffsetAndMetadata, Pending, Slot},
     cluster::TopicPartition,
-    consumer::{ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, StartAt},
-    time::Instant,
+    consumer::{ConsumerEngine, ConsumerHandle, FetchOutcome, OffsetReset, StartAt},
+    signal::Signal,
+    time::{Instant, WallClock},
 };
 
-/// The future result of a commit.
+/// The future result of a commit. Dropping it does not cancel the commit.
 pub type PendingCommit = Pending<Result<(), CommitError>>;
 
 /// The future result of a look-up of committed offsets. It lacks partitions for which the group has committed none.
-pub type PendingCommitted = Pending<Result<BTreeMap<TopicPartition, i64>, CommitError>>;
+pub type PendingCommitted = Pending<Result<OffsetsByPartition, CommitError>>;
 
 /// The application's side of a member of a consumer group; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct GroupHandle {
     consumer: ConsumerHandle,
     channel: Arc<GroupChannel>,
-    auto_commit: bool,
+    config: Arc<GroupConfig>,
 }
 
 impl ConsumerEngine {
     /// Creates the engine of a group member, and the application's handle. `seed` initializes the random numbers.
-    pub fn new_member(config: &GroupConfig, seed: u64, now: Instant) -> (Self, GroupHandle) {
+    pub fn new_member(
+        config: &GroupConfig,
+        clock: WallClock,
+        seed: u64,
+        now: Instant,
+    ) -> (Self, GroupHandle) {
         let mut config = config.clone();
         config.consumer.offset_reset.get_or_insert(OffsetReset::Latest);
+        let config = Arc::new(config);
         let member = GroupMetadata {
             group_id: config.group_id.as_str().into(),
             instance_id: config.group_instance_id.clone(),
             ..Default::default()
         };
-        let state = MemberState { member, ..Default::default() };
-        let (engine, consumer) = Self::with_state(&config.consumer, state, seed, now);
-        let channel = Arc::new(GroupChannel::new(&consumer.buffer));
-        let config = Arc::new(config);
-        let engine = engine.with(CommitManager::new(&config, &channel));
-        let engine = match config.protocol {
-            GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel, seed ^ 7)),
-            GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed ^ 7)),
-        };
-        (engine, GroupHandle { consumer, channel, auto_commit: config.auto_commit })
+        let state = MemberState { member: member.clone(), ..Default::default() };
+        Self::with_group(&config.consumer, state, clock, seed, now, |engine, consumer| {
+            if !config.auto_offset_store {
+                consumer.buffer.require_store();
+            }
+            let channel = Arc::new(GroupChannel::new(&consumer.buffer, member));
+            let engine = engine
+                .with(CommitManager::new(&config, &channel, seed ^ 8))
+                .with(OffsetFetchManager::new(&config, &channel, seed ^ 9));
+            let engine = match config.protocol {
+                GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel, seed ^ 7)),
+                GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed ^ 7)),
+            };
+            (engine, GroupHandle { consumer, channel, config: Arc::clone(&config) })
+        })
     }
 }
 
+/// The subscription and the membership.
 impl GroupHandle {
     /// The handle that all consumers have.
     pub fn consumer(&self) -> &ConsumerHandle {
         &self.consumer
     }
 
-    fn client(&self) -> &ClientHandle {
-        self.consumer.client()
+    /// The member's settings.
+    pub fn config(&self) -> &GroupConfig {
+        &self.config
+    }
+
+    fn driver(&self) -> &Signal {
+        self.consumer.client().signal()
     }
 
     /// Sets the topics to read, together with the other members of the group. The next poll joins the group. None leaves it.
     pub fn select(&self, selection: Option<TopicSelection>) {
-        self.channel.select(selection);
-        self.client().signal().notify();
+        let mut state = self.channel.lock();
+        state.subscription.is_new |= selection.is_some() || state.subscription.selection.is_some();
+        state.subscription.selection = selection;
+        state.polls.has_begun = false;
+        drop(state);
+        self.channel.hide_unsubscribed();
+        self.driver().notify();
     }
 
-    /// Replaces the assigned partitions. They are not shared with other members. Only allowed while no topics are selected.
+    /// Replaces the partitions of a consumer that is not a member. With auto-commit, the old positions are committed first.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>, now: Instant) {
-        self.channel.assign(&starts, self.auto_commit, now);
+        self.consumer.buffer.mark_handled(None);
+        if self.config.auto_commit {
+            let handled = |_: &ChannelState| Ok(to_commit(self.consumer.buffer.handled()));
+            drop(self.queue_commit(handled, false, CommitMode::Sync, now));
+        }
         self.consumer.assign(starts);
     }
 
-    /// Begins a poll. The records of the previous poll then count as handled.
-    pub fn begin_poll(&self) {
-        if self.channel.begin_poll() {
-            self.client().signal().notify();
-        }
+    /// Whether the consumer is, or tries to become, a member. It is still one while it releases its partitions.
+    pub fn is_member(&self) -> bool {
+        self.channel.lock().is_member
     }
 
-    /// Ends a poll. The application must poll again within max.poll.interval.ms.
-    pub fn end_poll(&self, now: Instant) {
-        self.channel.end_poll(now);
-    }
-
-    /// Returns the next event, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll). None when the client
-    /// has ended.
-    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Option<GroupEvent>> {
-        self.channel.poll_event(self.client().signal(), cx)
-    }
-
-    /// Returns the next rebalance event while the member leaves the group. None when it has left.
-    pub fn poll_rebalance(&self, cx: &mut Context<'_>) -> Poll<Option<RebalanceEvent>> {
-        self.channel.poll_rebalance(cx)
-    }
-
-    /// Notes that the application has completed an event.
-    pub fn complete_rebalance_event(&self, event: &RebalanceEvent) {
-        self.channel.complete_event(event);
-        self.client().signal().notify();
-    }
-
-    /// Gives each partition its own reader. From now on call [`poll_partition`](Self::poll_partition) instead of
-    /// [`poll_event`](Self::poll_event).
-    pub fn split(&self) {
-        self.channel.split();
-        self.client().signal().notify();
-    }
-
-    /// Returns the next partition that needs a reader, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll).
-    /// None when the client has ended.
-    pub fn poll_partition(
-        &self,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<TopicPartition, MembershipError>>> {
-        self.channel.poll_partition(cx)
-    }
-
-    /// Begins a poll of a partition's reader. The records of its previous poll then count as handled.
-    pub fn begin_reading(&self, partition: &TopicPartition) {
-        self.channel.begin_reading(partition);
-    }
-
-    /// Returns the next batches for a partition's reader, between [`begin_reading`](Self::begin_reading) and
-    /// [`end_poll`](Self::end_poll). None when the partition was revoked.
-    pub fn poll_fetched(
-        &self,
-        partition: &TopicPartition,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<FetchOutcome>> {
-        self.channel.poll_fetched(partition, self.client().signal(), cx)
-    }
-
-    /// Ends the reader of a partition. If the partition is still assigned, it needs another reader.
-    pub fn end_reading(&self, partition: &TopicPartition) {
-        self.channel.end_reading(partition);
-        self.client().signal().notify();
-    }
-
-    /// Continues reading a partition at `start`. False when the partition does not belong to this member.
-    pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
-        let is_owned = self.consumer.seek(partition, start);
-        if is_owned && let StartAt::Offset(offset) = start {
-            self.channel.seek(partition, offset);
-        }
-        is_owned
-    }
-
-    /// Commits offsets. Commits take effect in the order of the calls.
-    pub fn commit(&self, what: CommitScope, now: Instant, deadline: Instant) -> PendingCommit {
-        let (slot, pending) = Slot::new();
-        self.channel.commit(what, now, deadline, slot);
-        self.client().signal().notify();
-        pending
-    }
-
-    /// Asks the coordinator for the committed offsets of these partitions.
-    pub fn committed(&self, partitions: BTreeSet<TopicPartition>, deadline: Instant) -> PendingCommitted {
-        let (slot, pending) = Slot::new();
-        self.channel.look_up_committed(CommittedCall { partitions, deadline, slot });
-        self.client().signal().notify();
-        pending
-    }
-
-    /// Marks all records before this offset as handled. From the first call on, auto-commit commits only such
-    /// offsets.
-    pub fn store(&self, partition: &TopicPartition, offset: i64, leader_epoch: Option<i32>) {
-        self.channel.store(partition, FetchPosition { offset, offset_epoch: leader_epoch });
+    /// Returns the member's identity. It changes before the callbacks of a rebalance run.
+    pub fn group_metadata(&self) -> GroupMetadata {
+        self.channel.lock().member.clone()
     }
 
     /// Returns the partitions that this member owns and whose start position is known.
     pub fn owned(&self) -> Vec<TopicPartition> {
-        self.channel.owned()
+        self.consumer.buffer.positioned()
     }
 
-    /// Marks all records that polls have returned as handled.
-    pub fn handle_all(&self) {
-        self.channel.handle_all();
+    /// Sets whether the member tells the coordinator when it ends.
+    pub fn set_leave_operation(&self, operation: GroupMembershipOperation) {
+        self.channel.lock().subscription.on_leave = operation;
+    }
+
+    /// Describes what a member that has not left its group yet waits for.
+    pub fn leave_obstacle(&self) -> &'static str {
+        if self.channel.has_events() {
+            "the rebalance listener"
+        } else if self.channel.lock().readers.as_ref().is_some_and(PartitionReaders::has_readers) {
+            "the readers of its partitions to be dropped"
+        } else {
+            "the coordinator to commit its offsets"
+        }
     }
 
     /// Commits the handled offsets, leaves the group, and ends the driver, at `deadline` at the latest.
     pub fn close(&self, deadline: Instant) {
         self.channel.refuse(AdminError::Closed);
-        self.client().begin_close(deadline);
+        self.consumer.buffer.close();
+        drop(self.consumer.mailbox.refuse(AdminError::Closed));
+        self.consumer.client().begin_close(deadline);
+    }
+}
+
+/// Polls.
+impl GroupHandle {
+    /// Begins a poll. The records of the previous poll then count as handled. `of` is the partition of a reader that has its own.
+    pub fn begin_poll(&self, of: Option<&TopicPartition>) {
+        self.consumer.buffer.mark_handled(of);
+        let mut state = self.channel.lock();
+        state.polls.running += 1;
+        state.polls.has_begun = true;
+        if std::mem::take(&mut state.polls.wakes_driver) {
+            drop(state);
+            self.driver().notify();
+        }
+    }
+
+    /// Ends a poll. The application must poll again within max.poll.interval.ms.
+    pub fn end_poll(&self, now: Instant) {
+        let polls = &mut self.channel.lock().polls;
+        polls.running = polls.running.saturating_sub(1);
+        polls.ended_at = now;
+    }
+
+    /// Returns the next event, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll). None when the client
+    /// has ended.
+    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Option<GroupEvent>> {
+        let mut state = self.channel.lock();
+        if state.calls.refusal.is_some() {
+            return Poll::Ready(None);
+        }
+        if let Some(event) = state.events.front() {
+            return Poll::Ready(Some(GroupEvent::Rebalance(event.clone())));
+        }
+        if let Some(error) = state.take_error() {
+            return Poll::Ready(Some(GroupEvent::Failed(error)));
+        }
+        state.waker = Some(cx.waker().clone());
+        drop(state);
+        match self.consumer.poll_next(cx) {
+            Poll::Ready(Some(outcome)) => Poll::Ready(Some(GroupEvent::Fetched(outcome))),
+            _ => Poll::Pending,
+        }
+    }
+
+    /// Returns the next rebalance event, but no records. None when the member has left its group, or the client has ended.
+    pub fn poll_rebalance(&self, cx: &mut Context<'_>) -> Poll<Option<RebalanceEvent>> {
+        let mut state = self.channel.lock();
+        if let Some(event) = state.events.front() {
+            return Poll::Ready(Some(event.clone()));
+        }
+        if state.is_outside() || state.calls.refusal.is_some() {
+            return Poll::Ready(None);
+        }
+        state.waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Notes that the callback of an event has returned. Ignored if the event was withdrawn in the meantime.
+    pub fn complete_rebalance_event(&self, event: &RebalanceEvent, has_succeeded: bool) {
+        let mut state = self.channel.lock();
+        if state.events.pop_front_if(|front| front == event).is_some() {
+            state.has_callback_failed = !has_succeeded;
+        }
+        drop(state);
+        self.driver().notify();
+    }
+}
+
+/// One reader for each partition.
+impl GroupHandle {
+    /// Gives each partition its own reader. From now on call [`poll_partition`](Self::poll_partition) instead of
+    /// [`poll_event`](Self::poll_event).
+    pub fn split(&self) {
+        self.consumer.buffer.split();
+        self.channel.update(|state| {
+            state.events.clear();
+            state.readers.get_or_insert_default().assign(self.consumer.buffer.opened());
+        });
+        self.driver().notify();
+    }
+
+    /// Returns the next partition that needs a reader, during a poll. None when the client has ended.
+    pub fn poll_partition(
+        &self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<TopicPartition, MembershipError>>> {
+        let mut state = self.channel.lock();
+        if state.calls.refusal.is_some() {
+            return Poll::Ready(None);
+        }
+        if let Some(error) = state.take_error() {
+            return Poll::Ready(Some(Err(error)));
+        }
+        if let Some(partition) = state.readers.get_or_insert_default().start_reader() {
+            return Poll::Ready(Some(Ok(partition)));
+        }
+        state.waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Returns the next batches for a partition's reader, during a poll. None when the partition was revoked.
+    pub fn poll_fetched(
+        &self,
+        partition: &TopicPartition,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<FetchOutcome>> {
+        if self.channel.lock().reader_right(partition) != Some(ReaderRight::Read) {
+            return Poll::Ready(None);
+        }
+        self.consumer.buffer.poll_take(Some(partition), self.driver(), cx)
+    }
+
+    /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last commit.
+    pub fn end_reading(&self, partition: &TopicPartition, now: Instant) {
+        self.consumer.buffer.rewind(partition, self.config.auto_commit);
+        self.channel.lock().readers.get_or_insert_default().end_reader(partition, now);
+        self.driver().notify();
+    }
+}
+
+/// Offsets.
+impl GroupHandle {
+    /// Commits offsets within default.api.timeout.ms. Commits take effect in the order of the calls.
+    pub fn commit(&self, scope: CommitScope, mode: CommitMode, now: Instant) -> PendingCommit {
+        let is_explicit = matches!(scope, CommitScope::Offsets(_));
+        self.queue_commit(|state| self.offsets_of(scope, state), is_explicit, mode, now)
+    }
+
+    fn queue_commit(
+        &self,
+        offsets: impl FnOnce(&ChannelState) -> Result<OffsetsToCommit, CommitError>,
+        is_explicit: bool,
+        mode: CommitMode,
+        now: Instant,
+    ) -> PendingCommit {
+        let (slot, pending) = Slot::new();
+        // The positions are read under this lock, so that a later call never has older ones.
+        let mut state = self.channel.lock();
+        let is_subscribed = state.is_member || state.subscription.selection.is_some();
+        let offsets = offsets(&state);
+        let owned_since = is_subscribed.then(|| self.consumer.buffer.last_id());
+        match (&state.calls.refusal, offsets) {
+            (Some(refusal), _) => slot.complete(Err(refusal.clone())),
+            (None, Err(error)) => slot.complete(Ok(Err(error))),
+            (None, Ok(offsets)) => {
+                let deadline = now + self.config.consumer.api_timeout;
+                state.calls.commits.push(CommitCall {
+                    offsets,
+                    is_explicit,
+                    owned_since,
+                    mode,
+                    called_at: now,
+                    deadline,
+                    slot,
+                });
+            }
+        }
+        drop(state);
+        self.driver().notify();
+        pending
+    }
+
+    fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit, CommitError> {
+        let buffer = &self.consumer.buffer;
+        let has_old_reader =
+            |partition: &&TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
+        let lost = match (&scope, state.events.front()) {
+            (CommitScope::All, Some(RebalanceEvent::Lost(lost))) => lost.first(),
+            (CommitScope::All, _) => None,
+            (CommitScope::Partition(partition), _) => Some(partition).filter(has_old_reader),
+            (CommitScope::Offsets(offsets), _) => offsets.keys().find(has_old_reader),
+        };
+        if let Some(partition) = lost {
+            return Err(CommitError::NotOwned(partition.clone()));
+        }
+        let offsets = match scope {
+            CommitScope::All => return Ok(to_commit(buffer.mark_all_committed())),
+            CommitScope::Offsets(offsets) => offsets,
+            CommitScope::Partition(partition) => {
+                let offset = buffer.position(&partition).map(OffsetAndMetadata::of_position);
+                offset.map(|offset| (partition, offset)).into_iter().collect()
+            }
+        };
+        let mark = |(partition, offset): (TopicPartition, OffsetAndMetadata)| {
+            let topic_id = buffer.mark_committed(&partition, offset.position()).unwrap_or_default();
+            (partition, (offset, topic_id))
+        };
+        Ok(offsets.into_iter().map(mark).collect())
+    }
+
+    /// Asks the coordinator for the committed offsets of these partitions, within default.api.timeout.ms.
+    pub fn committed(&self, partitions: BTreeSet<TopicPartition>, now: Instant) -> PendingCommitted {
+        let (slot, pending) = Slot::new();
+        let deadline = now + self.config.consumer.api_timeout;
+        let mut state = self.channel.lock();
+        match &state.calls.refusal {
+            Some(refusal) => slot.complete(Err(refusal.clone())),
+            None => state.calls.lookups.push(CommittedCall { partitions, deadline, slot }),
+        }
+        drop(state);
+        self.driver().notify();
+        pending
+    }
+
+    /// Marks all records before this offset as handled. From the first call on, auto-commit commits only such offsets.
+    pub fn store(&self, partition: &TopicPartition, offset: &OffsetAndMetadata) {
+        self.consumer.buffer.store(partition, offset.position());
     }
 }

@@ -70,8 +70,18 @@ impl GroupLeader {
         assigned.into_iter().map(encode).collect()
     }
 
-    /// Whether partitions, or the racks of their replicas, have changed since the assignment (KIP-881).
+    /// Whether partitions, or the racks of their replicas, have changed since the assignment (KIP-881). Racks count only if a
+    /// member has one.
     pub(super) fn is_outdated(&self, metadata: &Metadata) -> bool {
-        AssignableTopics::of(&self.topics, metadata.cluster()) != self.assigned_for
+        // A rebootstrap empties the metadata for a moment.
+        if metadata.cluster().is_bootstrap() {
+            return false;
+        }
+        let current = AssignableTopics::of(&self.topics, metadata.cluster());
+        if self.members.iter().any(|member| member.rack.is_some()) {
+            current != self.assigned_for
+        } else {
+            !current.partitions().eq(self.assigned_for.partitions())
+        }
     }
 }

@@ -7,17 +7,23 @@
 //! |---|---|
 //! | `group_handle.rs` | [`GroupHandle`]: the application's handle |
 //! | `group_channel.rs` | `GroupChannel`: the state that the application and the driver share |
+//! | `topic_selection.rs`, `offset_calls.rs` | what the application subscribes to, and what it commits |
+//! | `partition_readers.rs` | `PartitionReaders`: one reader for each partition |
 //! | `member_state.rs` | `MemberState`: the state that the managers share |
-//! | `classic_membership.rs` | `ClassicMembership`: the manager that joins and stays in the group |
+//! | `member_lifecycle.rs` | `MemberLifecycle`: when a consumer joins and leaves, with both protocols |
 //! | `subscribed_topics.rs` | `SubscribedTopics`: the topics that the application subscribes to |
 //! | `owned_partitions.rs` | `OwnedPartitions`: assigns partitions to the application, and revokes them |
+//! | `classic_membership.rs` | `ClassicMembership`: the manager that joins and stays in the group |
 //! | `consumer_membership.rs` | `ConsumerMembership`: the same with the protocol of KIP-848 |
+//! | `reconciliation.rs` | `Reconciliation`: applies the assignments of KIP-848 |
 //! | `heartbeats.rs` | `Heartbeats`: sends the heartbeats of a member |
 //! | `group_leader.rs` | `GroupLeader`: computes the assignment, and watches for new partitions |
 //! | `assignor/` | [`Assignor`]: which member reads which partition |
-//! | `commit_manager.rs` | `CommitManager`: the manager that commits offsets, and fetches committed ones |
+//! | `commit_manager.rs` | `CommitManager`: the manager that commits offsets |
+//! | `offset_fetch_manager.rs` | `OffsetFetchManager`: the manager that fetches committed offsets |
+//! | `retry_schedule.rs` | `RetrySchedule`: the backoff of a manager |
 //! | `consumer_protocol.rs` | the messages that members exchange through the coordinator |
-//! | `group_requests.rs` | requests whose fields depend on their version |
+//! | `group_requests.rs`, `offset_requests.rs` | requests whose fields depend on their version |
 //! | `group_config.rs`, `error.rs` | settings and errors |
 
 mod assignor;
@@ -32,20 +38,27 @@ mod group_handle;
 mod group_leader;
 mod group_requests;
 mod heartbeats;
+mod member_lifecycle;
 mod member_state;
+mod offset_calls;
+mod offset_fetch_manager;
+mod offset_requests;
 mod owned_partitions;
+mod partition_readers;
+mod reconciliation;
+mod retry_schedule;
 mod subscribed_topics;
+mod topic_selection;
 
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};
-use classic_membership::ClassicMembership;
-use commit_manager::CommitManager;
-use consumer_membership::ConsumerMembership;
 pub use consumer_protocol::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
 pub use error::{CommitError, MembershipError};
-pub use group_channel::{
-    CommitScope, GroupEvent, OffsetToCommit, RebalanceEvent, TopicFilter, TopicSelection,
-};
+pub use group_channel::{GroupEvent, GroupMembershipOperation, RebalanceEvent};
 pub use group_config::{GroupConfig, GroupProtocol};
 pub use group_handle::{GroupHandle, PendingCommit, PendingCommitted};
 pub use member_state::GroupMetadata;
 pub(super) use member_state::MemberState;
+pub use offset_calls::{CommitMode, CommitScope, OffsetsByPartition};
+pub use topic_selection::{TopicFilter, TopicSelection};
+
+type ConsumerTurn<'a> = crate::client::Turn<'a, super::ConsumerState>;

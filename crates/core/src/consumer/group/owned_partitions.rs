@@ -1,50 +1,56 @@
 //! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
-use super::{GroupConfig, RebalanceEvent, group_channel::GroupChannel, member_state::ReleasedPartitions};
-use crate::{client::Turn, cluster::TopicPartition, consumer::ConsumerState, time::Instant};
+use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent, group_channel::GroupChannel};
+use crate::{cluster::TopicPartition, time::Instant};
 
-/// The current step of a change, which waits for the application.
-#[derive(Debug)]
-enum Step {
-    /// The application may still handle records of these partitions, at most until the given time.
-    InHand(BTreeSet<TopicPartition>, Instant),
-    /// The last offsets of these partitions are being committed.
-    Committing(BTreeSet<TopicPartition>),
-    /// The callback for revoked partitions runs.
-    Revoking(BTreeSet<TopicPartition>),
-    /// The callback for new partitions runs. They are read when it has returned.
-    Adding(BTreeSet<TopicPartition>),
+/// The current step of a change. A step with a time ends then at the latest.
+#[derive(Clone, Copy, Debug)]
+enum ChangeStep {
+    /// The application may still handle records of the revoked partitions.
+    InHand(Instant),
+    /// Their last offsets are being committed.
+    Committing(Instant),
+    /// The `revoked` callback runs.
+    Revoking { has_commit_timed_out: bool },
+    /// The offsets that the callback has stored or committed without waiting are being committed.
+    Flushing(Instant),
+    /// The `assigned` callback runs.
+    Adding,
 }
 
-/// The partitions that belong to a member. There is one change at a time, because each waits for the
-/// application.
+/// The partitions that belong to a member. There is one change at a time, because each waits for the application.
 #[derive(Debug)]
 pub(super) struct OwnedPartitions {
+    config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
-    auto_commit: bool,
-    /// How long the application may still handle records of revoked partitions: max.poll.interval.ms.
-    timeout: Duration,
     partitions: BTreeSet<TopicPartition>,
-    step: Option<Step>,
+    step: Option<ChangeStep>,
+    /// The partitions of the current step.
+    changing: BTreeSet<TopicPartition>,
+    /// The partitions to add after the revocation.
+    to_add: Option<BTreeSet<TopicPartition>>,
 }
 
 impl OwnedPartitions {
-    pub(super) fn new(channel: &Arc<GroupChannel>, config: &GroupConfig) -> Self {
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>) -> Self {
         Self {
+            config: Arc::clone(config),
             channel: Arc::clone(channel),
-            auto_commit: config.auto_commit,
-            timeout: config.max_poll_interval,
             partitions: BTreeSet::new(),
             step: None,
+            changing: BTreeSet::new(),
+            to_add: None,
         }
     }
 
     /// Returns when [`advance`](Self::advance) must be called at the latest.
     pub(super) fn next_timeout(&self) -> Instant {
         match self.step {
-            Some(Step::InHand(_, until)) => until,
+            Some(ChangeStep::InHand(until) | ChangeStep::Committing(until) | ChangeStep::Flushing(until)) => {
+                until
+            }
             _ => Instant::FAR_FUTURE,
         }
     }
@@ -53,85 +59,116 @@ impl OwnedPartitions {
         &self.partitions
     }
 
-    /// Revokes partitions. Polls return no more of their records. The change waits until the application has
-    /// handled the records that it has, and until their offsets are committed.
-    pub(super) fn revoke(
+    /// Applies an assignment: first revokes partitions, if there are any, and then adds the new ones.
+    pub(super) fn change(
         &mut self,
-        partitions: BTreeSet<TopicPartition>,
-        turn: &mut Turn<'_, ConsumerState>,
+        revoked: BTreeSet<TopicPartition>,
+        added: BTreeSet<TopicPartition>,
+        turn: &mut ConsumerTurn<'_>,
     ) {
-        self.channel.end_readers(&partitions);
-        turn.state.stop(&partitions);
-        turn.poll_again = true;
-        self.step = Some(Step::InHand(partitions, turn.now + self.timeout));
+        tracing::info!(
+            group = self.config.group_id,
+            generation = turn.state.group.member.generation,
+            revoked = revoked.len(),
+            added = added.len(),
+            "partitions were assigned"
+        );
+        if revoked.is_empty() {
+            self.step = Some(self.add(added, turn));
+        } else {
+            self.to_add = Some(added);
+            self.revoke(revoked, turn);
+        }
     }
 
-    /// Assigns new partitions to the application.
-    pub(super) fn add(&mut self, partitions: BTreeSet<TopicPartition>, turn: &mut Turn<'_, ConsumerState>) {
-        for partition in &partitions {
-            // The callback may seek and pause the new partitions, so they must be known before it runs.
-            turn.state.buffer.add(partition, None);
-        }
+    /// Revokes partitions. Polls return no more of their records. The change waits until the application has handled the records
+    /// that it has, and until their offsets are committed.
+    pub(super) fn revoke(&mut self, partitions: BTreeSet<TopicPartition>, turn: &mut ConsumerTurn<'_>) {
+        self.channel.revoke(&partitions);
+        turn.state.group.is_revoking = true;
+        self.changing = partitions;
+        self.step = Some(ChangeStep::InHand(turn.now + self.config.max_poll_interval));
+    }
+
+    fn add(&mut self, partitions: BTreeSet<TopicPartition>, turn: &ConsumerTurn<'_>) -> ChangeStep {
+        turn.state.buffer.announce(&partitions);
         self.partitions.extend(partitions.iter().cloned());
-        self.channel.push_event(RebalanceEvent::Assigned(partitions.iter().cloned().collect()));
-        self.step = Some(Step::Adding(partitions));
+        self.changing = partitions;
+        self.push_event(RebalanceEvent::Assigned, turn);
+        ChangeStep::Adding
+    }
+
+    fn push_event(&self, event: fn(Vec<TopicPartition>) -> RebalanceEvent, turn: &ConsumerTurn<'_>) {
+        self.channel.push_event(event(self.changing.iter().cloned().collect()), &turn.state.group.member);
     }
 
     /// Removes all partitions without waiting, because they may already belong to other members.
-    pub(super) fn lose(&mut self, turn: &mut Turn<'_, ConsumerState>) {
-        let lost = std::mem::take(&mut self.partitions);
-        self.channel.end_readers(&lost);
-        turn.state.stop(&lost);
+    pub(super) fn lose(&mut self, turn: &mut ConsumerTurn<'_>) {
+        // Earlier events are obsolete: lost partitions need not be revoked.
+        self.channel.lock().events.retain(|event| matches!(event, RebalanceEvent::Lost(_)));
+        self.changing = self.partitions.clone();
+        self.channel.revoke(&self.changing);
+        if !self.changing.is_empty() {
+            self.push_event(RebalanceEvent::Lost, turn);
+        }
+        self.remove_changing(turn);
+        (self.step, self.to_add) = (None, None);
+    }
+
+    fn remove_changing(&mut self, turn: &mut ConsumerTurn<'_>) {
+        let (removed, group) = (std::mem::take(&mut self.changing), &mut turn.state.group);
+        self.channel.remove(&removed);
+        self.partitions.retain(|partition| !removed.contains(partition));
+        (group.released, group.is_revoking) = (None, false);
+    }
+
+    /// Asks the `CommitManager` for the last commit. Returns how long to wait: the coordinator must not remove the member meanwhile.
+    fn release(&self, turn: &mut ConsumerTurn<'_>) -> Instant {
+        turn.state.group.released = Some(self.changing.clone()).filter(|released| !released.is_empty());
         turn.poll_again = true;
-        turn.state.group.released = None;
-        self.channel.lose(&lost);
-        self.step = None;
+        turn.now + self.config.consumer.client.request_timeout.min(self.config.max_poll_interval / 2)
     }
 
     /// Continues the current change. Returns true when it is complete.
-    pub(super) fn advance(&mut self, turn: &mut Turn<'_, ConsumerState>) -> bool {
-        loop {
-            self.step = match self.step.take() {
-                None => return true,
-                Some(Step::InHand(partitions, until))
-                    if turn.now < until && self.channel.is_in_hand(&partitions) =>
+    pub(super) fn advance(&mut self, turn: &mut ConsumerTurn<'_>) -> bool {
+        while let Some(step) = self.step {
+            let is_committing = turn.state.group.released.is_some();
+            self.step = match step {
+                ChangeStep::InHand(until) if turn.now < until && self.channel.is_in_hand(&self.changing) => {
+                    return false;
+                }
+                ChangeStep::Committing(until) | ChangeStep::Flushing(until)
+                    if turn.now < until && is_committing =>
                 {
-                    self.step = Some(Step::InHand(partitions, until));
                     return false;
                 }
-                Some(Step::InHand(partitions, _)) => {
-                    let is_committed = partitions.is_empty() || !self.auto_commit;
-                    let released = ReleasedPartitions { partitions: partitions.clone(), is_committed };
-                    turn.state.group.released = Some(released);
-                    turn.poll_again |= !is_committed;
-                    Some(Step::Committing(partitions))
+                ChangeStep::Revoking { .. } | ChangeStep::Adding if self.channel.has_events() => {
+                    return false;
                 }
-                Some(Step::Committing(partitions)) => {
-                    if turn.state.group.released.take_if(|released| released.is_committed).is_none() {
-                        self.step = Some(Step::Committing(partitions));
-                        return false;
+                ChangeStep::InHand(_) => Some(ChangeStep::Committing(self.release(turn))),
+                ChangeStep::Committing(_) => {
+                    self.push_event(RebalanceEvent::Revoked, turn);
+                    Some(ChangeStep::Revoking { has_commit_timed_out: is_committing })
+                }
+                ChangeStep::Revoking { has_commit_timed_out: false } => {
+                    Some(ChangeStep::Flushing(self.release(turn)))
+                }
+                ChangeStep::Revoking { .. } | ChangeStep::Flushing(_) => {
+                    self.remove_changing(turn);
+                    self.to_add.take().map(|added| self.add(added, turn))
+                }
+                ChangeStep::Adding => {
+                    // With KIP-848, the membership assigns such partitions again.
+                    if self.config.protocol == GroupProtocol::Consumer
+                        && self.channel.lock().has_callback_failed
+                    {
+                        self.remove_changing(turn);
                     }
-                    let revoked = partitions.iter().cloned().collect();
-                    self.channel.push_event(RebalanceEvent::Revoked(revoked));
-                    Some(Step::Revoking(partitions))
-                }
-                Some(step) if self.channel.has_events() => {
-                    self.step = Some(step);
-                    return false;
-                }
-                Some(Step::Revoking(partitions)) => {
-                    self.channel.forget(&partitions);
-                    self.partitions.retain(|partition| !partitions.contains(partition));
-                    None
-                }
-                Some(Step::Adding(partitions)) => {
-                    let now = turn.now;
-                    let added = partitions.into_iter().map(|partition| (partition, now));
-                    turn.state.group.unpositioned.extend(added);
-                    turn.poll_again = true;
+                    self.channel.open(std::mem::take(&mut self.changing));
                     None
                 }
             };
         }
+        true
     }
 }

@@ -2,37 +2,46 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{GroupConfig, TopicSelection, group_channel::GroupChannel};
+use milena_protocol::ErrorCode;
+
+use super::{GroupConfig, MembershipError, TopicSelection, group_channel::GroupChannel};
 use crate::{
+    consumer::missing_topics::{MissingTopics, refused_topics},
     metadata::{Metadata, MetadataTopics, RefreshReason},
     time::Instant,
 };
 
-/// The topics that the application subscribes to, by name or by a pattern.
+/// Follows the subscription and the metadata, and reports topics that cannot be read.
 #[derive(Debug)]
 pub(super) struct SubscribedTopics {
+    config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
-    exclude_internal: bool,
-    /// The metadata drops topics that were not used for metadata.max.idle.ms.
-    touch_interval: Duration,
-    touch_at: Instant,
     selection: Option<TopicSelection>,
-    /// The existing topics that `selection` matches.
+    /// The named topics, or the existing ones that a filter matches.
     names: BTreeSet<Arc<str>>,
-    /// The first metadata version with all topics of the cluster. Patterns need it.
-    complete_from: u64,
+    /// The metadata version that `names` is based on. None until the metadata is new enough for `selection`.
+    resolved_for: Option<u64>,
+    /// The metadata version when the subscription changed.
+    selected_in: u64,
+    /// When to mark the topics as used. The metadata drops topics that were not used for metadata.max.idle.ms.
+    touch_at: Instant,
+    missing: MissingTopics,
+    /// The topics whose refusal the application knows.
+    refused: BTreeSet<Arc<str>>,
 }
 
 impl SubscribedTopics {
-    pub(super) fn new(channel: &Arc<GroupChannel>, config: &GroupConfig) -> Self {
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>) -> Self {
         Self {
+            config: Arc::clone(config),
             channel: Arc::clone(channel),
-            exclude_internal: config.exclude_internal_topics,
-            touch_interval: (config.consumer.client.metadata_max_idle / 2).max(Duration::from_secs(1)),
-            touch_at: Instant::ORIGIN,
             selection: None,
             names: BTreeSet::new(),
-            complete_from: 0,
+            resolved_for: None,
+            selected_in: 0,
+            touch_at: Instant::ORIGIN,
+            missing: MissingTopics::default(),
+            refused: BTreeSet::new(),
         }
     }
 
@@ -40,51 +49,101 @@ impl SubscribedTopics {
         &self.names
     }
 
+    /// The pattern that the coordinator evaluates.
+    pub(super) fn broker_regex(&self) -> Option<&str> {
+        match &self.selection {
+            Some(TopicSelection::BrokerRegex(regex)) => Some(regex),
+            _ => None,
+        }
+    }
+
     /// Whether the application subscribes to any topics.
     pub(super) fn is_selected(&self) -> bool {
         self.selection.is_some()
     }
 
-    /// Whether the metadata has all topics, if a pattern needs them.
-    pub(super) fn is_known(&self, metadata: &Metadata) -> bool {
-        metadata.version() >= self.complete_from
+    /// Whether there is a subscription whose topics are known.
+    pub(super) fn is_resolved(&self) -> bool {
+        self.resolved_for.is_some()
     }
 
-    /// Takes the application's new subscription. Returns false if it has not changed.
-    pub(super) fn take_selection(&mut self, metadata: &mut Metadata) -> bool {
-        let Some(selection) = self.channel.take_selection() else { return false };
-        self.selection = selection;
-        let is_pattern = matches!(self.selection, Some(TopicSelection::Matching(_)));
-        let wanted = if is_pattern { MetadataTopics::All } else { MetadataTopics::Wanted };
-        if metadata.set_topics(wanted) {
-            self.complete_from = metadata.request_update(RefreshReason::Requested) + 1;
+    /// Takes a new subscription or new metadata. Returns whether the coordinator must learn of a change.
+    pub(super) fn update(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
+        let mut is_changed = false;
+        if let Some(selection) = self.channel.take_selection() {
+            let regex = self.broker_regex().map(str::to_owned);
+            self.select(selection, metadata);
+            is_changed = regex.as_deref() != self.broker_regex();
         }
-        self.touch_at = Instant::ORIGIN;
-        true
-    }
-
-    /// Updates the matching topics. Returns whether they have changed.
-    pub(super) fn resolve(&mut self, metadata: &Metadata) -> bool {
-        if !self.is_known(metadata) {
-            return false;
+        if self.resolved_for != Some(metadata.version())
+            && let Some(names) = self.resolve(metadata)
+        {
+            is_changed |= names != self.names;
+            (self.names, self.resolved_for) = (names, Some(metadata.version()));
+            self.report_errors(metadata, now);
         }
-        let resolve =
-            |selection: &TopicSelection| selection.resolve(metadata.cluster(), self.exclude_internal);
-        let names = self.selection.as_ref().map(resolve).unwrap_or_default();
-        let is_changed = names != self.names;
-        self.names = names;
         is_changed
     }
 
-    /// Keeps the topics in the metadata, even if this member reads none of their partitions. Returns whether that was
-    /// due.
+    fn select(&mut self, selection: Option<TopicSelection>, metadata: &mut Metadata) {
+        // The coordinator assigns the topics of its pattern by id, so their names need all topics, too.
+        let is_pattern = !matches!(selection, None | Some(TopicSelection::Names(_)));
+        metadata.set_topics(if is_pattern { MetadataTopics::All } else { MetadataTopics::Wanted });
+        if is_pattern {
+            self.selected_in = metadata.request_update(RefreshReason::Requested);
+        }
+        (self.selection, self.resolved_for, self.touch_at) = (selection, None, Instant::ORIGIN);
+        self.missing = MissingTopics::default();
+        // The driver may have applied the previous subscription while the application changed it.
+        if self.is_selected() {
+            self.channel.hide_unsubscribed();
+        }
+    }
+
+    fn resolve(&self, metadata: &Metadata) -> Option<BTreeSet<Arc<str>>> {
+        match self.selection.as_ref()? {
+            TopicSelection::Names(names) => Some(names.clone()),
+            TopicSelection::BrokerRegex(_) => Some(BTreeSet::new()),
+            TopicSelection::Matching(filter) => {
+                // The first response may belong to a request from before the subscription, which lacks most topics.
+                let is_fresh = metadata.version() > self.selected_in + u64::from(metadata.update_requested());
+                let cluster =
+                    Some(metadata.cluster()).filter(|cluster| is_fresh && !cluster.is_bootstrap())?;
+                let wanted = cluster
+                    .topics()
+                    .filter(|topic| !(self.config.exclude_internal_topics && topic.is_internal));
+                Some(
+                    wanted.filter(|topic| filter(&topic.name)).map(|topic| Arc::clone(&topic.name)).collect(),
+                )
+            }
+        }
+    }
+
+    /// Reports topics that are refused or missing. They have no partitions that could return the error.
+    fn report_errors(&mut self, metadata: &mut Metadata, now: Instant) {
+        let reported = std::mem::take(&mut self.refused);
+        for (topic, code) in refused_topics(metadata).filter(|(topic, _)| self.names.contains(*topic)) {
+            self.refused.insert(Arc::clone(topic));
+            if !reported.contains(topic) {
+                self.channel.fail(MembershipError::Topic { topic: Arc::clone(topic), code });
+            }
+        }
+        // Ask again after the backoff, because an ACL may be added.
+        self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
+        self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
+        for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata) {
+            self.channel.fail(MembershipError::Topic { topic, code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION });
+        }
+    }
+
+    /// Keeps named topics in the metadata, even if this member reads none of their partitions. Returns whether that was due.
     pub(super) fn touch(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         if now < self.touch_at {
             return false;
         }
-        self.touch_at = now + self.touch_interval;
-        for topic in &self.names {
-            metadata.add_topic(topic, now);
+        self.touch_at = now + (self.config.consumer.client.metadata_max_idle / 2).max(Duration::from_secs(1));
+        if let Some(TopicSelection::Names(names)) = &self.selection {
+            names.iter().for_each(|topic| metadata.add_topic(topic, now));
         }
         true
     }

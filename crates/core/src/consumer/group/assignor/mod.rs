@@ -155,7 +155,7 @@ impl AssignableTopics {
     }
 
     /// All partitions, sorted by topic and id.
-    fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         self.0.keys().flat_map(|topic| self.partitions_of(topic))
     }
 }

@@ -1,5 +1,9 @@
 //! Tests of consumer groups with an embedded broker and real sockets.
 
+mod callbacks;
+mod many_members;
+mod reading;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
@@ -7,10 +11,10 @@ use std::{
 };
 
 use milena::{
-    Admin, Consumer, ErrorKind, GroupConsumer, GroupControl, NewTopic, PartitionReader, Producer,
+    Admin, Consumer, ErrorKind, GroupConsumer, GroupControl, NewTopic, PartitionReader, Pattern, Producer,
     RebalanceListener, Record, StartAt, TopicPartition,
 };
-use milena_broker::{Broker, BrokerConfig};
+use milena_broker::{BoundedTime, Broker, BrokerConfig};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;
 
@@ -18,7 +22,10 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 async fn broker(partitions: i32) -> Result<(Broker, tempfile::TempDir), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
-    let broker = Broker::start(BrokerConfig::new(dir.path())).await?;
+    let mut config = BrokerConfig::new(dir.path());
+    config.groups.consumer.heartbeat_interval = BoundedTime::fixed(Duration::from_millis(250));
+    config.groups.consumer.assignment_interval = BoundedTime::fixed(Duration::ZERO);
+    let broker = Broker::start(config).await?;
     let admin = Admin::new(broker.bootstrap())?;
     admin.create_topic(NewTopic::new("t").partitions(partitions)).await?;
     admin.close().await;
@@ -34,6 +41,10 @@ async fn produce(broker: &Broker, partitions: i32, numbers: std::ops::Range<i32>
     }
     producer.close(LIMIT).await?;
     Ok(())
+}
+
+fn first() -> TopicPartition {
+    TopicPartition::new("t", 0)
 }
 
 fn member(broker: &Broker) -> milena::GroupConsumerBuilder {
@@ -64,7 +75,7 @@ async fn group_continues_at_its_committed_offsets() -> TestResult {
     consumer.close(LIMIT).await?;
     produce(&broker, 3, 30..60).await?;
     let mut consumer = member(&broker).build()?;
-    consumer.subscribe_matching(|topic| topic.starts_with('t'))?;
+    consumer.subscribe_pattern(Pattern::new("x|t.*")?)?;
     assert_eq!(read(&mut consumer, 30).await?, (30..60).collect::<Vec<_>>());
     consumer.close(LIMIT).await?;
     let mut consumer = member(&broker).build()?;
@@ -260,7 +271,37 @@ async fn wrong_use_is_an_error() -> TestResult {
     let error = Consumer::builder("localhost:1").group(" ").build().expect_err("no name");
     assert_eq!(error.kind(), ErrorKind::Config);
     let mut consumer = Consumer::builder("localhost:1").group("g").build()?;
-    assert!(consumer.subscribe([""]).is_err() && consumer.subscribe([""; 0]).is_err());
     assert!(consumer.poll().await.is_err(), "nothing is subscribed");
+    assert!(consumer.subscribe_pattern(Pattern::for_broker("t.*")).is_err(), "the protocol is classic");
+    assert!(consumer.control().commit_offsets([(first(), -1)]).await.is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn consumer_01_kinds_of_subscriptions_exclude_each_other() -> TestResult {
+    let kinds: [fn(&mut GroupConsumer) -> milena::Result<()>; 3] = [
+        |consumer| consumer.subscribe(["t"]),
+        |consumer| consumer.subscribe_pattern(Pattern::new("t.*")?),
+        |consumer| consumer.assign([(first(), StartAt::End)]),
+    ];
+    let mut consumer = Consumer::builder("localhost:1").group("g").build()?;
+    assert!(consumer.subscribe([""]).is_err());
+    for (index, kind) in kinds.iter().enumerate() {
+        kind(&mut consumer)?;
+        assert_eq!(kinds.map(|other| other(&mut consumer).is_ok()), [0, 1, 2].map(|other| other == index));
+        consumer.subscribe([""; 0])?;
+        assert!(consumer.poll().await.is_err(), "an empty list unsubscribes");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn consumer_11_negative_offsets_and_times_are_refused() -> TestResult {
+    let mut consumer = Consumer::builder("localhost:1").group("g").build()?;
+    consumer.assign([(first(), StartAt::End)])?;
+    assert!(consumer.control().seek(&first(), StartAt::Offset(-1)).is_err());
+    consumer.control().seek(&first(), StartAt::Offset(i64::MAX))?;
+    let error = consumer.offsets_for_times([(first(), -1)]).await.expect_err("consumer_18");
+    assert_eq!(error.to_string(), "t-0: the timestamp -1 is negative");
     Ok(())
 }

@@ -1,9 +1,12 @@
 //! The consumer's managers against pretended brokers that hold logs and fetch sessions.
 
+mod fetching;
+mod positions;
+#[path = "../support/mod.rs"]
 mod support;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard},
     task::{Context, Poll, Waker},
     time::Duration,
@@ -18,7 +21,7 @@ use milena_core::{
     },
     engine::Engine,
     network::RequestFailure,
-    time::Instant,
+    time::{Instant, WallClock},
 };
 use milena_protocol::{
     ApiKey, ErrorCode, Uuid,
@@ -34,7 +37,8 @@ use milena_protocol::{
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
 
-/// The records of one partition: one in each batch, and the epoch in which each was written.
+/// The records of one partition: one in each batch, and the epoch in which each was written. The record at offset n
+/// was written in second n.
 #[derive(Clone, Debug, Default)]
 struct FakeLog {
     start: i64,
@@ -81,6 +85,10 @@ struct Logs {
     repeats_partitions: bool,
     /// The replica that leaders name to clients of any rack, and which answers fetches, too.
     close_replica: Option<i32>,
+    /// Answers for the next partitions of fetches, instead of those of the logs.
+    answers: VecDeque<PartitionData>,
+    /// throttle_time_ms in the next fetch response of a broker.
+    throttles: BTreeMap<i32, i32>,
 }
 
 impl Logs {
@@ -157,6 +165,7 @@ impl Logs {
                 Ok(_) => data.error_code = ErrorCode::OFFSET_OUT_OF_RANGE,
                 Err(code) => data.error_code = code,
             }
+            let data = self.answers.pop_front().unwrap_or(data);
             let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
             if !data.error_code.is_ok() || has_records || data.preferred_read_replica >= 0 {
                 let topic_id = *topic_id;
@@ -172,7 +181,9 @@ impl Logs {
         }
         self.sessions.insert((asked.broker, session_id), session);
         let waits = responses.is_empty();
-        let response = asked.answer(&FetchResponse { session_id, responses, ..Default::default() });
+        let throttle_time_ms = self.throttles.remove(&asked.broker).unwrap_or(0);
+        let response =
+            asked.answer(&FetchResponse { session_id, throttle_time_ms, responses, ..Default::default() });
         if waits { Reply::After(ms(500), Box::new(response)) } else { response }
     }
 
@@ -182,13 +193,17 @@ impl Logs {
             let partitions = topic.partitions.iter().map(|wanted| {
                 let (partition, epoch) = (wanted.partition_index, wanted.current_leader_epoch);
                 let log = self.led_by(asked.broker, &topic.name, partition, epoch, cluster);
-                let offset =
-                    log.map(|log| if wanted.timestamp == LATEST_TIMESTAMP { log.end() } else { log.start });
+                let offset = log.map(|log| match wanted.timestamp {
+                    LATEST_TIMESTAMP => log.end(),
+                    ..0 => log.start,
+                    millis => (log.start..log.end()).find(|offset| offset * 1_000 >= millis).unwrap_or(-1),
+                });
                 ListOffsetsPartitionResponse {
                     partition_index: partition,
                     error_code: offset.err().unwrap_or_default(),
                     offset: offset.unwrap_or(-1),
-                    ..Default::default()
+                    timestamp: offset.unwrap_or(0) * 1_000,
+                    leader_epoch: if wanted.timestamp < 0 { -1 } else { epoch },
                 }
             });
             ListOffsetsTopicResponse { partitions: partitions.collect(), name: topic.name.clone() }
@@ -251,7 +266,7 @@ impl Consumer {
         peer.script(ApiKey::OffsetForLeaderEpoch, epochs);
         let mut config = ConsumerConfig { client: config(3), ..Default::default() };
         set.iter().for_each(|(key, value)| config.set(key, value).expect("a valid setting"));
-        let (engine, handle) = ConsumerEngine::new(&config, 7, START);
+        let (engine, handle) = ConsumerEngine::new(&config, WallClock::starting_at(0), 7, START);
         let harness = Harness::new(engine, peer);
         Self { harness, handle, logs, read: BTreeMap::new(), errors: Vec::new() }
     }
@@ -275,6 +290,24 @@ impl Consumer {
     fn assign(&mut self, offsets: &[(i32, i64)]) {
         let starts = offsets.iter().map(|(id, offset)| (partition(*id), StartAt::Offset(*offset))).collect();
         self.handle.assign(starts);
+    }
+
+    /// A consumer that has read five records of partition 0, the only one.
+    fn reading(set: &[(&str, &str)]) -> Self {
+        let mut consumer = Self::new(&[1], set);
+        consumer.append(0, 5);
+        consumer.assign(&[(0, 0)]);
+        consumer.run(secs(2));
+        consumer
+    }
+
+    /// Answers the next fetch of partition 0 with an error.
+    fn refuse(&self, error_code: ErrorCode) {
+        self.logs().answers.push_back(PartitionData { error_code, ..Default::default() });
+    }
+
+    fn count(&self, api: ApiKey) -> usize {
+        self.harness.peer.count(api)
     }
 
     fn poll(&self) -> Poll<Option<FetchOutcome>> {
@@ -424,11 +457,15 @@ fn consumer_13_position_out_of_range_is_an_error() {
     consumer.assign(&[(0, 7), (1, 0)]);
     consumer.run(secs(1));
     assert!(
-        matches!(consumer.errors[..], [(_, PartitionError::OffsetOutOfRange(7))]),
+        matches!(
+            consumer.errors[..],
+            [(_, PartitionError::OffsetOutOfRange { offset: 7, range: Some((0, 0)) })]
+        ),
         "{:?}",
         consumer.errors
     );
     assert_eq!(consumer.read, BTreeMap::from([(1, all(0..3))]), "others are read");
+    assert_eq!(consumer.handle.position(&partition(0)), Some(7));
 }
 
 /// Broker 3 is in the consumer's rack.
@@ -609,7 +646,10 @@ fn consumer_16_truncated_position_moves_back_to_the_common_log() {
             Some(expected) => assert_eq!(consumer.read[&0], expected),
             None => {
                 let error = &consumer.errors[0].1;
-                assert!(matches!(error, PartitionError::OffsetOutOfRange(10)), "{error}");
+                assert!(
+                    matches!(error, PartitionError::LogTruncated { offset: 10, diverging_offset: 6 }),
+                    "{error}"
+                );
             }
         }
     }
@@ -692,7 +732,7 @@ fn consumer_14_offsets_are_asked_of_each_leader_once() {
     let deadline = consumer.harness.now + secs(30);
     let pending = consumer.find(StartAt::End, 5, deadline);
     let found = consumer.offsets(pending).expect("offsets");
-    assert_eq!(found.into_values().collect::<Vec<_>>(), (0..5).collect::<Vec<_>>());
+    assert_eq!(found.into_values().map(|found| found.offset).collect::<Vec<_>>(), (0..5).collect::<Vec<_>>());
     assert_eq!(consumer.harness.peer.count(ApiKey::ListOffsets), 2);
     // Of three partitions of a broker one has another leader now: only that one is asked about again.
     consumer.cluster().move_leader("t", 4, 3);
@@ -721,7 +761,7 @@ fn partitions_are_read_from_their_starts() {
 }
 
 #[test]
-fn seek_and_pause_concern_one_partition() {
+fn consumer_06_seek_and_pause_concern_one_partition() {
     let mut consumer = Consumer::new(&[1, 1], &[]);
     consumer.assign(&[(0, 0), (1, 0)]);
     consumer.append(0, 5);
@@ -739,12 +779,15 @@ fn seek_and_pause_concern_one_partition() {
 }
 
 #[test]
-fn seek_after_an_error_continues_the_partition() {
+fn consumer_13_seek_after_an_error_continues_the_partition() {
     let mut consumer = Consumer::new(&[1, 1], &[]);
     consumer.append(0, 5);
     consumer.assign(&[(0, 77), (1, 0)]);
     consumer.run(secs(1));
-    assert!(matches!(consumer.errors[..], [(_, PartitionError::OffsetOutOfRange(77))]));
+    assert!(matches!(
+        consumer.errors[..],
+        [(_, PartitionError::OffsetOutOfRange { offset: 77, range: Some((0, 5)) })]
+    ));
     assert!(consumer.handle.seek(&partition(0), StartAt::Beginning));
     consumer.run(secs(1));
     assert_eq!(consumer.read[&0], all(0..5));

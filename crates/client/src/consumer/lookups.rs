@@ -1,0 +1,73 @@
+//! Looks up partitions and offsets, for consumers with and without a group.
+
+use std::{collections::BTreeMap, task::Poll};
+
+use milena_core::{
+    cluster::{PartitionInfo, TopicPartition},
+    consumer::{OffsetAndTimestamp, Offsets, PendingOffsets, StartAt},
+    metadata::{MetadataError, MetadataWait},
+};
+use milena_protocol::ErrorCode;
+
+use super::ConsumerControl;
+use crate::error::{Error, Result};
+
+impl ConsumerControl {
+    pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
+        let (clock, metadata) = (&self.clock, self.handle.metadata());
+        let deadline = clock.now() + self.timeout;
+        let mut wait = MetadataWait::new(topic, None, deadline);
+        let known = metadata.view().version;
+        loop {
+            let changed = metadata.listen();
+            let outcome = wait.poll(metadata, clock.now());
+            let view = metadata.view_full();
+            if let Poll::Ready(outcome) = outcome {
+                outcome.map_err(|error| Error::of_metadata(&error, &view))?;
+                return Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()));
+            }
+            // A consumer never creates topics, so there is no need to wait for one that does not exist. But an answer from before
+            // this call may be outdated.
+            let error = view.topic_errors.get(topic).filter(|_| view.version > known);
+            if let Some(&code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = error {
+                let topic = topic.into();
+                return Err(Error::of_metadata(&MetadataError::Topic { topic, code }, &view));
+            }
+            let _ = self.handle.client().until(deadline, changed).await;
+        }
+    }
+
+    pub(crate) async fn offsets_for(
+        &self,
+        starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        let starts: BTreeMap<_, _> = starts.into_iter().collect();
+        if let Some((partition, _)) = starts.iter().find(|(_, start)| **start == StartAt::Committed) {
+            return Err(Error::misuse(
+                partition,
+                "leaders know no committed offsets: call `GroupControl::committed`",
+            ));
+        }
+        let found = self.wait_for(self.handle.find_offsets(starts, self.clock.now() + self.timeout)).await?;
+        Ok(found.into_iter().map(|(partition, found)| (partition, found.offset)).collect())
+    }
+
+    pub(crate) async fn offsets_for_times(
+        &self,
+        times: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndTimestamp>> {
+        let times: BTreeMap<_, _> = times.into_iter().collect();
+        if let Some((partition, millis)) = times.iter().find(|(_, millis)| **millis < 0) {
+            return Err(Error::misuse(partition, &format!("the timestamp {millis} is negative")));
+        }
+        self.wait_for(self.handle.find_times(times, self.clock.now() + self.timeout)).await
+    }
+
+    async fn wait_for(&self, pending: PendingOffsets) -> Result<Offsets> {
+        let found = pending.await;
+        let view = self.handle.metadata().view();
+        found
+            .map_err(|error| Error::of_request(error, &view))?
+            .map_err(|error| Error::of_leader(error, &view))
+    }
+}

@@ -1,0 +1,108 @@
+//! Polls and streams.
+
+use std::{
+    pin::pin,
+    task::{Context, Poll, Waker},
+};
+
+use milena::OffsetAndMetadata;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_08_cancelled_polls_lose_no_record() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..100).await?;
+    let mut consumer = member(&broker).set("max.poll.records", "7").build()?;
+    consumer.subscribe(["t"])?;
+    let (mut offsets, deadline) = (Vec::new(), std::time::Instant::now() + LIMIT);
+    while offsets.len() < 100 && std::time::Instant::now() < deadline {
+        if let Poll::Ready(records) = pin!(consumer.poll()).poll(&mut Context::from_waker(Waker::noop())) {
+            offsets.extend(records?.iter().flatten().flatten().map(|record| record.offset));
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    assert_eq!(offsets, (0..100).collect::<Vec<_>>());
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_23_compressed_batch_is_returned_in_parts() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let producer = Producer::builder(broker.bootstrap())
+        .set("compression.type", "lz4")
+        .set("linger.ms", "60000")
+        .build()?;
+    for _ in 0..1_200 {
+        drop(producer.send(Record::to("t").partition(0)).await?);
+    }
+    producer.close(LIMIT).await?;
+    let mut consumer = Consumer::builder(broker.bootstrap()).build()?;
+    consumer.assign([(first(), StartAt::Offset(10))])?;
+    let mut parts = Vec::new();
+    for range in [10..510, 510..1_010, 1_010..1_200] {
+        parts.push((tokio::time::timeout(LIMIT, consumer.poll()).await??.ok_or("closed")?, range));
+    }
+    for (part, range) in parts.iter().chain(parts.iter().rev()) {
+        assert!(part.iter().flatten().map(|record| record.offset).eq(range.clone()), "{range:?}");
+    }
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_22_record_above_both_limits_is_returned() -> TestResult {
+    let (broker, _dir) = broker(2).await?;
+    produce(&broker, 2, 0..4).await?;
+    let mut consumer =
+        member(&broker).set("fetch.max.bytes", "1").set("max.partition.fetch.bytes", "1").build()?;
+    consumer.subscribe(["t"])?;
+    assert_eq!(read(&mut consumer, 4).await?, [0, 1, 2, 3]);
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_11_stream_commits_seeks_and_pauses_by_record() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..10).await?;
+    let mut consumer = member(&broker).build()?;
+    consumer.subscribe(["t"])?;
+    let (control, mut stream) = (consumer.control(), consumer.stream());
+    let mut next = async |limit| Some(tokio::time::timeout(limit, stream.next()).await.ok()??.ok()?.offset);
+    assert_eq!([next(LIMIT).await, next(LIMIT).await], [Some(0), Some(1)]);
+    control.commit_async().await?;
+    assert_eq!(control.committed([first()]).await?[&first()], 2);
+    control.seek(&first(), StartAt::Offset(6))?;
+    assert_eq!(next(LIMIT).await, Some(6));
+    control.pause(&first())?;
+    assert_eq!(next(Duration::ZERO).await, None);
+    control.resume(&first())?;
+    assert_eq!(next(LIMIT).await, Some(7));
+    control.seek(&first(), StartAt::Committed)?;
+    assert!(next(LIMIT).await.is_some_and(|offset| offset >= 2));
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_65_epoch_and_metadata_are_stored() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let consumer = member(&broker).build()?;
+    let offset = OffsetAndMetadata::from(7).leader_epoch(Some(0)).metadata("text");
+    consumer.control().commit_offsets([(first(), offset.clone())]).await?;
+    assert_eq!(consumer.control().committed_with_metadata([first()]).await?[&first()], offset);
+    // The futures of a consumer can move between threads.
+    tokio::spawn(async move { consumer.commit().await }).await??;
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_04_broker_matches_its_pattern_or_refuses_it() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..2).await?;
+    let mut consumer = member(&broker).set("group.protocol", "consumer").build()?;
+    consumer.subscribe_pattern(Pattern::for_broker("("))?;
+    let error = tokio::time::timeout(LIMIT, consumer.poll()).await?.expect_err("invalid");
+    assert_eq!(error.code(), Some(milena::ErrorCode::INVALID_REGULAR_EXPRESSION));
+    consumer.subscribe_pattern(Pattern::for_broker("t.*"))?;
+    assert_eq!(read(&mut consumer, 2).await?, [0, 1]);
+    Ok(broker.shutdown().await?)
+}

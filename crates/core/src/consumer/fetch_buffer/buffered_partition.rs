@@ -1,0 +1,158 @@
+//! [`BufferedPartition`]: the unread records of a partition, and the application's progress in it.
+
+use std::{collections::VecDeque, task::Waker};
+
+use milena_protocol::Uuid;
+
+use crate::{
+    cluster::NodeId,
+    consumer::{FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError, StartAt},
+};
+
+/// Batches with the broker that they came from, or an error.
+pub(super) type Received = Result<(NodeId, FetchedBatches), PartitionError>;
+
+/// The part that a partition has in a rebalance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ownership {
+    /// The `assigned` callback has not returned yet. It may seek and pause.
+    Announced,
+    Owned,
+    /// The partition is no longer read, but its offset can be committed.
+    Revoked,
+}
+
+/// Whether the driver can fetch a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PartitionHealth {
+    Good,
+    /// The application was told of an error, and the driver retries.
+    Retrying,
+    /// Only a seek continues the partition.
+    Failed,
+}
+
+/// A partition of the application.
+#[derive(Debug)]
+pub(super) struct BufferedPartition {
+    /// The id and the start of the assignment. A seek does not change them.
+    pub(super) assigned: (FetchId, StartAt),
+    pub(super) id: FetchId,
+    /// Where the driver starts when it sees a new `id`.
+    pub(super) start: FetchStart,
+    pub(super) ownership: Ownership,
+    pub(super) is_paused: bool,
+    /// False if the topic has left the subscription, and the rebalance is still to come.
+    pub(super) is_subscribed: bool,
+    pub(super) health: PartitionHealth,
+    pub(super) unread: UnreadRecords,
+    pub(super) progress: PartitionProgress,
+    pub(super) reader: ReaderState,
+}
+
+/// The fetched records of a partition, in order.
+#[derive(Debug, Default)]
+pub(super) struct UnreadRecords {
+    /// Verified batches. Polls return them in parts, from the position on.
+    pub(super) current: Option<FetchedBatches>,
+    /// Whether the reader verifies the next `current`, without the lock.
+    pub(super) is_verifying: bool,
+    pub(super) queue: VecDeque<Received>,
+    /// The size of `queue`.
+    pub(super) bytes: usize,
+}
+
+/// How far the application has come. The positions are unknown until the start offset is found.
+#[derive(Debug, Default)]
+pub(super) struct PartitionProgress {
+    /// The next record that the application gets.
+    pub(super) position: Option<FetchPosition>,
+    /// All records before this position are handled.
+    pub(super) handled: Option<FetchPosition>,
+    /// The application's last commit, or the start.
+    pub(super) committed: Option<FetchPosition>,
+    /// The topic that the positions belong to. [`Uuid::ZERO`] if it is not known.
+    pub(super) topic_id: Uuid,
+    pub(super) high_watermark: Option<i64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ReaderState {
+    /// Whether the partition is in the list of the shared reader.
+    pub(super) is_listed: bool,
+    /// The partition's own reader, while it waits.
+    pub(super) waker: Option<Waker>,
+    /// Whether the driver does not fetch until the partition's own reader has read more.
+    pub(super) is_behind: bool,
+}
+
+impl BufferedPartition {
+    pub(super) fn new(id: FetchId, start: StartAt, ownership: Ownership) -> Self {
+        Self {
+            assigned: (id, start),
+            id,
+            start: FetchStart::At(start),
+            ownership,
+            is_paused: false,
+            is_subscribed: true,
+            health: PartitionHealth::Good,
+            unread: UnreadRecords::default(),
+            progress: PartitionProgress::new(FetchStart::At(start)),
+            reader: ReaderState::default(),
+        }
+    }
+
+    pub(super) fn is_readable(&self) -> bool {
+        self.ownership == Ownership::Owned && !self.is_paused && self.is_subscribed
+    }
+
+    /// Returns the verified batches and the position in them, if records are left.
+    pub(super) fn rest(&self) -> Option<(&FetchedBatches, i64)> {
+        let (current, position) = self.unread.current.as_ref().zip(self.progress.position)?;
+        (position.offset < current.next_offset).then_some((current, position.offset))
+    }
+
+    pub(super) fn has_unread(&self) -> bool {
+        self.rest().is_some() || self.unread.is_verifying || !self.unread.queue.is_empty()
+    }
+
+    /// Moves the position after the last record that a stream has returned. The records before that one are handled.
+    pub(super) fn follow_stream(&mut self, next_offset: i64, stores_offsets: bool) {
+        let Some((current, _)) = self.rest().filter(|(_, offset)| *offset < next_offset) else { return };
+        let (handled, position) = (current.position_at(next_offset - 1), current.position_at(next_offset));
+        self.progress.position = Some(position);
+        if !stores_offsets {
+            self.progress.handled = Some(handled);
+        }
+    }
+}
+
+impl UnreadRecords {
+    pub(super) fn pop(&mut self) -> Option<Received> {
+        let received = self.queue.pop_front()?;
+        self.bytes -= received.as_ref().map_or(0, |(_, fetched)| fetched.size);
+        Some(received)
+    }
+}
+
+impl PartitionProgress {
+    pub(super) fn new(start: FetchStart) -> Self {
+        let (position, topic_id) = match start {
+            FetchStart::At(start) => (start.offset().map(FetchPosition::new), Uuid::ZERO),
+            FetchStart::Resume(position, topic_id) => (Some(position), topic_id),
+        };
+        Self { position, handled: position, committed: position, topic_id, high_watermark: None }
+    }
+
+    /// Moves the position without passing records. It counts as handled if all records before it were.
+    pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
+        let is_new_log = !self.topic_id.is_zero() && !topic_id.is_zero() && self.topic_id != topic_id;
+        let before = self.position.replace(position).map(|before| before.offset);
+        for follower in [&mut self.handled, &mut self.committed] {
+            if is_new_log || follower.map(|follower| follower.offset) == before {
+                *follower = Some(position);
+            }
+        }
+        self.topic_id = topic_id;
+    }
+}

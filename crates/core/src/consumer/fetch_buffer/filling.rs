@@ -1,0 +1,125 @@
+//! The driver's side of the buffer: it adds records and errors, within the limits for memory.
+
+use milena_protocol::Uuid;
+
+use super::{BufferState, FetchBuffer, buffered_partition::PartitionHealth};
+use crate::{
+    cluster::{NodeId, TopicPartition},
+    consumer::{FetchId, FetchPosition, FetchedBatches, PartitionError},
+};
+
+/// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
+/// with little memory.
+const READ_AHEAD_SHARE: usize = 4;
+
+impl FetchBuffer {
+    /// Adds fetched batches. Returns false and drops them if they were requested before the last assignment or seek, or if the
+    /// partition [is behind](Self::is_behind).
+    pub(in crate::consumer) fn push(&self, id: FetchId, node: NodeId, fetched: FetchedBatches) -> bool {
+        self.with(|state| {
+            let partition = fetched.partition.clone();
+            if self.note_behind(state, &partition, node) {
+                state.changed.insert(partition);
+                return false;
+            }
+            let buffered = state.current(id, &partition);
+            let Some(buffered) = buffered.filter(|known| known.health != PartitionHealth::Failed) else {
+                return false;
+            };
+            buffered.health = PartitionHealth::Good;
+            buffered.progress.high_watermark = Some(fetched.high_watermark);
+            let size = fetched.size;
+            if !fetched.batches.is_empty() {
+                buffered.unread.bytes += size;
+                buffered.unread.queue.push_back(Ok((node, fetched)));
+                state.nodes.entry(node).or_default().bytes += size;
+                state.wake_reader(&partition);
+            }
+            true
+        })
+    }
+
+    /// Ends the reading of a partition with an error. The application gets it after the unread records.
+    pub(in crate::consumer) fn fail(&self, id: FetchId, partition: &TopicPartition, error: PartitionError) {
+        self.push_error(id, partition, error, PartitionHealth::Failed);
+    }
+
+    /// Returns an error to the application while the driver retries: once, until a fetch has succeeded.
+    pub(in crate::consumer) fn report(&self, id: FetchId, partition: &TopicPartition, error: PartitionError) {
+        self.push_error(id, partition, error, PartitionHealth::Retrying);
+    }
+
+    fn push_error(
+        &self,
+        id: FetchId,
+        partition: &TopicPartition,
+        error: PartitionError,
+        health: PartitionHealth,
+    ) {
+        self.with(|state| {
+            let Some(buffered) = state.current(id, partition) else { return };
+            if ![health, PartitionHealth::Failed].contains(&buffered.health) {
+                buffered.health = health;
+                buffered.unread.queue.push_back(Err(error));
+                state.wake_reader(partition);
+            }
+        });
+    }
+
+    /// Moves the position of a partition, when the application has taken the unread records.
+    pub(in crate::consumer) fn set_position(
+        &self,
+        id: FetchId,
+        partition: &TopicPartition,
+        position: FetchPosition,
+        topic_id: Uuid,
+    ) {
+        self.with(|state| {
+            let Some(buffered) = state.current(id, partition) else { return };
+            if buffered.has_unread() {
+                let empty = FetchedBatches::empty(partition.clone(), topic_id, position);
+                buffered.unread.queue.push_back(Ok((NodeId::MIN, empty)));
+            } else {
+                buffered.unread.current = None;
+                buffered.progress.move_to(position, topic_id);
+            }
+        });
+    }
+
+    /// Returns how many bytes the next fetch from a broker may have. None if too many are unread: the driver is then woken when
+    /// half of them are left. Waking it earlier would cause many small fetches.
+    pub(in crate::consumer) fn room(&self, node: NodeId) -> Option<usize> {
+        let limit = self.config.broker_limit();
+        let read_ahead = limit.div_ceil(READ_AHEAD_SHARE);
+        self.with(|state| {
+            // A slow reader must not stop the others, so the limit applies to each partition: see `is_behind`.
+            if state.is_split {
+                return Some(read_ahead);
+            }
+            let share = state.nodes.entry(node).or_default();
+            if share.bytes >= read_ahead && share.wake_at.replace(read_ahead / 2).is_none() {
+                // If the reader waits, the records are those of paused partitions, and the reader drops them.
+                state.wakers.extend(state.reader.waker.take());
+            }
+            share.wake_at.is_none().then(|| limit - share.bytes)
+        })
+    }
+
+    /// Whether a partition's own reader must read more before the next fetch. That is so with max.partition.fetch.bytes unread,
+    /// and with fetch.max.bytes unread from the broker, unless the reader waits.
+    pub(in crate::consumer) fn is_behind(&self, partition: &TopicPartition, node: NodeId) -> bool {
+        self.with(|state| self.note_behind(state, partition, node))
+    }
+
+    fn note_behind(&self, state: &mut BufferState, partition: &TopicPartition, node: NodeId) -> bool {
+        if !state.is_split {
+            return false;
+        }
+        let is_node_full =
+            state.nodes.get(&node).is_some_and(|share| share.bytes >= self.config.broker_limit());
+        let Some(buffered) = state.partitions.get_mut(partition) else { return false };
+        buffered.reader.is_behind = buffered.unread.bytes >= self.config.partition_limit()
+            || is_node_full && buffered.reader.waker.is_none();
+        buffered.reader.is_behind
+    }
+}

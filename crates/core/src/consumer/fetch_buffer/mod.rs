@@ -1,0 +1,184 @@
+//! [`FetchBuffer`]: the application's partitions, with their unread records and their positions.
+//!
+//! The application changes its partitions here, so a seek or a pause takes effect at once. The driver follows with
+//! [`FetchBuffer::take_changes`].
+//!
+//! | file | what it is |
+//! |---|---|
+//! | `buffered_partition.rs` | `BufferedPartition`: the state of one partition |
+//! | `assignment.rs` | assign, revoke, seek and pause |
+//! | `filling.rs` | the driver adds records, within the limits for memory |
+//! | `reading.rs` | the application takes records |
+//! | `positions.rs` | the positions, and which records are handled |
+
+mod assignment;
+mod buffered_partition;
+mod filling;
+mod positions;
+mod reading;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering},
+    },
+    task::Waker,
+};
+
+use parking_lot::Mutex;
+
+use super::{ConsumerConfig, FetchId, FetchedBatches, PartitionError};
+use crate::cluster::{NodeId, TopicPartition};
+use buffered_partition::{BufferedPartition, Received};
+
+/// Batches of a partition, or why it cannot be read.
+pub type FetchOutcome = Result<FetchedBatches, (TopicPartition, PartitionError)>;
+
+/// The value of [`StreamLease::next_offset`] when the stream must return no more of its records.
+const LEASE_ENDED: i64 = i64::MAX;
+
+/// The buffer between the driver and the application. It is locked for each poll and for each partition in a fetch response, not
+/// for each record.
+#[derive(Debug)]
+pub(super) struct FetchBuffer {
+    config: Arc<ConsumerConfig>,
+    state: Mutex<BufferState>,
+    /// [`StreamLease::next_offset`], for access without the lock.
+    stream_offset: Arc<AtomicI64>,
+}
+
+#[derive(Debug, Default)]
+struct BufferState {
+    partitions: BTreeMap<TopicPartition, BufferedPartition>,
+    /// Partitions whose changes the driver has not seen yet.
+    changed: BTreeSet<TopicPartition>,
+    nodes: BTreeMap<NodeId, NodeShare>,
+    last_id: FetchId,
+    reader: SharedReader,
+    /// Whether each partition has its own reader, instead of `reader`.
+    is_split: bool,
+    /// Whether only [`FetchBuffer::store`] and commits mark records as handled.
+    stores_offsets: bool,
+    /// The readers to wake when the lock is released.
+    wakers: Vec<Waker>,
+    /// Whether the current poll must wake the driver.
+    wakes_driver: bool,
+    is_closed: bool,
+}
+
+/// The reader of all partitions.
+#[derive(Debug, Default)]
+struct SharedReader {
+    /// The partitions that may have unread records. They take turns.
+    ready: VecDeque<TopicPartition>,
+    /// The partition of the last poll. The application may not have handled its records yet.
+    in_hand: Option<TopicPartition>,
+    stream: StreamLease,
+    waker: Option<Waker>,
+}
+
+/// A stream takes many records, but returns them one by one. The position follows the records that it has returned.
+#[derive(Debug, Default)]
+struct StreamLease {
+    /// Whether a stream reads.
+    is_open: bool,
+    /// The partition whose records the stream has.
+    partition: Option<TopicPartition>,
+    next_offset: Arc<AtomicI64>,
+}
+
+/// The unread records from one broker.
+#[derive(Debug, Default)]
+struct NodeShare {
+    bytes: usize,
+    /// The driver waits until at most this many bytes are left.
+    wake_at: Option<usize>,
+}
+
+impl FetchBuffer {
+    pub(super) fn new(config: &Arc<ConsumerConfig>) -> Self {
+        let state = BufferState::default();
+        let stream_offset = Arc::clone(&state.reader.stream.next_offset);
+        Self { config: Arc::clone(config), state: Mutex::new(state), stream_offset }
+    }
+
+    /// Locks the state for `access`, and wakes readers afterwards.
+    fn with<T>(&self, access: impl FnOnce(&mut BufferState) -> T) -> T {
+        let mut state = self.state.lock();
+        state.follow_stream(self.stream_offset.load(Ordering::Relaxed));
+        let result = access(&mut state);
+        let wakers = std::mem::take(&mut state.wakers);
+        drop(state);
+        wakers.into_iter().for_each(Waker::wake);
+        result
+    }
+
+    /// Ends all waits, because there will be no more records.
+    pub(super) fn close(&self) {
+        self.with(|state| {
+            state.is_closed = true;
+            state.end_lease();
+            let readers = state.partitions.values_mut().filter_map(|buffered| buffered.reader.waker.take());
+            state.wakers.extend(readers.chain(state.reader.waker.take()));
+        });
+    }
+}
+
+impl BufferState {
+    /// Returns a partition, unless it was assigned again or has had a seek since `id`.
+    fn current(&mut self, id: FetchId, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
+        self.partitions.get_mut(partition).filter(|buffered| buffered.id == id)
+    }
+
+    /// Wakes the reader of a partition that may have unread records.
+    fn wake_reader(&mut self, partition: &TopicPartition) {
+        let Some(buffered) = self.partitions.get_mut(partition) else { return };
+        if self.is_split {
+            return self.wakers.extend(buffered.reader.waker.take());
+        }
+        if !std::mem::replace(&mut buffered.reader.is_listed, true) {
+            self.reader.ready.push_back(partition.clone());
+        }
+        self.wakers.extend(self.reader.waker.take());
+    }
+
+    /// Subtracts records that have left their queue from the share of their broker.
+    fn release(&mut self, received: &Received) {
+        let Ok((node, fetched)) = received else { return };
+        let share = self.nodes.entry(*node).or_default();
+        share.bytes = share.bytes.saturating_sub(fetched.size);
+        let bytes = share.bytes;
+        self.wakes_driver |= share.wake_at.take_if(|wake_at| bytes <= *wake_at).is_some();
+    }
+
+    /// Drops the queued records of a partition, and marks it as changed.
+    fn drop_queue(&mut self, partition: &TopicPartition) {
+        while let Some(received) = self.partitions.get_mut(partition).and_then(|known| known.unread.pop()) {
+            self.release(&received);
+        }
+        self.changed.insert(partition.clone());
+    }
+
+    fn follow_stream(&mut self, next_offset: i64) {
+        let leased = self.reader.stream.partition.as_ref();
+        if let Some(buffered) = leased.and_then(|partition| self.partitions.get_mut(partition)) {
+            buffered.follow_stream(next_offset, self.stores_offsets);
+        }
+    }
+
+    /// Takes back the records that the stream has not returned.
+    fn end_lease(&mut self) {
+        let next_offset = self.reader.stream.next_offset.swap(LEASE_ENDED, Ordering::Relaxed);
+        self.follow_stream(next_offset);
+        self.reader.stream.partition = None;
+    }
+
+    fn end_lease_of(&mut self, partition: &TopicPartition) {
+        if self.reader.stream.partition.as_ref() == Some(partition) {
+            self.end_lease();
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The application's side of the buffer: it takes records.
+
+use std::{
+    sync::atomic::Ordering,
+    task::{Context, Poll},
+};
+
+use super::{
+    BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED,
+    buffered_partition::{BufferedPartition, Ownership, PartitionHealth},
+};
+use crate::{
+    cluster::TopicPartition,
+    consumer::{ConsumerConfig, FetchId, FetchStart, FetchedBatches, PartitionError},
+    signal::Signal,
+};
+
+/// What a reader finds in the buffer.
+enum NextRead {
+    Outcome(FetchOutcome),
+    /// The reader verifies these batches without the lock, and looks again.
+    Unverified(FetchId, FetchedBatches),
+    Pending,
+    Ended,
+}
+
+impl FetchBuffer {
+    /// Returns the next records, at most max.poll.records, or an error of a partition. `of` is the partition of a reader that has
+    /// its own. None if no partition is being read, or the client has ended. Wakes the driver if it waits for room.
+    pub(in crate::consumer) fn poll_take(
+        &self,
+        of: Option<&TopicPartition>,
+        driver: &Signal,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<FetchOutcome>> {
+        let mut verified = None;
+        loop {
+            let (next, wakes_driver) = self.with(|state| {
+                if let Some((id, fetched, damage)) = verified.take() {
+                    state.set_current(id, fetched, damage);
+                }
+                let next = match of {
+                    _ if state.is_closed => NextRead::Ended,
+                    Some(partition) => state.next_of(partition, &self.config, cx),
+                    None => state.next_of_any(&self.config, cx),
+                };
+                (next, std::mem::take(&mut state.wakes_driver))
+            });
+            if wakes_driver {
+                driver.notify();
+            }
+            match next {
+                NextRead::Outcome(outcome) => return Poll::Ready(Some(outcome)),
+                NextRead::Pending => return Poll::Pending,
+                NextRead::Ended => return Poll::Ready(None),
+                NextRead::Unverified(id, mut fetched) => {
+                    let damage = fetched.verify(self.config.check_crcs).err();
+                    verified = Some((id, fetched, damage));
+                }
+            }
+        }
+    }
+
+    /// Gives each partition its own reader, so that a slow reader does not delay the others.
+    pub(in crate::consumer) fn split(&self) {
+        self.with(|state| {
+            state.is_split = true;
+            state.reader.in_hand = None;
+        });
+    }
+
+    /// Sets whether a stream reads. If so, only [`advance_stream`](Self::advance_stream) moves the position.
+    pub(in crate::consumer) fn set_streaming(&self, is_open: bool) {
+        self.with(|state| {
+            state.end_lease();
+            state.reader.stream.is_open = is_open;
+        });
+    }
+
+    /// Moves the position within the records of the stream's last poll. Returns false if they were taken back.
+    #[inline]
+    pub(in crate::consumer) fn advance_stream(&self, next_offset: i64) -> bool {
+        self.stream_offset.fetch_max(next_offset, Ordering::Relaxed) != LEASE_ENDED
+    }
+}
+
+impl BufferState {
+    fn next_of_any(&mut self, config: &ConsumerConfig, cx: &Context<'_>) -> NextRead {
+        self.end_lease();
+        while let Some(partition) = self.reader.ready.front().cloned() {
+            if let Some(next) = self.take_next(&partition, config) {
+                return next;
+            }
+            self.reader.ready.pop_front();
+            let Some(buffered) = self.partitions.get_mut(&partition) else { continue };
+            buffered.reader.is_listed = buffered.is_readable() && !buffered.unread.queue.is_empty();
+            if buffered.reader.is_listed {
+                self.reader.ready.push_back(partition);
+            }
+        }
+        self.reader.waker = Some(cx.waker().clone());
+        self.evict_paused();
+        let has_ended =
+            |known: &BufferedPartition| known.health == PartitionHealth::Failed && !known.has_unread();
+        if self.partitions.values().all(has_ended) { NextRead::Ended } else { NextRead::Pending }
+    }
+
+    fn next_of(&mut self, partition: &TopicPartition, config: &ConsumerConfig, cx: &Context<'_>) -> NextRead {
+        let next = self.take_next(partition, config);
+        let buffered = self.partitions.get_mut(partition);
+        let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else {
+            return NextRead::Ended;
+        };
+        if buffered.unread.bytes <= config.partition_limit() / 2
+            && std::mem::take(&mut buffered.reader.is_behind)
+        {
+            self.changed.insert(partition.clone());
+            self.wakes_driver = true;
+        }
+        next.unwrap_or_else(|| {
+            buffered.reader.waker = Some(cx.waker().clone());
+            NextRead::Pending
+        })
+    }
+
+    /// Takes the next records of a partition. None if it has none, or if it is the turn of another partition.
+    fn take_next(&mut self, partition: &TopicPartition, config: &ConsumerConfig) -> Option<NextRead> {
+        let buffered = self.partitions.get_mut(partition).filter(|known| known.is_readable())?;
+        if let Some((current, offset)) = buffered.rest() {
+            let part = current.part(offset, config.max_poll_records);
+            if self.reader.stream.is_open {
+                self.reader.stream.partition = Some(partition.clone());
+                self.reader.stream.next_offset.store(offset, Ordering::Relaxed);
+            } else {
+                buffered.progress.position = Some(part.end());
+            }
+            self.reader.in_hand = (!self.is_split).then(|| partition.clone());
+            return Some(NextRead::Outcome(Ok(part)));
+        }
+        if buffered.unread.current.take().is_some() && !self.is_split {
+            return None;
+        }
+        let (id, received) = (buffered.id, buffered.unread.pop()?);
+        buffered.unread.is_verifying = received.is_ok();
+        self.release(&received);
+        Some(match received {
+            Ok((_, fetched)) => NextRead::Unverified(id, fetched),
+            Err(error) => NextRead::Outcome(Err((partition.clone(), error))),
+        })
+    }
+
+    /// Stores verified batches. If the next one is damaged, the application gets these, and then the error.
+    fn set_current(&mut self, id: FetchId, fetched: FetchedBatches, damage: Option<PartitionError>) {
+        let partition = fetched.partition.clone();
+        if damage.is_some() && self.current(id, &partition).is_some() {
+            self.drop_queue(&partition);
+            self.wakes_driver = true;
+        }
+        let Some(buffered) = self.current(id, &partition) else { return };
+        buffered.progress.move_to(fetched.start(), fetched.topic_id);
+        buffered.unread.current = Some(fetched);
+        buffered.unread.is_verifying = false;
+        if let Some(error) = damage {
+            buffered.health = PartitionHealth::Failed;
+            buffered.unread.queue.push_back(Err(error));
+        }
+    }
+
+    /// Drops the queued records of paused partitions if they keep the driver from fetching others. The log still has them.
+    fn evict_paused(&mut self) {
+        let is_full = self.nodes.values().any(|share| share.wake_at.is_some());
+        if !is_full || !self.partitions.values().any(BufferedPartition::is_readable) {
+            return;
+        }
+        let mut evicted = Vec::new();
+        for (partition, buffered) in &mut self.partitions {
+            if let Some((_, first)) = buffered.unread.queue.iter().flatten().next() {
+                buffered.id = self.last_id.advance();
+                buffered.start = FetchStart::Resume(first.start(), first.topic_id);
+                buffered.health = PartitionHealth::Good;
+                evicted.push(partition.clone());
+            }
+        }
+        evicted.iter().for_each(|partition| self.drop_queue(partition));
+    }
+}

@@ -1,0 +1,168 @@
+//! Tests of the buffer without a driver.
+
+use std::task::{Context, Poll};
+
+use milena_protocol::{Uuid, messages::fetch_response::PartitionData};
+
+use super::*;
+use crate::{
+    consumer::{FetchPosition, StartAt, fetched_batches::tests::batch_at},
+    signal::Signal,
+};
+
+fn partition(id: i32) -> TopicPartition {
+    TopicPartition::new("t", id)
+}
+
+fn read(id: i32, offset: i64, records: Vec<u8>) -> FetchedBatches {
+    let data = PartitionData { records: Some(records.into()), ..Default::default() };
+    FetchedBatches::read(partition(id), Uuid::ZERO, FetchPosition::new(offset), data).0
+}
+
+fn fetched(id: i32, offset: i64) -> FetchedBatches {
+    read(id, offset, batch_at(offset))
+}
+
+/// A buffer with partitions 0 and 1, and their ids. A broker's share is 16 batches, that of a partition 10.
+fn buffer() -> (FetchBuffer, [FetchId; 2]) {
+    let size = i32::try_from(batch_at(0).len()).expect("a small batch");
+    let config = ConsumerConfig {
+        fetch_max_bytes: 16 * size,
+        max_partition_fetch_bytes: 10 * size,
+        ..Default::default()
+    };
+    let buffer = FetchBuffer::new(&Arc::new(config));
+    buffer.assign([0, 1].map(|id| (partition(id), StartAt::Offset(0))).into());
+    let changes = buffer.take_changes();
+    (buffer, [0, 1].map(|index| changes[index].1.expect("assigned").id))
+}
+
+fn poll(buffer: &FetchBuffer, driver: &Signal) -> Poll<Option<FetchOutcome>> {
+    buffer.poll_take(None, driver, &mut Context::from_waker(Waker::noop()))
+}
+
+/// Takes the next batches. Returns their partition and the offset of the fetch.
+fn take(buffer: &FetchBuffer) -> Poll<Option<(i32, i64)>> {
+    let place = |taken: FetchOutcome| {
+        let fetched = taken.expect("records");
+        (fetched.partition.partition, fetched.from)
+    };
+    poll(buffer, &Signal::default()).map(|taken| taken.map(place))
+}
+
+fn position(buffer: &FetchBuffer) -> Option<i64> {
+    buffer.position(&partition(0)).map(|position| position.offset)
+}
+
+#[test]
+fn consumer_21_broker_with_much_unread_waits_until_half_is_read() {
+    let (buffer, [id, _]) = buffer();
+    let (size, driver) = (batch_at(0).len(), Signal::default());
+    for (count, offset) in (0..4).enumerate() {
+        assert_eq!(buffer.room(1), Some((16 - count) * size));
+        buffer.push(id, 1, fetched(0, offset));
+    }
+    assert_eq!((buffer.room(1), buffer.room(2)), (None, Some(16 * size)));
+    assert!(poll(&buffer, &driver).is_ready() && !driver.take());
+    assert_eq!(buffer.room(1), None, "three are left");
+    assert!(poll(&buffer, &driver).is_ready() && driver.take(), "the driver is woken");
+    assert_eq!(buffer.room(1), Some(14 * size));
+    assert!(poll(&buffer, &driver).is_ready() && !driver.take(), "once");
+}
+
+#[test]
+fn consumer_21_slow_readers_stay_within_both_limits() {
+    let (buffer, ids) = buffer();
+    buffer.split();
+    let fill = |id, index| (0..99).take_while(|offset| buffer.push(id, 1, fetched(index, *offset))).count();
+    assert_eq!((fill(ids[0], 0), fill(ids[1], 1)), (10, 6));
+    buffer.assign([0, 1, 2].map(|id| (partition(id), StartAt::Offset(0))).into());
+    assert!(buffer.is_behind(&partition(2), 1), "the broker's share is full");
+    let (driver, mut cx) = (Signal::default(), Context::from_waker(Waker::noop()));
+    assert!(buffer.poll_take(Some(&partition(2)), &driver, &mut cx).is_pending() && driver.take());
+    assert_eq!(fill(buffer.last_id(), 2), 1, "a reader that waits still gets records");
+    buffer.seek(&partition(0), StartAt::Beginning);
+    assert!(!buffer.is_behind(&partition(0), 1));
+}
+
+#[test]
+fn consumer_05_kept_partition_keeps_records_and_pause() {
+    let (buffer, ids) = buffer();
+    buffer.push(ids[0], 1, fetched(0, 0));
+    assert!(take(&buffer).is_ready());
+    buffer.push(ids[0], 1, fetched(0, 1));
+    buffer.push(ids[1], 1, fetched(1, 0));
+    buffer.set_paused(&partition(0), true);
+    buffer.assign([(partition(0), StartAt::Offset(0))].into());
+    assert_eq!((take(&buffer), position(&buffer)), (Poll::Pending, Some(1)));
+    buffer.set_paused(&partition(0), false);
+    assert_eq!([take(&buffer), take(&buffer)], [Poll::Ready(Some((0, 1))), Poll::Pending]);
+    buffer.assign([(partition(0), StartAt::Offset(7))].into());
+    assert_eq!(position(&buffer), Some(7), "another start is a seek");
+    buffer.assign(BTreeMap::new());
+    assert_eq!(take(&buffer), Poll::Ready(None));
+}
+
+#[test]
+fn error_is_returned_after_the_records_before_it() {
+    let (buffer, [id, _]) = buffer();
+    buffer.push(id, 1, fetched(0, 0));
+    buffer.fail(id, &partition(0), PartitionError::TopicDeleted);
+    assert!(!buffer.push(id, 1, fetched(0, 1)));
+    assert_eq!(take(&buffer), Poll::Ready(Some((0, 0))));
+    let failed = poll(&buffer, &Signal::default());
+    assert!(matches!(failed, Poll::Ready(Some(Err((failed, _)))) if failed == partition(0)));
+    assert_eq!(take(&buffer), Poll::Pending, "the other one is read");
+}
+
+#[test]
+fn consumer_27_position_stays_on_a_damaged_batch() {
+    let (buffer, ids) = buffer();
+    let mut damaged = batch_at(1);
+    *damaged.last_mut().expect("a byte") ^= 1;
+    buffer.push(ids[0], 1, read(0, 0, [batch_at(0), damaged].concat()));
+    buffer.push(ids[0], 1, fetched(0, 2));
+    buffer.push(ids[1], 1, fetched(1, 0));
+    assert_eq!([take(&buffer), take(&buffer)], [0, 1].map(|id| Poll::Ready(Some((id, 0)))));
+    let failed = poll(&buffer, &Signal::default());
+    assert!(matches!(failed, Poll::Ready(Some(Err((_, PartitionError::Records { offset: 1, .. }))))));
+    assert_eq!((take(&buffer), position(&buffer)), (Poll::Pending, Some(1)));
+    assert!(buffer.seek(&partition(0), StartAt::Offset(2)));
+    buffer.push(buffer.last_id(), 1, fetched(0, 2));
+    assert_eq!(take(&buffer), Poll::Ready(Some((0, 2))));
+}
+
+#[test]
+fn consumer_06_seek_in_a_pause_drops_the_records() {
+    let (buffer, [id, _]) = buffer();
+    buffer.push(id, 1, fetched(0, 0));
+    buffer.set_paused(&partition(0), true);
+    assert!(buffer.seek(&partition(0), StartAt::Offset(7)));
+    assert!(!buffer.push(id, 1, fetched(0, 1)), "from before the seek");
+    assert!(buffer.push(buffer.last_id(), 1, fetched(0, 7)));
+    assert_eq!(take(&buffer), Poll::Pending);
+    buffer.set_paused(&partition(0), false);
+    assert_eq!(take(&buffer), Poll::Ready(Some((0, 7))));
+}
+
+#[test]
+fn reset_moves_the_position_after_the_unread_records() {
+    let (buffer, [id, _]) = buffer();
+    buffer.push(id, 1, fetched(0, 0));
+    buffer.set_position(id, &partition(0), FetchPosition::new(50), Uuid::ZERO);
+    assert_eq!((position(&buffer), take(&buffer)), (Some(0), Poll::Ready(Some((0, 0)))));
+    buffer.mark_handled(None);
+    assert_eq!((take(&buffer), buffer.handled()[0].1.offset), (Poll::Pending, 50));
+}
+
+#[test]
+fn lag_is_the_distance_to_the_high_watermark() {
+    let (buffer, [id, _]) = buffer();
+    assert_eq!(buffer.lag(&partition(0)), None);
+    let mut records = fetched(0, 0);
+    records.high_watermark = 9;
+    buffer.push(id, 1, records);
+    assert_eq!(buffer.lag(&partition(0)), Some(9));
+    assert!(take(&buffer).is_ready());
+    assert_eq!(buffer.lag(&partition(0)), Some(8));
+}

@@ -1,0 +1,191 @@
+//! [`MemberLifecycle`]: the part of a membership that both protocols have. Kafka: `AbstractMembershipManager`.
+
+use std::sync::Arc;
+
+use milena_protocol::{ErrorCode, Request};
+
+use super::{
+    ConsumerTurn, GroupConfig, GroupMembershipOperation, MembershipError, group_channel::GroupChannel,
+    owned_partitions::OwnedPartitions, retry_schedule::RetrySchedule, subscribed_topics::SubscribedTopics,
+};
+use crate::{
+    client::{Completion, Target, UnsentRequest},
+    network::{OutboundRequest, RequestFailure, RequestToken},
+    time::Instant,
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum MemberPresence {
+    /// There is no subscription, or the application does not poll.
+    Outside,
+    /// A member, or about to become one.
+    Member,
+    /// The application has unsubscribed, and releases its partitions.
+    Releasing,
+    /// The consumer is closed or fenced, and never joins again.
+    Ended,
+}
+
+/// What the protocol must do next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LifecycleStep {
+    /// Nothing, or only heartbeats: the consumer is no member, or waits for the application.
+    Wait,
+    Join,
+    /// Continue with rebalances.
+    Proceed,
+    /// Leave the group for this reason.
+    Leave(&'static str),
+}
+
+/// Decides when a consumer joins and leaves its group.
+#[derive(Debug)]
+pub(super) struct MemberLifecycle {
+    pub(super) config: Arc<GroupConfig>,
+    channel: Arc<GroupChannel>,
+    pub(super) coordinator: Target,
+    pub(super) topics: SubscribedTopics,
+    pub(super) owned: OwnedPartitions,
+    pub(super) retry: RetrySchedule,
+    presence: MemberPresence,
+    /// The request that leaves the group. Its answer has no effect, but closing the client waits for it.
+    pub(super) leaving: Option<RequestToken>,
+}
+
+impl MemberLifecycle {
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
+        Self {
+            config: Arc::clone(config),
+            channel: Arc::clone(channel),
+            coordinator: config.coordinator(),
+            topics: SubscribedTopics::new(config, channel),
+            owned: OwnedPartitions::new(config, channel),
+            retry: RetrySchedule::new(config, seed),
+            presence: MemberPresence::Outside,
+            leaving: None,
+        }
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        matches!(self.presence, MemberPresence::Member | MemberPresence::Releasing)
+    }
+
+    /// Continues the change of partitions that is in progress, and checks the subscription and max.poll.interval.ms.
+    pub(super) fn advance(&mut self, turn: &mut ConsumerTurn<'_>) -> LifecycleStep {
+        if !self.is_member() {
+            let may_join = self.presence == MemberPresence::Outside
+                && self.topics.is_resolved()
+                && turn.now >= self.retry.next_at;
+            if may_join && self.channel.begin_membership() {
+                self.presence = MemberPresence::Member;
+                return LifecycleStep::Join;
+            }
+            return LifecycleStep::Wait;
+        }
+        if turn.now >= self.poll_deadline(turn.now) {
+            tracing::warn!(
+                group = self.config.group_id,
+                "the application has not polled for max.poll.interval.ms ({:?}): leaving the group. Lower max.poll.records, \
+                 or raise max.poll.interval.ms",
+                self.config.max_poll_interval
+            );
+            return LifecycleStep::Leave("max.poll.interval.ms is over");
+        }
+        // The application must also release lost partitions before the member joins again.
+        if !self.owned.advance(turn) || self.channel.has_events() {
+            return LifecycleStep::Wait;
+        }
+        if self.topics.is_selected() && self.presence == MemberPresence::Member {
+            return LifecycleStep::Proceed;
+        }
+        if self.owned.get().is_empty() {
+            return LifecycleStep::Leave("the application has unsubscribed");
+        }
+        self.presence = MemberPresence::Releasing;
+        self.owned.revoke(self.owned.get().clone(), turn);
+        self.advance(turn)
+    }
+
+    fn poll_deadline(&self, now: Instant) -> Instant {
+        self.channel.idle_since().unwrap_or(now) + self.config.max_poll_interval
+    }
+
+    /// Shows the results of a turn to the application. Returns when the next turn is due.
+    pub(super) fn end_turn(&self, turn: &ConsumerTurn<'_>) -> Instant {
+        self.channel.publish(&turn.state.group.member);
+        let always = [self.topics.touch_at(), self.retry.next_at, self.channel.replace_readers(turn.now)];
+        let of_member = self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
+        always
+            .into_iter()
+            .filter(|at| *at > turn.now)
+            .chain(of_member)
+            .fold(Instant::FAR_FUTURE, Instant::min)
+    }
+
+    /// Whether the coordinator must remove the member when it leaves. Otherwise it keeps its partitions for its session (KIP-1092).
+    pub(super) fn leaves_for_good(&self) -> bool {
+        match self.channel.lock().subscription.on_leave {
+            GroupMembershipOperation::Default => self.config.group_instance_id.is_none(),
+            operation => operation == GroupMembershipOperation::LeaveGroup,
+        }
+    }
+
+    pub(super) fn send_leave(
+        &mut self,
+        request: impl OutboundRequest + Sync + 'static,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
+        let deadline = turn.now + self.config.consumer.client.request_timeout;
+        let request = UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
+        self.leaving = Some(turn.client.submit(self.coordinator.clone(), request, turn.now));
+    }
+
+    pub(super) fn handle_leave<R: Request>(
+        &mut self,
+        completion: Completion,
+        code_of: fn(R::Response) -> ErrorCode,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
+        match turn.client.decode::<R>(&completion, turn.now).map(code_of) {
+            Ok(code) if code.is_retriable() => return turn.client.retry(completion, code, turn.now),
+            answer => tracing::debug!(group = self.config.group_id, ?answer, "left the group"),
+        }
+        self.leaving = None;
+    }
+
+    /// Ends the membership. Partitions that were not released are lost. Only a later poll joins again.
+    pub(super) fn end(&mut self, turn: &mut ConsumerTurn<'_>) {
+        turn.state.group.member.generation = -1;
+        self.channel.publish(&turn.state.group.member);
+        self.owned.lose(turn);
+        self.channel.end_membership();
+        if self.is_member() {
+            self.presence = MemberPresence::Outside;
+        }
+    }
+
+    /// Ends the membership, and returns the error from the next poll.
+    pub(super) fn fail(&mut self, error: MembershipError, turn: &mut ConsumerTurn<'_>) {
+        self.end(turn);
+        self.retry.back_off(turn.now);
+        if error.is_fenced() {
+            self.presence = MemberPresence::Ended;
+        }
+        self.channel.fail(error);
+    }
+
+    /// Prevents further joins. Returns whether the member must leave.
+    pub(super) fn close(&mut self) -> bool {
+        let is_member = self.is_member();
+        self.presence = MemberPresence::Ended;
+        is_member
+    }
+
+    pub(super) fn refusal(&self, code: ErrorCode, message: Option<String>) -> MembershipError {
+        MembershipError::Refused { group: self.config.group_id.clone(), code, message }
+    }
+
+    pub(super) fn failure(&self, source: RequestFailure) -> MembershipError {
+        MembershipError::Request { group: self.config.group_id.clone(), source }
+    }
+}

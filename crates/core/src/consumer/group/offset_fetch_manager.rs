@@ -1,0 +1,233 @@
+//! [`OffsetFetchManager`]: fetches committed offsets. Kafka: a part of `CommitRequestManager`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use milena_protocol::{ErrorCode, Uuid, messages::OffsetFetchRequest};
+
+use super::{
+    CommitError, ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition,
+    group_channel::GroupChannel,
+    offset_calls::CommittedCall,
+    offset_requests::{FetchOffsets, TopicIds, committed_offsets},
+    retry_schedule::RetrySchedule,
+};
+use crate::{
+    admin::{AdminError, OffsetAndMetadata},
+    client::{Completion, RequestManager, UnsentRequest},
+    cluster::TopicPartition,
+    consumer::{ConsumerState, FetchId, FetchState, LeaderRequestError, PartitionError},
+    metadata::RefreshReason,
+    network::RequestToken,
+    time::Instant,
+};
+
+/// The request for the start positions of partitions. There is only one at a time.
+#[derive(Debug)]
+struct PositionLookup {
+    token: RequestToken,
+    partitions: BTreeMap<TopicPartition, FetchId>,
+    topic_ids: TopicIds,
+}
+
+/// Fetches the committed offsets of new partitions, and those that the application asks for.
+#[derive(Debug)]
+pub(super) struct OffsetFetchManager {
+    config: Arc<GroupConfig>,
+    channel: Arc<GroupChannel>,
+    lookup: Option<PositionLookup>,
+    /// Partitions that are asked for again after the backoff.
+    failed: BTreeSet<TopicPartition>,
+    retry: RetrySchedule,
+    /// The application's look-ups, each with a request of its own.
+    calls: BTreeMap<RequestToken, CommittedCall>,
+}
+
+impl OffsetFetchManager {
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
+        Self {
+            config: Arc::clone(config),
+            channel: Arc::clone(channel),
+            lookup: None,
+            failed: BTreeSet::new(),
+            retry: RetrySchedule::new(config, seed),
+            calls: BTreeMap::new(),
+        }
+    }
+
+    fn submit(&self, request: FetchOffsets, deadline: Instant, turn: &mut ConsumerTurn<'_>) -> RequestToken {
+        let request = UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
+        turn.client.submit(self.config.coordinator(), request, turn.now)
+    }
+
+    /// Fetches the committed offsets of all partitions that need one, in one request.
+    fn look_up_positions(&mut self, turn: &mut ConsumerTurn<'_>) {
+        let ConsumerState { group, subscription, .. } = &mut *turn.state;
+        let due = group.unpositioned.extract_if(.., |partition| !group.committing.contains(partition));
+        let with_id = |partition| {
+            let known =
+                subscription.get(&partition).filter(|known| known.state == FetchState::AwaitCommitted)?;
+            Some((partition, known.id))
+        };
+        let partitions: BTreeMap<TopicPartition, FetchId> = due.filter_map(with_id).collect();
+        if partitions.is_empty() {
+            return;
+        }
+        let cluster = turn.client.metadata.cluster();
+        let topics = partitions
+            .keys()
+            .map(|TopicPartition { topic, .. }| (topic, cluster.topic_id(topic).unwrap_or(Uuid::ZERO)));
+        let topic_ids = TopicIds::new(topics);
+        let member = Some(&group.member)
+            .filter(|member| self.config.protocol == GroupProtocol::Consumer && member.has_generation());
+        let request = FetchOffsets::new(&self.config.group_id, member, partitions.keys(), &topic_ids);
+        let token = self.submit(request, Instant::FAR_FUTURE, turn);
+        self.lookup = Some(PositionLookup { token, partitions, topic_ids });
+    }
+
+    fn handle_positions(
+        &mut self,
+        lookup: PositionLookup,
+        completion: &Completion,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
+        let answer = turn
+            .client
+            .decode::<OffsetFetchRequest>(completion, turn.now)
+            .map_err(LeaderRequestError::Request);
+        let mut offsets = answer.and_then(|response| {
+            committed_offsets(response, &lookup.topic_ids).map_err(LeaderRequestError::Refused)
+        });
+        for (partition, id) in lookup.partitions {
+            // A seek has priority (field_38), and another member may have committed since an earlier assignment (field_31).
+            if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
+                continue;
+            }
+            let offset = offsets.as_mut().map_err(|error| error.clone()).and_then(|offsets| {
+                let offset = offsets
+                    .remove(&partition)
+                    .ok_or_else(|| LeaderRequestError::Incomplete(partition.clone()))?;
+                offset.map_err(LeaderRequestError::Refused)
+            });
+            match offset {
+                Ok(offset) => self.start(partition, offset, turn.state),
+                Err(error) => self.ask_again(partition, error, turn),
+            }
+        }
+        if self.failed.is_empty() {
+            self.retry.reset();
+        } else {
+            self.retry.back_off(turn.now);
+        }
+    }
+
+    fn start(
+        &self,
+        partition: TopicPartition,
+        committed: Option<OffsetAndMetadata>,
+        state: &mut ConsumerState,
+    ) {
+        match committed {
+            Some(committed) => {
+                // If the leader's epoch is newer, the position is validated first (field_32).
+                state.move_to(&partition, committed.position(), committed.leader_epoch);
+                state.group.committed.insert(partition, committed.offset);
+            }
+            None if self.config.consumer.reset_lookup().is_some() => {
+                state.subscription.await_reset(&partition);
+            }
+            None => {
+                state.fail(&partition, PartitionError::NotCommitted { group: self.config.group_id.clone() });
+            }
+        }
+    }
+
+    /// An error never means that there is no offset: auto.offset.reset would lose or repeat records (field_37).
+    fn ask_again(
+        &mut self,
+        partition: TopicPartition,
+        error: LeaderRequestError,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
+        match error {
+            LeaderRequestError::Refused(
+                code @ (ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID),
+            ) => {
+                turn.state.group.commit_refusal = Some(code);
+            }
+            LeaderRequestError::Refused(code @ ErrorCode::UNKNOWN_TOPIC_ID) => {
+                turn.client.metadata.request_update(RefreshReason::Stale(code));
+            }
+            LeaderRequestError::Refused(code) if code.is_retriable() => {
+                turn.client.note_coordinator_error(&self.config.coordinator(), code);
+            }
+            source => {
+                let group = self.config.group_id.clone();
+                turn.state.report(&partition, PartitionError::CommittedUnavailable { group, source });
+            }
+        }
+        self.failed.insert(partition);
+    }
+
+    fn handle_call(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
+        let offsets = turn.client.decode::<OffsetFetchRequest>(&completion, turn.now).map(|response| {
+            let mut found = OffsetsByPartition::new();
+            for (partition, offset) in
+                committed_offsets(response, &TopicIds::default()).map_err(|code| (None, code))?
+            {
+                let offset = offset.map_err(|code| (Some(partition.clone()), code))?;
+                found.extend(offset.map(|offset| (partition, offset)));
+            }
+            Ok::<_, (_, ErrorCode)>(found)
+        });
+        let outcome = match offsets {
+            Ok(Err((_, code))) if code.is_retriable() => {
+                return turn.client.retry(completion, code, turn.now);
+            }
+            Ok(Err((partition, code))) => {
+                Err(CommitError::Unavailable { group: self.config.group_id.clone(), partition, code })
+            }
+            Ok(Ok(offsets)) => Ok(offsets),
+            Err(failure) => Err(failure.into()),
+        };
+        if let Some(call) = self.calls.remove(&completion.token) {
+            call.slot.complete(Ok(outcome));
+        }
+    }
+}
+
+impl RequestManager<ConsumerState> for OffsetFetchManager {
+    fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
+        let calls = std::mem::take(&mut self.channel.lock().calls.lookups);
+        for call in calls {
+            let request =
+                FetchOffsets::new(&self.config.group_id, None, &call.partitions, &TopicIds::default());
+            self.calls.insert(self.submit(request, call.deadline, turn), call);
+        }
+        if turn.now >= self.retry.next_at {
+            turn.state.group.unpositioned.append(&mut self.failed);
+        }
+        if self.lookup.is_none() {
+            self.look_up_positions(turn);
+        }
+        if self.failed.is_empty() { Instant::FAR_FUTURE } else { self.retry.next_at }
+    }
+
+    fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
+        match self.lookup.take_if(|lookup| lookup.token == completion.token) {
+            Some(lookup) => self.handle_positions(lookup, &completion, turn),
+            None => self.handle_call(completion, turn),
+        }
+    }
+}
+
+impl Drop for OffsetFetchManager {
+    /// Fails all waiting calls, and refuses new ones.
+    fn drop(&mut self) {
+        let refusal = self.channel.refuse(AdminError::DriverLost);
+        let unseen = std::mem::take(&mut self.channel.lock().calls.lookups);
+        self.calls.values().chain(&unseen).for_each(|call| call.slot.complete(Err(refusal.clone())));
+    }
+}

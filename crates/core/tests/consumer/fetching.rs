@@ -1,0 +1,235 @@
+//! Fetches: their errors, their limits, and unhealthy brokers.
+
+use milena_protocol::{
+    messages::fetch_response::{AbortedTransaction, LeaderIdAndEpoch},
+    records::EndTransactionMarker,
+};
+
+use super::*;
+
+#[test]
+fn consumer_26_retriable_errors_keep_the_position() {
+    for (code, refreshes) in [
+        (ErrorCode::NOT_LEADER_OR_FOLLOWER, true),
+        (ErrorCode::FENCED_LEADER_EPOCH, true),
+        (ErrorCode::REPLICA_NOT_AVAILABLE, true),
+        (ErrorCode::KAFKA_STORAGE_ERROR, true),
+        (ErrorCode::OFFSET_NOT_AVAILABLE, true),
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, true),
+        (ErrorCode::UNKNOWN_SERVER_ERROR, false),
+    ] {
+        assert_eq!(is_refreshed_after(code), refreshes, "{code}");
+    }
+}
+
+#[test]
+fn consumer_25_errors_of_topic_ids_refresh_the_metadata() {
+    assert!(
+        is_refreshed_after(ErrorCode::UNKNOWN_TOPIC_ID)
+            && is_refreshed_after(ErrorCode::INCONSISTENT_TOPIC_ID)
+    );
+}
+
+#[test]
+fn consumer_17_unknown_leader_epoch_only_backs_off() {
+    assert!(!is_refreshed_after(ErrorCode::UNKNOWN_LEADER_EPOCH));
+}
+
+/// Checks that the consumer continues after an error. Returns whether it has refreshed the metadata.
+fn is_refreshed_after(code: ErrorCode) -> bool {
+    let mut consumer = Consumer::reading(&[]);
+    let before = consumer.count(ApiKey::Metadata);
+    consumer.refuse(code);
+    consumer.append(0, 5);
+    consumer.run(secs(2));
+    assert_eq!((&consumer.read[&0], consumer.errors.len()), (&all(0..10), 0), "{code}");
+    consumer.count(ApiKey::Metadata) > before
+}
+
+#[test]
+fn consumer_26_leader_hint_is_followed_without_a_refresh() {
+    let mut consumer = Consumer::reading(&[]);
+    consumer.harness.peer.script(ApiKey::Metadata, |_, _| Reply::Nothing);
+    consumer.cluster().move_leader("t", 0, 2);
+    consumer.refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    consumer.logs().answers[0].current_leader = LeaderIdAndEpoch { leader_id: 2, leader_epoch: 1 };
+    consumer.append(0, 5);
+    consumer.run(secs(1));
+    assert_eq!(consumer.read[&0], all(0..10));
+}
+
+#[test]
+fn consumer_27_corrupt_message_names_the_offset() {
+    let mut consumer = Consumer::reading(&[]);
+    consumer.refuse(ErrorCode::CORRUPT_MESSAGE);
+    consumer.run(secs(1));
+    assert!(matches!(consumer.errors[..], [(_, PartitionError::Records { offset: 5, .. })]));
+    assert_eq!(consumer.handle.position(&partition(0)), Some(5));
+}
+
+/// Reads a log with these batches after offset 4, whose last stable offset is 20. Producer 1 has aborted a transaction.
+fn read_committed(batches: &[Vec<u8>]) -> Consumer {
+    let mut consumer = Consumer::reading(&[("isolation.level", "read_committed")]);
+    consumer.append(0, 15);
+    consumer.logs().answers.push_back(PartitionData {
+        records: Some(batches.concat().into()),
+        aborted_transactions: Some(vec![AbortedTransaction { producer_id: 1, first_offset: 5 }]),
+        last_stable_offset: 20,
+        high_watermark: 30,
+        ..Default::default()
+    });
+    consumer.run(secs(1));
+    consumer
+}
+
+fn transactional(base_offset: i64, producer_id: i64) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(Vec::new());
+    batch.append(0, None, None, &[]);
+    batch.seal(Seal { base_offset, producer_id, transactional: true, ..Default::default() })
+}
+
+fn marker(offset: i64, producer_id: i64, commit: bool) -> Vec<u8> {
+    let mut batch =
+        EndTransactionMarker { commit, coordinator_epoch: 0 }.to_batch(0, producer_id, 0, Vec::new());
+    batch[..8].copy_from_slice(&offset.to_be_bytes());
+    batch
+}
+
+#[test]
+fn consumer_28_compacted_transactions_are_left_out() {
+    let without_data = [marker(7, 1, false), transactional(9, 1), marker(19, 1, true)];
+    let without_marker = [transactional(7, 1), transactional(9, 2), transactional(19, 1)];
+    for log in [without_data, without_marker] {
+        let consumer = read_committed(&log);
+        assert_eq!(consumer.read[&0][5..], [9]);
+        assert_eq!(consumer.harness.peer.asked(ApiKey::Fetch)[0].decode::<FetchRequest>().isolation_level, 1);
+    }
+}
+
+#[test]
+fn field_35_lag_of_a_transactional_topic_reaches_zero() {
+    let Consumer { handle, .. } = &read_committed(&[transactional(5, 1), marker(19, 1, false)]);
+    assert_eq!((handle.position(&partition(0)), handle.lag(&partition(0))), (Some(20), Some(0)));
+}
+
+#[test]
+fn consumer_30_throttled_broker_gets_no_fetch() {
+    let mut consumer = Consumer::new(&[1, 2], &[]);
+    (0..2).for_each(|id| consumer.append(id, 30));
+    consumer.logs().throttles.insert(1, 5_000);
+    consumer.assign(&[(0, 0), (1, 0)]);
+    consumer.run(ms(4_900));
+    assert_eq!(consumer.read, BTreeMap::from([(0, all(0..10)), (1, all(0..30))]));
+    consumer.run(ms(200));
+    assert_eq!(consumer.read[&0], all(0..30));
+}
+
+/// The time for 1,000 fetches from broker 1, with a seek in between, is the same with and without a silent broker 2.
+#[test]
+fn consumer_32_silent_broker_adds_no_latency_to_others() {
+    let times = [false, true].map(|is_silent| {
+        let mut consumer = Consumer::new(&[1, 2], &[]);
+        consumer.append(0, 10_000);
+        consumer.assign(&[(0, 0), (1, 0)]);
+        consumer.run(ms(100));
+        consumer.harness.peer.broker(2).silent = is_silent;
+        consumer.handle.seek(&partition(1), StartAt::End);
+        consumer.handle.seek(&partition(0), StartAt::Beginning);
+        consumer.run(secs(3));
+        assert_eq!(consumer.read[&0].last(), Some(&9_999));
+        let fetches = consumer.harness.peer.asked(ApiKey::Fetch).into_iter();
+        fetches.filter(|fetch| fetch.broker == 1).map(|fetch| fetch.at).collect::<Vec<_>>()
+    });
+    assert_eq!(times[0], times[1]);
+}
+
+#[test]
+fn consumer_34_late_answer_of_the_old_leader_is_dropped() {
+    let mut consumer = Consumer::reading(&[("fetch.max.bytes", "1")]);
+    consumer.harness.peer.broker(1).delay = secs(10);
+    consumer.append(0, 5);
+    consumer.run(secs(1));
+    consumer.cluster().move_leader("t", 0, 2);
+    consumer.run(secs(5));
+    assert_eq!(consumer.read[&0], all(0..10), "from the new leader");
+    consumer.harness.peer.broker(1).delay = Duration::ZERO;
+    consumer.run(secs(20));
+    consumer.cluster().move_leader("t", 0, 1);
+    consumer.append(0, 5);
+    consumer.run(secs(2));
+    assert_eq!(consumer.read[&0], all(0..15), "the old leader is used again");
+}
+
+#[test]
+fn field_33_error_of_a_follower_returns_to_the_leader() {
+    for code in [Some(ErrorCode::OFFSET_OUT_OF_RANGE), Some(ErrorCode::KAFKA_STORAGE_ERROR), None] {
+        let mut consumer = consumer_in_a_rack();
+        consumer.harness.peer.requests.clear();
+        match code {
+            Some(code) => consumer.refuse(code),
+            None => consumer.harness.disconnect(3, "reset"),
+        }
+        consumer.append(0, 5);
+        consumer.run(secs(2));
+        assert!(consumer.harness.peer.asked(ApiKey::Fetch).iter().any(|fetch| fetch.broker == 1), "{code:?}");
+        assert_eq!((&consumer.read[&0], consumer.count(ApiKey::ListOffsets)), (&all(0..10), 0), "no reset");
+    }
+}
+
+#[test]
+fn consumer_29_offline_replica_is_left_for_the_leader() {
+    let mut consumer = consumer_in_a_rack();
+    consumer.harness.peer.script(ApiKey::Metadata, |request, cluster| {
+        let mut response = cluster.metadata(&request.decode());
+        let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        partitions.for_each(|partition| partition.offline_replicas = vec![3]);
+        request.answer(&response)
+    });
+    // A lost connection to any broker refreshes the metadata.
+    consumer.harness.disconnect(1, "reset");
+    consumer.run(secs(5));
+    assert!(!last_fetched(&consumer).contains(&3));
+}
+
+#[test]
+fn consumer_06_paused_records_make_room_for_other_partitions() {
+    let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", "8000"), ("max.poll.records", "3")]);
+    consumer.append(0, 100);
+    consumer.assign(&[(0, 0), (1, 0)]);
+    consumer.harness.advance(secs(1));
+    assert!(consumer.poll().is_ready() && consumer.handle.pause(&partition(0)));
+    consumer.append(1, 100);
+    consumer.run(secs(1));
+    assert_eq!(consumer.read, BTreeMap::from([(1, all(0..100))]));
+    consumer.handle.resume(&partition(0));
+    consumer.run(secs(1));
+    assert_eq!(consumer.read[&0], all(3..100));
+}
+
+#[test]
+fn consumer_74_denied_fetch_is_one_error_and_recovers() {
+    let mut consumer = Consumer::reading(&[]);
+    let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+    (0..5).for_each(|_| consumer.refuse(code));
+    consumer.append(0, 5);
+    consumer.run(secs(5));
+    assert!(matches!(consumer.errors[..], [(_, PartitionError::Refused(refused))] if refused == code));
+    assert_eq!(consumer.read[&0], all(0..10));
+}
+
+#[test]
+fn consumer_74_denied_metadata_is_one_error_and_recovers() {
+    let mut consumer = Consumer::new(&[1], &[]);
+    consumer.cluster().topic("t").error = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+    consumer.append(0, 5);
+    consumer.handle.assign([(partition(0), StartAt::Beginning)].into());
+    consumer.run(secs(5));
+    let pending = consumer.find(StartAt::End, 1, Instant::FAR_FUTURE);
+    assert_eq!(
+        consumer.offsets(pending).expect_err("denied").to_string(),
+        "not authorized to access topic `t`"
+    );
+    consumer.cluster().topic("t").error = ErrorCode::NONE;
+    consumer.run(secs(3));
+    assert_eq!((&consumer.read[&0], consumer.errors.len()), (&all(0..5), 1));
+}

@@ -1,0 +1,105 @@
+//! Positions: resets, seeks, validation, and offsets by time.
+
+use super::*;
+
+#[test]
+fn consumer_03_consumer_without_a_group_needs_no_coordinator() {
+    let consumer = Consumer::reading(&[]);
+    assert_eq!((&consumer.read[&0], consumer.count(ApiKey::FindCoordinator)), (&all(0..5), 0));
+}
+
+/// The reset runs shortly after second 21, long after the client was built.
+#[test]
+fn consumer_10_by_duration_starts_at_that_age_or_at_the_end() {
+    for (policy, first) in [("by_duration:PT15S", 7), ("by_duration:PT1S", 10), ("by_duration:P9D", 0)] {
+        let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", policy)]);
+        consumer.append(0, 10);
+        consumer.run(secs(20));
+        consumer.assign(&[(0, 77)]);
+        consumer.run(secs(1));
+        consumer.append(0, 1);
+        consumer.run(secs(1));
+        assert_eq!(consumer.read[&0], all(first..11), "{policy}");
+    }
+}
+
+#[test]
+fn consumer_10_end_of_read_committed_is_the_last_stable_offset() {
+    let mut consumer =
+        Consumer::new(&[1], &[("auto.offset.reset", "latest"), ("isolation.level", "read_committed")]);
+    consumer.assign(&[(0, 77)]);
+    consumer.run(secs(1));
+    let asked: ListOffsetsRequest = consumer.harness.peer.asked(ApiKey::ListOffsets)[0].decode();
+    assert_eq!((asked.isolation_level, asked.topics[0].partitions[0].timestamp), (1, LATEST_TIMESTAMP));
+}
+
+#[test]
+fn consumer_11_seek_wins_over_answers_in_flight() {
+    for (api, start) in [
+        (ApiKey::Fetch, 0),
+        (ApiKey::Fetch, 77),
+        (ApiKey::ListOffsets, 77),
+        (ApiKey::OffsetForLeaderEpoch, 0),
+    ] {
+        let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", "earliest")]);
+        consumer.append(0, 10);
+        consumer.assign(&[(0, start)]);
+        if api == ApiKey::OffsetForLeaderEpoch {
+            consumer.harness.advance(secs(1));
+            consumer.cluster().move_leader("t", 0, 2);
+        }
+        consumer.harness.run_until(secs(5), |harness| harness.peer.count(api) == 1);
+        consumer.handle.seek(&partition(0), StartAt::Offset(7));
+        consumer.run(secs(2));
+        assert_eq!(consumer.read[&0], all(7..10), "{api} from {start}");
+    }
+}
+
+#[test]
+fn consumer_17_fenced_epoch_refreshes_and_then_validates() {
+    let mut consumer = Consumer::reading(&[]);
+    consumer.harness.peer.requests.clear();
+    consumer.cluster().move_leader("t", 0, 1);
+    consumer.run(secs(2));
+    let apis = consumer.harness.peer.requests.iter().map(|request| request.api);
+    let apis: Vec<_> = apis.filter(|api| *api != ApiKey::ApiVersions).collect();
+    assert_eq!(apis[..4], [ApiKey::Fetch, ApiKey::Metadata, ApiKey::OffsetForLeaderEpoch, ApiKey::Fetch]);
+}
+
+#[test]
+fn consumer_15_old_broker_is_not_asked_to_validate() {
+    let mut consumer = Consumer::reading(&[]);
+    consumer.harness.peer.broker(2).max_versions.insert(ApiKey::OffsetForLeaderEpoch as i16, 2);
+    consumer.harness.disconnect(2, "downgraded");
+    consumer.cluster().move_leader("t", 0, 2);
+    consumer.append(0, 5);
+    consumer.run(secs(2));
+    assert_eq!((&consumer.read[&0], consumer.count(ApiKey::OffsetForLeaderEpoch)), (&all(0..10), 0));
+}
+
+#[test]
+fn consumer_16_unknown_end_of_the_epoch_applies_the_policy() {
+    let mut consumer = Consumer::reading(&[("auto.offset.reset", "earliest")]);
+    consumer.harness.peer.script(ApiKey::OffsetForLeaderEpoch, |request, _| {
+        let topic =
+            OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions: vec![EpochEndOffset::default()] };
+        request.answer(&OffsetForLeaderEpochResponse { topics: vec![topic], ..Default::default() })
+    });
+    consumer.cluster().move_leader("t", 0, 2);
+    consumer.run(secs(2));
+    assert_eq!(consumer.read[&0], all(0..5).repeat(2));
+}
+
+#[test]
+fn consumer_18_time_gives_offset_and_epoch_or_nothing() {
+    let mut consumer = Consumer::new(&[1, 1, 2], &[]);
+    (0..2).for_each(|id| consumer.append(id, 10));
+    let times = (0..).map(partition).zip([2_500, 99_000, 0]).collect();
+    let pending = consumer.handle.find_times(times, Instant::FAR_FUTURE);
+    let found = consumer.offsets(pending).expect("offsets");
+    let found: Vec<_> = found
+        .iter()
+        .map(|(of, found)| (of.partition, found.offset, found.timestamp, found.leader_epoch))
+        .collect();
+    assert_eq!((found, consumer.count(ApiKey::ListOffsets)), (vec![(0, 3, 3_000, Some(0))], 2));
+}

@@ -1,0 +1,223 @@
+//! Rebalances of the classic protocol, and their callbacks.
+
+use milena_protocol::messages::{HeartbeatRequest, SyncGroupRequest};
+
+use super::*;
+use crate::support::{Reach, Reply};
+
+#[test]
+fn consumer_35_silent_coordinator_is_replaced_at_once() {
+    let mut world = World::of_one(1, &[("session.timeout.ms", "6000"), ("heartbeat.interval.ms", "1000")]);
+    world.peer().broker(2).silent = true;
+    world.group().node = 3;
+    world.run(secs(20));
+    assert_eq!((world.group().generation, world.members[0].lost()), (1, 0));
+}
+
+/// A new member sends no heartbeats that could show the death.
+#[test]
+fn consumer_35_first_join_follows_a_dead_coordinator() {
+    let mut world = World::new(1);
+    world.add(&[]);
+    world.peer().script(ApiKey::JoinGroup, |_, _| Reply::Nothing);
+    world.run(secs(1));
+    world.group().node = 3;
+    world.run(secs(5));
+    assert_eq!(world.peer().asked(ApiKey::JoinGroup).pop().map(|join| join.broker), Some(3));
+}
+
+#[test]
+fn consumer_37_only_a_moved_coordinator_is_looked_up() {
+    for (code, lookups) in [
+        (Some(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS), 0),
+        (Some(ErrorCode::COORDINATOR_NOT_AVAILABLE), 1),
+        (None, 1),
+    ] {
+        let mut world = World::of_one(1, &[]);
+        world.peer().requests.clear();
+        if let Some(code) = code {
+            world.refuse(ApiKey::Heartbeat, code, 1);
+        } else {
+            world.members[0].harness.run_until(secs(5), |harness| harness.peer.count(ApiKey::Heartbeat) == 1);
+            world.members[0].harness.disconnect(2, "reset");
+        }
+        world.run(secs(10));
+        assert_eq!(
+            (world.peer().count(ApiKey::FindCoordinator), world.group().generation),
+            (lookups, 1),
+            "{code:?}"
+        );
+    }
+}
+
+#[test]
+fn consumer_38_join_waits_five_seconds_more_than_a_rebalance() {
+    let mut world = World::new(1);
+    world.add(&[("max.poll.interval.ms", "60000")]);
+    world.peer().script(ApiKey::JoinGroup, |_, _| Reply::Nothing);
+    world.run(secs(70));
+    assert_eq!(world.peer().gaps(ApiKey::JoinGroup)[0].as_secs(), 65);
+}
+
+#[test]
+fn consumer_40_time_in_a_poll_does_not_count() {
+    let mut world = World::of_one(1, &[("max.poll.interval.ms", "5000")]);
+    world.members[0].polls = false;
+    world.members[0].handle.begin_poll(None);
+    world.run(secs(20));
+    assert_eq!(world.peer().count(ApiKey::LeaveGroup), 0);
+}
+
+#[test]
+fn consumer_41_refused_sync_or_commit_joins_again() {
+    for api in [ApiKey::SyncGroup, ApiKey::OffsetCommit] {
+        for (code, lost, id) in [
+            (ErrorCode::REBALANCE_IN_PROGRESS, 0, "member-1"),
+            (ErrorCode::ILLEGAL_GENERATION, 1, "member-1"),
+            (ErrorCode::UNKNOWN_MEMBER_ID, 1, "member-2"),
+        ] {
+            let mut world = World::of_one(1, &[COOPERATIVE]);
+            world.refuse(api, code, 1);
+            drop(world.members[0].commit(0, 0));
+            world.refuse(
+                ApiKey::Heartbeat,
+                ErrorCode::REBALANCE_IN_PROGRESS,
+                usize::from(api == ApiKey::SyncGroup),
+            );
+            world.run(secs(5));
+            assert!(world.peer().count(ApiKey::JoinGroup) > 2 + usize::from(api == ApiKey::SyncGroup));
+            assert_eq!(
+                (world.members[0].lost(), &*world.last_sent::<JoinGroupRequest>().member_id),
+                (lost, id),
+                "{api} {code}"
+            );
+        }
+    }
+}
+
+#[test]
+fn consumer_41_answer_for_an_older_generation_is_ignored() {
+    let mut world = World::of_one(1, &[COOPERATIVE]);
+    // The heartbeat is repeated until the next generation has begun, and then gets ILLEGAL_GENERATION.
+    world.refuse(ApiKey::Heartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 5);
+    world.run_until(secs(5), |world| world.group().refusals.len() < 5);
+    world.members[0].subscribe(&["t", "other"]);
+    world.run(secs(10));
+    assert_eq!((world.members[0].lost(), world.last_sent::<HeartbeatRequest>().generation_id), (0, 2));
+}
+
+/// The second member is dead, so the rebalance lasts until its session ends.
+#[test]
+fn consumer_63_commit_in_a_rebalance_costs_no_partition() {
+    let mut world = World::of_one(2, &[COOPERATIVE]);
+    world.add(&[COOPERATIVE]);
+    world.run_until(secs(10), |world| world.sizes() == [1, 1]);
+    world.kill(1);
+    world.members[0].subscribe(&["t", "other"]);
+    world.run(secs(1));
+    let kept = world.members[0].owned.first().expect("one").clone();
+    for code in [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::ILLEGAL_GENERATION] {
+        world.refuse(ApiKey::OffsetCommit, code, 1);
+        let pending = world.members[0].commit(kept.partition, 0);
+        assert!(matches!(
+            outcome(&mut world, pending),
+            Err(CommitError::Refused { code: ErrorCode::REBALANCE_IN_PROGRESS, .. })
+        ));
+    }
+    world.append(1);
+    world.run(secs(1));
+    assert_eq!(world.members[0].read[&kept], [0], "consumer_43: kept partitions are read throughout");
+    world.run(secs(60));
+    assert_eq!((world.members[0].lost(), world.group().generation), (0, 4));
+}
+
+#[test]
+fn slow_revocation_causes_no_second_rebalance() {
+    let mut world = World::of_one(2, &[]);
+    world.add(&[]);
+    world.enter_callback();
+    world.run(secs(10));
+    world.members[0].polls = true;
+    world.run(secs(10));
+    assert_eq!((world.sizes(), world.group().generation), (vec![1, 1], 2));
+}
+
+#[test]
+fn rebootstrap_causes_no_rebalance() {
+    for set in [&[][..], &[ASSIGNED]] {
+        let mut world = World::of_one(2, set);
+        let events = world.members[0].events.len();
+        for reach in [Reach::Refuses, Reach::Accepts] {
+            for id in 1..=3 {
+                world.peer().broker(id).reach = reach;
+                world.members[0].harness.disconnect(id, "reset");
+            }
+            world.run(secs(10));
+        }
+        assert_eq!(world.members[0].events.len(), events);
+    }
+}
+
+#[test]
+fn consumer_45_returning_static_leader_only_watches() {
+    let set = [("group.instance.id", "i"), ("metadata.max.age.ms", "2000")];
+    let mut world = World::of_one(2, &set);
+    world.kill(0);
+    world.add(&set);
+    world.settle();
+    let peer = &mut world.members[1].harness.peer;
+    assert!(peer.asked(ApiKey::SyncGroup)[0].decode::<SyncGroupRequest>().assignments.is_empty());
+    peer.cluster.create("t", &[1; 3]);
+    world.run_until(secs(5), |world| world.sizes() == [3]);
+}
+
+#[test]
+fn consumer_45_only_the_leader_joins_again_for_new_racks() {
+    for (rack, member, generation) in [("r", 0, 2), ("r", 1, 1), ("", 0, 1)] {
+        let mut world = World::new(2);
+        for _ in 0..2 {
+            world.add(&[("client.rack", rack), ("metadata.max.age.ms", "2000")]);
+        }
+        world.settle();
+        world.members[member].harness.peer.script(ApiKey::Metadata, |request, cluster| {
+            let mut response = cluster.metadata(&request.decode());
+            response.brokers[0].rack = Some("r".to_owned());
+            request.answer(&response)
+        });
+        world.run(secs(10));
+        assert_eq!(world.group().generation, generation, "{rack:?} {member}");
+    }
+}
+
+#[test]
+fn consumer_67_group_metadata_changes_before_the_callbacks() {
+    let mut world = World::new(1);
+    world.add(&[COOPERATIVE, ("group.instance.id", "i")]);
+    for (generation, id) in [(1, "member-1"), (-1, "")] {
+        let event = world.enter_callback();
+        let member = world.members[0].handle.group_metadata();
+        assert_eq!(
+            (&*member.group_id, member.generation, &*member.member_id, member.instance_id.as_deref()),
+            ("g", generation, id, Some("i"))
+        );
+        world.members[0].handle.complete_rebalance_event(&event, true);
+        world.refuse(ApiKey::Heartbeat, ErrorCode::UNKNOWN_MEMBER_ID, 1);
+    }
+}
+
+#[test]
+fn consumer_68_assigned_ends_every_rebalance() {
+    for (set, expected) in
+        [(&[][..], "-0 +2 -2 +1"), (&[COOPERATIVE], "+2 -1 +0 +0"), (&[ASSIGNED], "+2 -1 +0")]
+    {
+        let mut world = World::of_one(2, set);
+        world.add(set);
+        world.run(secs(10));
+        let events = world.members[0].events.iter().map(|event| match event {
+            RebalanceEvent::Assigned(partitions) => format!("+{}", partitions.len()),
+            RebalanceEvent::Revoked(partitions) => format!("-{}", partitions.len()),
+            RebalanceEvent::Lost(_) => "lost".to_owned(),
+        });
+        assert_eq!(events.collect::<Vec<_>>().join(" "), expected);
+    }
+}

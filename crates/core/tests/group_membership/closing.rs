@@ -1,0 +1,58 @@
+//! Closing a member.
+
+use milena_core::{consumer::group::GroupMembershipOperation as Operation, engine::Engine};
+
+use super::*;
+
+#[test]
+fn consumer_32_silent_leader_delays_no_commit_and_no_leave() {
+    let mut world = World::of_one(1, &[]);
+    world.append(5);
+    world.run(secs(1));
+    world.peer().broker(1).silent = true;
+    drop(world.members[0].commit(0, 5));
+    world.members[0].close(secs(30));
+    world.run(ms(50));
+    let group = world.group();
+    assert!(group.members.is_empty() && group.committed[&partition(0)] == 5);
+}
+
+#[test]
+fn consumer_71_close_ends_in_time_with_dead_brokers() {
+    for timeout in [secs(0), secs(5)] {
+        let mut world = World::of_one(1, &[]);
+        (1..=3).for_each(|id| world.peer().broker(id).silent = true);
+        let member = &mut world.members[0];
+        let mut pending = member.commit(0, 1);
+        member.close(timeout);
+        member.close(secs(60));
+        member.harness.run_until(timeout, |harness| harness.engine.is_closed());
+        assert!(matches!(pending.try_take(), Some(Err(_))), "no call waits on");
+    }
+}
+
+#[test]
+fn consumer_72_operation_decides_whether_a_member_leaves() {
+    for (instance, operation, leaves, epoch) in [
+        ("", Operation::Default, 1, -1),
+        ("", Operation::RemainInGroup, 0, 1),
+        ("i", Operation::Default, 0, -2),
+        ("i", Operation::RemainInGroup, 0, -2),
+        ("i", Operation::LeaveGroup, 1, -1),
+    ] {
+        let [mut classic, mut assigned] = ["classic", "consumer"].map(|protocol| {
+            let mut world =
+                World::of_one(1, &[("group.instance.id", instance), ("group.protocol", protocol)]);
+            world.members[0].handle.set_leave_operation(operation);
+            world.members[0].close(secs(5));
+            world.run(ms(50));
+            world
+        });
+        let last: ConsumerGroupHeartbeatRequest = assigned.last_sent();
+        assert_eq!(
+            (classic.peer().count(ApiKey::LeaveGroup), last.member_epoch),
+            (leaves, epoch),
+            "{instance:?} {operation:?}"
+        );
+    }
+}

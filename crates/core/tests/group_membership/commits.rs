@@ -1,0 +1,163 @@
+//! Commits and their errors.
+
+use milena_core::consumer::{
+    StartAt,
+    group::{CommitMode, CommitScope},
+};
+use milena_protocol::{
+    messages::{FetchResponse, FetchableTopicResponse, fetch_response::PartitionData},
+    records::EndTransactionMarker,
+};
+
+use super::*;
+use crate::support::{Reply, assert_gaps};
+
+const MANUAL: (&str, &str) = ("enable.auto.commit", "false");
+const LOADING: ErrorCode = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+
+/// The records before the marker at offset 9 were compacted away.
+#[test]
+fn consumer_19_position_after_a_marker_is_committed() {
+    let mut world = World::of_one(1, &[]);
+    let mut marker =
+        EndTransactionMarker { commit: true, coordinator_epoch: 0 }.to_batch(0, 1, 0, Vec::new());
+    marker[..8].copy_from_slice(&9_i64.to_be_bytes());
+    let mut records = Some(marker.into());
+    world.peer().script(ApiKey::Fetch, move |request, cluster| {
+        let partitions =
+            vec![PartitionData { records: records.take(), high_watermark: 10, ..Default::default() }];
+        let responses = vec![FetchableTopicResponse {
+            topic_id: cluster.topic("t").id,
+            partitions,
+            ..Default::default()
+        }];
+        Reply::After(ms(500), Box::new(request.answer(&FetchResponse { responses, ..Default::default() })))
+    });
+    world.run(secs(10));
+    assert_eq!(world.group().committed[&partition(0)], 10);
+    assert_eq!(world.members[0].handle.consumer().lag(&partition(0)), Some(0));
+}
+
+#[test]
+fn consumer_20_offset_of_a_deleted_topic_is_not_committed() {
+    let mut world =
+        World::of_one(1, &[MANUAL, ("metadata.max.age.ms", "1000"), ("auto.offset.reset", "earliest")]);
+    world.append(10);
+    world.members[0].polls = false;
+    world.run(secs(1));
+    world.members[0].take_records();
+    world.peer().cluster.create("t", &[1]);
+    world.run(secs(3));
+    let pending = world.members[0].commit_all();
+    assert!(outcome(&mut world, pending).is_ok() && world.group().commits.is_empty());
+}
+
+#[test]
+fn consumer_60_position_of_a_seek_is_committed() {
+    let mut world = World::of_one(1, &[]);
+    world.append(7);
+    world.members[0].handle.consumer().seek(&partition(0), StartAt::End);
+    world.run(secs(6));
+    assert_eq!((world.group().committed[&partition(0)], world.members[0].read.len()), (7, 0));
+}
+
+#[test]
+fn without_auto_store_only_stored_offsets_are_committed() {
+    let mut world = World::of_one(1, &[("enable.auto.offset.store", "false")]);
+    world.append(7);
+    for expected in [0, 3] {
+        world.run(secs(6));
+        assert_eq!(world.group().committed[&partition(0)], expected);
+        world.members[0].handle.store(&partition(0), &3.into());
+    }
+}
+
+#[test]
+fn consumer_61_failed_auto_commit_is_repeated_after_the_backoff() {
+    let mut world = World::of_one(1, &[]);
+    world.peer().requests.clear();
+    world.refuse(ApiKey::OffsetCommit, LOADING, 3);
+    world.append(1);
+    world.run(secs(6));
+    assert_gaps(&world.peer().gaps(ApiKey::OffsetCommit), &[100, 200, 400]);
+    assert!(world.members[0].errors.is_empty(), "consumer_73: retriable errors are not returned");
+}
+
+#[test]
+fn consumer_62_failed_asynchronous_commit_is_not_repeated() {
+    let mut world = World::of_one(1, &[MANUAL]);
+    world.refuse(ApiKey::OffsetCommit, LOADING, 1);
+    let member = &mut world.members[0];
+    let mut first = member.handle.commit(CommitScope::All, CommitMode::Async, member.harness.now);
+    member.harness.poll();
+    let second = member.commit(0, 5);
+    assert!(outcome(&mut world, second).is_ok());
+    assert!(matches!(first.try_take(), Some(Ok(Err(CommitError::Refused { code: LOADING, .. })))));
+    assert_eq!(world.group().commits.iter().map(|commit| commit.offset).collect::<Vec<_>>(), [5]);
+}
+
+#[test]
+fn consumer_63_timeout_of_a_commit_names_the_last_cause() {
+    for (is_silent, cause) in
+        [(false, "COORDINATOR_LOAD_IN_PROGRESS"), (true, "the coordinator of group `g`")]
+    {
+        let mut world = World::of_one(1, &[MANUAL, ("default.api.timeout.ms", "5000")]);
+        world.refuse(ApiKey::OffsetCommit, LOADING, 100);
+        world.peer().broker(2).silent = is_silent;
+        let pending = world.members[0].commit_all();
+        let error = outcome(&mut world, pending).expect_err("no success").to_string();
+        assert!(error.contains("after 5000 ms") && error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn field_27_waiting_commit_ends_with_the_ownership() {
+    let mut world = World::of_one(1, &[MANUAL, ("retry.backoff.ms", "10000")]);
+    world.refuse(ApiKey::OffsetCommit, LOADING, 1);
+    world.refuse(ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION, 1);
+    let pending = world.members[0].commit(0, 3);
+    assert!(matches!(outcome(&mut world, pending), Err(CommitError::NotOwned(_))));
+    assert_eq!(
+        (world.sizes(), world.group().commits.len()),
+        (vec![1], 0),
+        "although it has the partition again"
+    );
+}
+
+#[test]
+fn consumer_65_refused_partition_is_named_and_others_commit() {
+    for code in [ErrorCode::OFFSET_METADATA_TOO_LARGE, ErrorCode::TOPIC_AUTHORIZATION_FAILED] {
+        let mut world = World::of_one(3, &[MANUAL]);
+        world.append(5);
+        world.run(secs(1));
+        world.group().partition_errors.insert(partition(1), code);
+        let pending = world.members[0].commit_all();
+        let error = outcome(&mut world, pending).expect_err("refused").to_string();
+        assert!(error.starts_with(&format!("the offset of t-1 was not committed: {code}")), "{error}");
+        assert_eq!(
+            world.group().commits.iter().map(|of| (of.offset, of.leader_epoch)).collect::<Vec<_>>(),
+            [(5, 0); 2]
+        );
+    }
+}
+
+#[test]
+fn consumer_73_error_of_auto_commit_is_returned_once() {
+    let mut world = World::of_one(1, &[]);
+    world.group().partition_errors.insert(partition(0), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    world.append(5);
+    world.run(secs(30));
+    let [error] = &world.members[0].errors[..] else { panic!("{:?}", world.members[0].errors) };
+    assert!(error.to_string().starts_with("auto-commit has failed: the offset of t-0"), "{error}");
+}
+
+#[test]
+fn consumer_69_rebalance_waits_for_a_commit_of_the_callback() {
+    let mut world = World::of_one(2, &[MANUAL]);
+    world.add(&[MANUAL]);
+    world.enter_callback();
+    world.refuse(ApiKey::OffsetCommit, LOADING, 3);
+    let pending = world.members[0].commit_all();
+    world.members[0].polls = true;
+    assert!(outcome(&mut world, pending).is_ok());
+}

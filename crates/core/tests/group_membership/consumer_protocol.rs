@@ -1,0 +1,233 @@
+//! Members with the protocol of KIP-848.
+
+use milena_core::cluster::TopicPartition;
+use milena_protocol::{
+    Uuid,
+    messages::{
+        OffsetFetchRequest,
+        consumer_group_heartbeat_response::{Assignment, TopicPartitions},
+    },
+};
+
+use super::*;
+
+const HEARTBEAT: ApiKey = ApiKey::ConsumerGroupHeartbeat;
+
+/// Sets the assignment: the partitions of the first topic that was created, then those of the second one.
+fn assign(world: &World, topics: &[&[i32]]) {
+    let topic = |(id, partitions): (u128, &&[i32])| TopicPartitions {
+        topic_id: Uuid(id.to_be_bytes()),
+        partitions: partitions.to_vec(),
+    };
+    world.group().forced = Some(Assignment { topic_partitions: (1..).zip(topics).map(topic).collect() });
+}
+
+fn heartbeats(world: &mut World) -> Vec<ConsumerGroupHeartbeatRequest> {
+    world.sent()
+}
+
+/// The partitions of all heartbeats that have this field.
+fn acknowledged(world: &mut World) -> Vec<Vec<i32>> {
+    let lists = heartbeats(world).into_iter().filter_map(|heartbeat| heartbeat.topic_partitions);
+    lists.map(|topics| topics.into_iter().flat_map(|topic| topic.partitions).collect()).collect()
+}
+
+#[test]
+fn consumer_51_all_fields_follow_an_error_or_a_timeout() {
+    for is_silent in [false, true] {
+        let mut world =
+            World::of_one(1, &[ASSIGNED, ("group.remote.assignor", "range"), ("request.timeout.ms", "2000")]);
+        world.peer().requests.clear();
+        world.peer().broker(2).silent = is_silent;
+        world.refuse(HEARTBEAT, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, usize::from(!is_silent));
+        world.run(ms(1_100));
+        world.peer().broker(2).silent = false;
+        world.run(secs(5));
+        let next = &heartbeats(&mut world)[1];
+        assert!(next.subscribed_topic_names.is_some() && next.topic_partitions.is_some());
+        assert_eq!(
+            (next.member_epoch, next.rebalance_timeout_ms, next.server_assignor.as_deref()),
+            (1, 300_000, Some("range"))
+        );
+    }
+}
+
+#[test]
+fn consumer_52_acknowledgement_does_not_wait_for_the_interval() {
+    let mut world = World::of_one(1, &[ASSIGNED]);
+    let gaps = world.peer().gaps(HEARTBEAT);
+    assert!(gaps[0] <= ms(100) && gaps[1..].iter().all(|gap| *gap == ms(1_001)), "{gaps:?}");
+    world.peer().broker(2).silent = true;
+    world.peer().requests.clear();
+    world.run(secs(10));
+    assert_eq!(world.peer().count(HEARTBEAT), 1, "one in flight");
+}
+
+#[test]
+fn consumer_53_empty_first_assignment_is_acknowledged() {
+    let mut world = World::new(1);
+    assign(&world, &[]);
+    world.add(&[ASSIGNED]);
+    world.run(secs(5));
+    assert_eq!(world.members[0].events, [RebalanceEvent::Assigned(Vec::new())]);
+    assign(&world, &[&[0]]);
+    world.run(secs(2));
+    assert_eq!(acknowledged(&mut world), [vec![], vec![], vec![0]]);
+}
+
+#[test]
+fn consumer_54_commit_and_callback_precede_the_acknowledgement() {
+    let mut world = World::of_one(2, &[ASSIGNED]);
+    world.append(5);
+    world.run(secs(1));
+    assign(&world, &[&[0]]);
+    assert_eq!(world.enter_callback(), RebalanceEvent::Revoked(vec![partition(1)]));
+    assert_eq!(world.group().committed[&partition(1)], 5);
+    world.run(secs(50));
+    assert_eq!(acknowledged(&mut world).pop(), Some(vec![0, 1]));
+    world.members[0].polls = true;
+    world.run(ms(300));
+    assert_eq!((acknowledged(&mut world).pop(), world.members[0].lost()), (Some(vec![0]), 0));
+}
+
+#[test]
+fn consumer_55_only_the_newest_waiting_target_counts() {
+    let mut world = World::new(3);
+    assign(&world, &[&[0]]);
+    world.add(&[ASSIGNED]);
+    world.enter_callback();
+    for next in [1, 2] {
+        assign(&world, &[&[0, next]]);
+        world.run(secs(2));
+    }
+    world.members[0].polls = true;
+    world.run(secs(1));
+    assert_eq!(world.members[0].events, [0, 2].map(|id| RebalanceEvent::Assigned(vec![partition(id)])));
+}
+
+#[test]
+fn consumer_55_unknown_topic_id_waits_for_the_metadata() {
+    let mut world = World::new(1);
+    assign(&world, &[&[0], &[0]]);
+    world.add(&[ASSIGNED]);
+    world.members[0].subscribe(&["t", "new"]);
+    world.settle();
+    world.peer().cluster.create("new", &[1]);
+    world.run(secs(3));
+    assert!(world.members[0].owned.iter().eq(&[TopicPartition::new("new", 0), partition(0)]));
+}
+
+#[test]
+fn field_36_fenced_member_joins_when_all_is_released() {
+    let mut world = World::of_one(1, &[ASSIGNED]);
+    world.refuse(HEARTBEAT, ErrorCode::GROUP_ID_NOT_FOUND, 1);
+    assert_eq!(world.enter_callback(), RebalanceEvent::Lost(vec![partition(0)]));
+    world.peer().requests.clear();
+    world.run(secs(5));
+    assert_eq!(world.peer().count(HEARTBEAT), 0);
+    world.members[0].polls = true;
+    world.run(ms(100));
+    assert_eq!(heartbeats(&mut world)[0].member_epoch, 0);
+}
+
+#[test]
+fn field_36_refused_commit_only_sends_a_heartbeat() {
+    for code in [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::STALE_MEMBER_EPOCH] {
+        let mut world = World::of_one(1, &[ASSIGNED]);
+        world.run(ms(300));
+        world.peer().requests.clear();
+        world.refuse(ApiKey::OffsetCommit, code, 1);
+        let pending = world.members[0].commit(0, 0);
+        assert!(outcome(&mut world, pending).is_err(), "consumer_64: the application's commit fails");
+        assert_eq!((heartbeats(&mut world)[0].member_epoch, world.members[0].lost()), (1, 0));
+    }
+}
+
+#[test]
+fn consumer_57_fatal_errors_end_the_membership() {
+    for code in [
+        ErrorCode::UNRELEASED_INSTANCE_ID,
+        ErrorCode::FENCED_INSTANCE_ID,
+        ErrorCode::UNSUPPORTED_ASSIGNOR,
+        ErrorCode::INVALID_REGULAR_EXPRESSION,
+        ErrorCode::GROUP_MAX_SIZE_REACHED,
+        ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ErrorCode::INVALID_REQUEST,
+        ErrorCode::UNSUPPORTED_VERSION,
+        // In answer to a join: the group has another protocol.
+        ErrorCode::GROUP_ID_NOT_FOUND,
+    ] {
+        let mut world = World::of_one(1, &[ASSIGNED]);
+        world.refuse(HEARTBEAT, code, 100);
+        world.run(secs(5));
+        let error = world.members[0].errors[0].to_string();
+        assert!(error.contains(&code.to_string()) && world.members[0].lost() == 1, "{error}");
+        assert_eq!(error.contains("group.protocol=classic"), code == ErrorCode::UNSUPPORTED_VERSION);
+        assert!(world.group().refusals.len() > 85, "no loop at full speed");
+    }
+}
+
+#[test]
+fn consumer_58_new_coordinator_gets_the_same_epoch_at_once() {
+    for (is_silent, limit) in [(false, ms(10)), (true, secs(2))] {
+        let mut world = World::of_one(1, &[ASSIGNED]);
+        world.peer().requests.clear();
+        world.peer().broker(2).silent = is_silent;
+        world.group().node = 3;
+        world.run(secs(5));
+        assert!(world.peer().gaps(HEARTBEAT)[0] < limit && world.peer().asked(HEARTBEAT)[1].broker == 3);
+        assert_eq!((heartbeats(&mut world)[1].member_epoch, world.members[0].events.len()), (1, 1));
+    }
+}
+
+#[test]
+fn consumer_59_member_without_polls_leaves_and_rejoins() {
+    for (instance, epoch) in [("", -1), ("i", -2)] {
+        let mut world =
+            World::of_one(1, &[ASSIGNED, ("max.poll.interval.ms", "5000"), ("group.instance.id", instance)]);
+        world.members[0].polls = false;
+        world.run(secs(20));
+        assert_eq!(heartbeats(&mut world).pop().map(|last| last.member_epoch), Some(epoch));
+        world.members[0].polls = true;
+        world.run(secs(1));
+        assert_eq!((world.members[0].lost(), world.sizes()), (1, vec![1]));
+    }
+}
+
+#[test]
+fn consumer_64_stale_epoch_repeats_lookup_and_last_commit() {
+    for auto_commit in ["true", "false"] {
+        let mut world = World::new(1);
+        world.refuse(ApiKey::OffsetFetch, ErrorCode::STALE_MEMBER_EPOCH, 1);
+        world.refuse(ApiKey::OffsetCommit, ErrorCode::STALE_MEMBER_EPOCH, 2);
+        world.append(5);
+        world.add(&[ASSIGNED, ("enable.auto.commit", auto_commit)]);
+        world.members[0].commits_when_revoked = true;
+        world.run(secs(1));
+        assert_eq!(world.sent::<OffsetFetchRequest>()[1].groups[0].member_epoch, 1);
+        assign(&world, &[]);
+        world.run(secs(2));
+        assert_eq!((world.members[0].revoked(), world.group().committed[&partition(0)]), (1, 5));
+    }
+}
+
+#[test]
+fn consumer_64_commit_is_never_below_version_9() {
+    let mut world = World::new(1);
+    world.add(&[ASSIGNED]);
+    world.peer().broker(2).max_versions.insert(ApiKey::OffsetCommit as i16, 8);
+    world.settle();
+    let pending = world.members[0].commit(0, 0);
+    assert!(outcome(&mut world, pending).is_err() && world.peer().count(ApiKey::OffsetCommit) == 0);
+}
+
+#[test]
+fn consumer_70_partitions_of_a_failed_callback_are_not_read() {
+    let mut world = World::new(1);
+    world.add(&[ASSIGNED]);
+    let event = world.enter_callback();
+    world.members[0].handle.complete_rebalance_event(&event, false);
+    assert_eq!((world.enter_callback(), world.peer().count(ApiKey::Fetch)), (event, 0));
+    world.members[0].polls = true;
+    world.settle();
+}

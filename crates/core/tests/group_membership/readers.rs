@@ -1,0 +1,83 @@
+//! One reader for each partition.
+
+use std::task::{Context, Poll, Waker};
+
+use milena_core::consumer::group::{CommitMode, CommitScope};
+
+use super::*;
+
+/// A member with a reader of its only partition, which has taken the first 5 of 10 records.
+fn with_reader(set: &[(&str, &str)]) -> World {
+    let mut world = World::of_one(1, set);
+    world.members[0].polls = false;
+    world.members[0].handle.split();
+    world.append(10);
+    assert!(needs_reader(&mut world));
+    assert_eq!(read(&mut world), Some(0));
+    world
+}
+
+fn needs_reader(world: &mut World) -> bool {
+    world.members[0].handle.begin_poll(None);
+    world.members[0].handle.poll_partition(&mut Context::from_waker(Waker::noop())).is_ready()
+}
+
+/// Returns the first offset of the reader's next poll. None if the reader must end.
+fn read(world: &mut World) -> Option<i64> {
+    world.run(secs(1));
+    let handle = &world.members[0].handle;
+    handle.begin_poll(Some(&partition(0)));
+    let Poll::Ready(fetched) = handle.poll_fetched(&partition(0), &mut Context::from_waker(Waker::noop()))
+    else {
+        panic!("no records")
+    };
+    fetched.map(|fetched| fetched.expect("records").from)
+}
+
+fn drop_reader(world: &World) {
+    world.members[0].handle.end_reading(&partition(0), world.members[0].harness.now);
+}
+
+#[test]
+fn field_29_waiting_for_a_partition_handles_no_records() {
+    let mut world = with_reader(&[]);
+    assert!(!needs_reader(&mut world));
+    world.run(secs(6));
+    assert_eq!(world.group().committed[&partition(0)], 0);
+}
+
+/// The group has committed nothing, and a second reset to the end would skip the records.
+#[test]
+fn dropped_reader_is_replaced_at_its_start_with_a_backoff() {
+    let mut world = with_reader(&[("enable.auto.commit", "false"), ("auto.offset.reset", "latest")]);
+    for pause in [100, 200, 400, 800, 1_000, 1_000] {
+        assert_eq!(read(&mut world), Some(5));
+        drop_reader(&world);
+        assert_eq!((world.run_until(secs(2), needs_reader), read(&mut world)), (ms(pause), Some(0)));
+    }
+}
+
+#[test]
+fn rebalance_waits_for_the_reader() {
+    let mut world = with_reader(&[]);
+    world.add(&[]);
+    world.run(secs(10));
+    assert_eq!((read(&mut world), world.group().generation), (None, 1));
+    drop_reader(&world);
+    world.run_until(secs(1), needs_reader);
+    assert_eq!(read(&mut world), Some(5));
+}
+
+#[test]
+fn field_31_reader_of_a_lost_partition_cannot_commit() {
+    let mut world = with_reader(&[]);
+    world.refuse(ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION, 1);
+    world.run(secs(5));
+    let member = &world.members[0];
+    let pending =
+        member.handle.commit(CommitScope::Partition(partition(0)), CommitMode::Sync, member.harness.now);
+    assert!(matches!(outcome(&mut world, pending), Err(CommitError::NotOwned(_))));
+    drop_reader(&world);
+    world.run_until(secs(1), needs_reader);
+    assert_eq!(read(&mut world), Some(0));
+}
