@@ -40,6 +40,7 @@ fn in_memory() -> BrokerConfig {
 async fn start() -> Broker {
     let mut config = BrokerConfig { offsets_topic_num_partitions: 1, ..in_memory() };
     enable_authorizer(&mut config);
+    config.set("group.consumer.assignment.interval.ms", "0").unwrap();
     let broker = Broker::start(config).await.unwrap();
     call(&broker, "admin", 12, &metadata(&["t", "secret", "__consumer_offsets"])).await;
     for group in ["g", "hidden"] {

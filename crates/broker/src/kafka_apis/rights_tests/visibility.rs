@@ -169,17 +169,20 @@ async fn security_50_authorized_operations_are_a_bit_set() {
 }
 
 #[tokio::test]
-async fn security_49_pattern_matches_only_visible_topics() {
+async fn security_49_pattern_follows_the_visible_topics() {
     let broker = start().await;
-    set_acls(&broker, [on_topic(Read, "t"), on_group(Read)]);
     let mut heartbeat = join_consumer_group(&[]);
     heartbeat.subscribed_topic_regex = Some(".*".into());
     let mut assigned = Vec::new();
-    while assigned.is_empty() {
-        let response = call(&broker, "alice", 1, &heartbeat).await;
-        assert_eq!(response.error_code, OK);
-        heartbeat.member_epoch = response.member_epoch;
-        assigned = response.assignment.unwrap_or_default().topic_partitions;
+    for visible in ["t", "secret"] {
+        set_acls(&broker, [on_topic(Read, visible), on_group(Read)]);
+        let before = assigned.clone();
+        while assigned.is_empty() || assigned == before {
+            let response = call(&broker, "alice", 1, &heartbeat).await;
+            assert_eq!(response.error_code, OK);
+            heartbeat.member_epoch = response.member_epoch;
+            assigned = response.assignment.unwrap_or_default().topic_partitions;
+        }
+        assert_eq!(each(&assigned, |topic| topic.topic_id), [topic_id(&broker, visible)]);
     }
-    assert_eq!(each(&assigned, |topic| topic.topic_id), [topic_id(&broker, "t")]);
 }

@@ -16,6 +16,8 @@ pub(crate) struct ConsumerGroupSessions {
     pub(crate) hashed: SeenCluster,
     /// When the patterns were last resolved, and with which topics.
     pub(crate) resolved: Option<(Instant, SeenCluster)>,
+    /// The version of the ACLs at that time.
+    pub(crate) resolved_acls: u64,
     /// Whether a blocking thread is resolving the patterns.
     pub(crate) is_resolving: bool,
 }

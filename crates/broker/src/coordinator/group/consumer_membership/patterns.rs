@@ -15,8 +15,8 @@ use crate::coordinator::runtime::OperationKey;
 /// The shortest time before changes of the cluster cause another resolution.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Starts to resolve the group's patterns if one is new or the last result is too old. As in Kafka, the rights of the member whose
-/// heartbeat starts it count for the whole group.
+/// Starts to resolve the group's patterns if one is new, the last result is too old, or an ACL has changed. As in Kafka, the rights of the
+/// member whose heartbeat starts it count for the whole group.
 pub(super) fn refresh_patterns(
     context: &mut GroupContext<'_>,
     draft: &GroupDraft<'_>,
@@ -33,10 +33,12 @@ pub(super) fn refresh_patterns(
             || (age >= MIN_REFRESH_INTERVAL && !cluster.is(context.cluster))
     });
     let has_new = patterns.keys().any(|pattern| !draft.group.patterns.contains_key(pattern));
-    if sessions.is_resolving || !(is_old || has_new) {
+    let acls = context.config.overrides.load().acls.version;
+    if sessions.is_resolving || !(is_old || has_new || acls != sessions.resolved_acls) {
         return;
     }
     sessions.is_resolving = true;
+    sessions.resolved_acls = acls;
     sessions.resolved = Some((context.now, SeenCluster::new(context.cluster)));
     let (group_id, patterns) = (draft.id.to_owned(), patterns.clone());
     let (cluster, may_describe) = (Arc::clone(context.cluster), Arc::clone(may_describe));
