@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use milena_protocol::ErrorCode;
+use milena_protocol::{ApiKey, ErrorCode};
 use milena_security::acl::AclOperation;
 use tokio::time::Instant;
 
@@ -25,6 +25,27 @@ pub(crate) struct Authorizer {
 impl Authorizer {
     pub(crate) fn new(config: AuthorizerConfig, configs: SharedConfigs) -> Arc<Self> {
         Arc::new(Self { config, configs, denials: PeerLog::new() })
+    }
+
+    /// Checks a request between brokers, also if ACLs are not checked. No ACL allows it to a client.
+    pub(crate) fn authorize_broker(&self, session: &ConnectionSession, api: ApiKey) -> Result<(), ErrorCode> {
+        let ConnectionSession { principal, address, is_broker: false, .. } = session else { return Ok(()) };
+        let denied =
+            Denied { principal, operation: AclOperation::ClusterAction, resource: Resource::Cluster };
+        self.log_denial(denied, address.ip(), &format_args!("only brokers may send {}", api.name()));
+        Err(denied.code())
+    }
+
+    fn log_denial(
+        &self,
+        Denied { principal, operation, resource }: Denied<'_>,
+        host: IpAddr,
+        rule: &dyn fmt::Display,
+    ) {
+        if let Some(suppressed) = self.denials.admit(Instant::now()) {
+            let suppressed = Some(suppressed).filter(|count| *count > 0);
+            tracing::warn!(%principal, %host, %operation, %resource, %rule, suppressed, "access denied");
+        }
     }
 
     pub(crate) fn rights_of(self: &Arc<Self>, session: &ConnectionSession) -> Rights {
@@ -73,12 +94,9 @@ impl Rights {
         let Some(client) = &self.0 else { return Ok(authorized) };
         client.query(|query| {
             let Err(rule) = query.decide(operation, resource) else { return Ok(authorized) };
-            let (principal, host) = (&client.principal, client.address);
-            if let Some(suppressed) = client.authorizer.denials.admit(Instant::now()) {
-                let suppressed = Some(suppressed).filter(|count| *count > 0);
-                tracing::warn!(%principal, %host, %operation, %resource, %rule, suppressed, "access denied");
-            }
-            Err(Denied { principal, operation, resource })
+            let denied = Denied { principal: &client.principal, operation, resource };
+            client.authorizer.log_denial(denied, client.address, &rule);
+            Err(denied)
         })
     }
 

@@ -55,7 +55,7 @@ macro_rules! row {
         row!(@$run $module, $context, $request)
     };
     (@authorize [brokers] $run:ident $module:ident, $context:ident, $request:ident, $error:expr) => {
-        match $context.check_inter_broker() {
+        match $context.node.authorizer.authorize_broker(&$context.session, $context.api) {
             Ok(()) => row!(@$run $module, $context, $request),
             Err(code) => $context.reply(($error)(&$request, code)).map(Reply::from),
         }

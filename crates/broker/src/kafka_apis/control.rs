@@ -9,21 +9,6 @@ use crate::control_plane::ControlRequestHandler;
 use crate::tasks::blocking;
 
 impl RequestContext {
-    /// Rejects a request between brokers that did not arrive on the inter-broker listener. A single broker has no such listener.
-    pub(super) fn check_inter_broker(&self) -> Result<(), ErrorCode> {
-        if self.session.is_broker {
-            return Ok(());
-        }
-        tracing::warn!(
-            peer = %self.session.address,
-            listener = %self.session.listener,
-            user = self.session.principal.name(),
-            api = self.api.name(),
-            "rejected an inter-broker request that arrived on a client listener"
-        );
-        Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
-    }
-
     /// Passes the handler of control requests to `work`, on a blocking thread.
     pub(super) async fn handle_control_request<T: Send + 'static>(
         &self,
