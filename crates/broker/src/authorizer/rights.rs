@@ -24,6 +24,11 @@ pub(crate) struct Authorizer {
 
 impl Authorizer {
     pub(crate) fn new(config: AuthorizerConfig, configs: SharedConfigs) -> Arc<Self> {
+        if !config.enabled && !configs.load().acls.all().is_empty() {
+            tracing::warn!(
+                "the cluster has ACLs, but authorizer.class.name is not set: all clients may do everything"
+            );
+        }
         Arc::new(Self { config, configs, denials: PeerLog::new() })
     }
 
