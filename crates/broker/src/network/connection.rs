@@ -11,7 +11,7 @@ use milena_protocol::{Frame, FrameReader};
 use milena_security::server::LoginStep;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::connection_quotas::ConnectionSlot;
 use super::login::{Login, response_and_failure, take_secret_frame};
@@ -97,7 +97,7 @@ impl<'a> Connection<'a> {
         &mut self,
         stream: &'s mut FaultyStream,
     ) -> Result<OpenedConnection<'a, 's>, ConnectionEnd> {
-        self.wait_while_muted().await;
+        self.wait_while_muted().await?;
         let mut transport = Transport::accept(self.shared, stream).await?;
         let mut login = Login::new(self.shared, self.session.address);
         let mut buffer = BytesMut::new();
@@ -170,7 +170,7 @@ impl<'a> Connection<'a> {
         let mut large_request_at: Option<Instant> = None;
         loop {
             // A large request that has its memory is not delayed: other connections may wait for that memory.
-            while (request_memory.is_some() || self.wait_while_muted().await)
+            while (request_memory.is_some() || self.wait_while_muted().await?)
                 && let Some(frame) = self.next_frame(&mut buffer, login.as_ref())?
             {
                 if !self.slot.count_request() {
@@ -221,13 +221,21 @@ impl<'a> Connection<'a> {
     }
 
     /// Waits until the client is no longer throttled. Returns false if the broker stops before.
-    async fn wait_while_muted(&self) -> bool {
+    async fn wait_while_muted(&self) -> Result<bool, CloseReason> {
+        // A pause can last for days, and the broker does not notice meanwhile that the client is gone.
+        let max_idle = self.shared.config.connections_max_idle;
         while let Some(until) = self.session.mute.ends_at() {
-            if timeout_at(until, stopped(&mut self.shared.stopping.clone())).await.is_ok() {
-                return false;
+            let pause = until - Instant::now();
+            if timeout(pause.min(max_idle), stopped(&mut self.shared.stopping.clone())).await.is_ok() {
+                return Ok(false);
+            }
+            if pause > max_idle {
+                return Err(CloseReason(format!(
+                    "throttled for {pause:?}, longer than connections.max.idle.ms"
+                )));
             }
         }
-        true
+        Ok(true)
     }
 
     fn next_frame(

@@ -137,6 +137,17 @@ async fn security_53_connection_is_muted_also_without_acks() {
 }
 
 #[tokio::test]
+async fn muted_connection_ends_after_the_idle_timeout() {
+    let mut config = in_memory();
+    config.set("connections.max.idle.ms", "200").unwrap();
+    let broker = Broker::start(config).await.unwrap();
+    call(&broker, "admin", 7, &create_topic("t", 1)).await;
+    alter(&broker, vec![entry("user", PRODUCE, 1.0)], false).await;
+    let request = ProduceRequest { acks: 0, ..produce(&broker, &["t"], 10_000) };
+    assert!(!is_served(&broker, &encode_request(&request, 9, 0, None).unwrap().to_bytes()).await);
+}
+
+#[tokio::test]
 async fn security_52_address_over_its_connection_rate_is_closed() {
     let broker = start_with("ip=127.0.0.1", "connection_creation_rate", 1.0).await;
     assert!(is_served(&broker, &[]).await);
