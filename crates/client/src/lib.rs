@@ -171,7 +171,7 @@ mod transport;
 pub use admin::{
     Admin, AdminBuilder, AdminFuture, AdminRequest, ConfigEntry, CreatedTopic, GroupDescription,
     GroupListing, MemberDescription, NewTopic, OffsetSpec, PartitionDescription, PerItem, QuotaAlteration,
-    QuotaEntity, TopicDescription,
+    QuotaEntity, ScramAlteration, ScramCredentialInfo, ScramMechanism, TopicDescription,
 };
 pub use client_config::ClientConfig;
 pub use consumer::{
@@ -199,6 +199,7 @@ pub use milena_protocol::{
     Uuid,
     records::{Compression, Header, HeaderIter, HeaderKey, Headers, RecordHeader, TimestampType},
 };
+pub use milena_security::ClientProperties;
 pub use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };

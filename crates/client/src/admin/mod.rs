@@ -6,12 +6,14 @@
 //! | `acls.rs`, `quotas.rs` | the calls for ACLs and for client quotas |
 //! | `groups.rs` | the calls for groups and their offsets |
 //! | `topic.rs` | [`NewTopic`], [`TopicDescription`] and their parts |
+//! | `users.rs` | the calls for SCRAM credentials |
 
 mod acls;
 mod groups;
 mod quotas;
 mod request;
 mod topic;
+mod users;
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,6 +37,7 @@ pub use quotas::{QuotaAlteration, QuotaEntity};
 pub use request::{AdminFuture, AdminRequest, PerItem};
 use request::{Call, Versioned};
 pub use topic::{ConfigEntry, CreatedTopic, NewTopic, PartitionDescription, TopicDescription};
+pub use users::{ScramAlteration, ScramCredentialInfo, ScramMechanism};
 
 use crate::{
     client_config::{ClientConfig, Settings},
