@@ -108,6 +108,12 @@ impl From<String> for ClientConfig {
     }
 }
 
+impl From<milena_security::ClientProperties> for ClientConfig {
+    fn from(properties: milena_security::ClientProperties) -> Self {
+        properties.iter().fold(Self::default(), |config, (key, value)| config.set(key, value))
+    }
+}
+
 impl From<&Self> for ClientConfig {
     fn from(config: &Self) -> Self {
         config.clone()
