@@ -31,12 +31,13 @@ impl ControlServer {
         cluster: &Arc<EmbeddedCluster>,
         fsync: FsyncPolicy,
     ) -> std::io::Result<Self> {
-        use std::os::unix::fs::PermissionsExt as _;
+        use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
         let place = Place::make(dir)?;
         let listener = tokio::net::UnixListener::bind(&place.socket)?;
         std::fs::set_permissions(&place.socket, std::fs::Permissions::from_mode(0o600))?;
-        let task = tokio::spawn(unix::serve(listener, Arc::downgrade(cluster), fsync));
+        let owner = std::fs::metadata(&place.socket)?.uid();
+        let task = tokio::spawn(unix::serve(listener, owner, Arc::downgrade(cluster), fsync));
         Ok(Self { task, _place: place })
     }
 }
@@ -80,11 +81,20 @@ mod unix {
                             only when a segment is full or a broker stops; start them with --fsync every-batch, or \
                             interval=MS, to see it";
 
-    pub(super) async fn serve(listener: UnixListener, cluster: Weak<EmbeddedCluster>, fsync: FsyncPolicy) {
+    pub(super) async fn serve(
+        listener: UnixListener,
+        owner: u32,
+        cluster: Weak<EmbeddedCluster>,
+        fsync: FsyncPolicy,
+    ) {
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
+                    // Another user can connect between the creation of the socket and the change of its mode.
+                    Ok((stream, _)) if !stream.peer_cred().is_ok_and(|peer| [0, owner].contains(&peer.uid())) => {
+                        tracing::warn!("the control socket has refused another user");
+                    }
                     Ok((stream, _)) => {
                         connections.spawn(converse(stream, cluster.clone(), fsync));
                     }
