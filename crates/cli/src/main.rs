@@ -24,6 +24,7 @@ mod settings;
 mod signals;
 mod silence;
 mod topics;
+mod users;
 
 use std::{
     error::Error,
@@ -91,6 +92,7 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Quotas(args) => quotas::run(&global, args.into_command()).await,
         Command::Mirror(args) => mirror::run(&global, &args).await,
         Command::Metadata(args) => metadata_cmd::run(&global, &args).await,
+        Command::Users(command) => users::run(&global, &command).await,
         Command::Broker(args) => broker_cmd::run(&global, &args).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,
         Command::Incident(args) => incident::run(&global, &args).await,

@@ -4,7 +4,7 @@ use clap::Args;
 use milena_broker::FsyncPolicy;
 use milena_protocol::host_port::bare_host;
 
-use super::Property;
+use super::property::{Property, SettingParser, setting};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -12,6 +12,7 @@ Examples:
   milena broker --data /tmp/kafka --port 0         at a port that the system chooses
   milena broker --host 0.0.0.0 --advertise build7  for clients on other machines, which connect to the host build7
   milena broker -X num.partitions=6 -X log.retention.ms=3600000
+  milena broker --secured                          with TLS, logins and ACLs; clients use .milena/client.properties
   milena broker --brokers 3                        a cluster, at ports 9092 to 9094; see `milena cluster --help`";
 
 /// Run a broker, or a cluster of several
@@ -26,6 +27,11 @@ pub(crate) struct BrokerArgs {
     /// directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) brokers: Option<i32>,
+    /// Demand TLS and a login (SCRAM or PLAIN), and check ACLs. Creates a throw-away CA, the super user `admin`, and the user `client`, who
+    /// can create, write and read topics. Writes ca.pem, admin.properties and client.properties into the data directory, for `milena -F`
+    /// and Java's tools. The directory stays secured. Commands on it without -F and -b use admin.properties
+    #[arg(long)]
+    pub(crate) secured: bool,
     /// The port to listen on. With several brokers: the first port. 0 lets the system choose
     #[arg(short, long, value_name = "PORT", default_value_t = 9092)]
     pub(crate) port: u16,
@@ -40,8 +46,9 @@ pub(crate) struct BrokerArgs {
     /// a power failure
     #[arg(long, value_name = "POLICY", default_value = "os", value_parser = fsync)]
     pub(crate) fsync: FsyncPolicy,
-    /// A broker setting with its Kafka name. May be repeated
-    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE")]
+    /// A broker setting with its Kafka name. May be repeated. A value can refer to a secret: ${env:NAME} or ${file:PATH}. With several
+    /// brokers, each one uses the next ports of `listeners` and `advertised.listeners`
+    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) properties: Vec<Property>,
 }
 

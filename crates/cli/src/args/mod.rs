@@ -11,6 +11,7 @@ mod produce;
 mod property;
 pub(crate) mod quotas;
 mod topics;
+mod users;
 
 use std::path::PathBuf;
 
@@ -29,6 +30,7 @@ pub(crate) use mirror::MirrorArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
 pub(crate) use property::{Properties, Property};
 pub(crate) use topics::{CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicsCommand};
+pub(crate) use users::{PasswordArg, UserArgs, UsersCommand};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -119,13 +121,21 @@ impl Global {
         of_file.or(self.bootstrap.as_deref()).filter(|list| !list.trim().is_empty())
     }
 
-    /// Reads the file of `-F`.
+    /// Reads the file of `-F`. Without it, a command for the secured cluster of the data directory logs in as its administrator.
     ///
     /// # Errors
     /// Like [`SettingsFile::read`].
     pub(crate) fn read_settings(&mut self) -> anyhow::Result<()> {
+        let read = |path| SettingsFile::read(path).map_err(|error| usage_error(in_one_line(&error)));
+        let of_admin = self.data.join("admin.properties");
         if let Some(path) = &self.config_file {
-            self.settings = SettingsFile::read(path).map_err(|error| usage_error(in_one_line(&error)))?;
+            self.settings = read(path)?;
+        } else if self.bootstrap().is_none()
+            && of_admin.exists()
+            && milena_broker::running(&self.data).is_some()
+        {
+            self.settings = read(&of_admin)?;
+            self.settings.bootstrap = None;
         }
         Ok(())
     }
@@ -144,6 +154,8 @@ pub(crate) enum Command {
     Quotas(quotas::QuotasArgs),
     Mirror(MirrorArgs),
     Metadata(MetadataArgs),
+    #[command(subcommand)]
+    Users(UsersCommand),
     Broker(BrokerArgs),
     Cluster(ClusterArgs),
     Incident(IncidentArgs),

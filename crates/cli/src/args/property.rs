@@ -43,7 +43,7 @@ impl FromStr for Property {
 pub(crate) struct Properties {
     /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated, the last one counts. Other users can see arguments,
     /// so refer to a secret: -X 'sasl.password=${env:NAME}', or ${file:PATH}
-    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = ClientSettingParser)]
+    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(client_setting))]
     pub(crate) properties: Vec<Property>,
 }
 
@@ -58,13 +58,13 @@ impl Properties {
 
 /// Unlike clap's own parsers, this one does not repeat the argument in its errors. It may be a secret.
 #[derive(Clone)]
-struct ClientSettingParser;
+pub(super) struct SettingParser(pub(super) fn(&str) -> Result<Property, String>);
 
-impl TypedValueParser for ClientSettingParser {
+impl TypedValueParser for SettingParser {
     type Value = Property;
 
     fn parse_ref(&self, command: &Command, _: Option<&Arg>, text: &OsStr) -> Result<Property, clap::Error> {
-        client_setting(&text.to_string_lossy()).map_err(|reason| {
+        self.0(&text.to_string_lossy()).map_err(|reason| {
             clap::Error::raw(ErrorKind::InvalidValue, format!("invalid -X: {reason}\n")).with_cmd(command)
         })
     }
@@ -72,10 +72,16 @@ impl TypedValueParser for ClientSettingParser {
 
 /// Parses a client setting. Brokers must be given with `-b`, because messages refer to it, and the command would start a broker without it.
 fn client_setting(text: &str) -> Result<Property, String> {
-    let property: Property = text.parse()?;
+    let property = setting(text)?;
     if property.key == "bootstrap.servers" {
         return Err(format!("name the brokers with -b: `-b {}`", property.value));
     }
+    Ok(property)
+}
+
+/// Parses a setting, and resolves the references to secrets in its value.
+pub(super) fn setting(text: &str) -> Result<Property, String> {
+    let property: Property = text.parse()?;
     Ok(Property { value: resolve(&property.value).map_err(|error| in_one_line(&error))?, ..property })
 }
 

@@ -25,7 +25,9 @@ use crate::{
 
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
-    if let Some(brokers) = args.brokers.or_else(|| EmbeddedCluster::broker_count_in(&global.data)) {
+    if let Some(brokers) =
+        args.brokers.or_else(|| EmbeddedCluster::broker_count_in(&global.data)).or(args.secured.then_some(1))
+    {
         return several::run(global, args, brokers, &stop).await;
     }
     let config = config(&global.data, args).await?;

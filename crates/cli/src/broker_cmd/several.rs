@@ -43,7 +43,13 @@ pub(super) async fn run(
     let bootstrap = cluster.bootstrap();
     let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());
     if io::stderr().is_terminal() {
-        say(&format!("{brokers} brokers serve {} at {bootstrap}; Ctrl-C ends them", dir.display()));
+        say(&format!("the cluster serves {} at {bootstrap}; Ctrl-C ends it", dir.display()));
+    }
+    if cluster.ca_pem().is_some() {
+        say(&format!(
+            "clients log in with -F {0}/client.properties or -F {0}/admin.properties",
+            dir.display()
+        ));
     }
     if printed.is_ok() {
         stop.asked(1).await;
@@ -63,6 +69,10 @@ async fn start(global: &Global, args: &BrokerArgs, brokers: i32) -> anyhow::Resu
     if let Some(host) = args.advertised_host(first) {
         builder = builder.advertised_host(host);
     }
+    if args.secured {
+        builder = builder.secured();
+    }
+    let has_listeners = args.properties.iter().any(|property| property.key == "listeners");
     let mut unused = BrokerConfig::new(&global.data);
     for property in &args.properties {
         let (key, value) = (&property.key, &property.value);
@@ -75,6 +85,11 @@ async fn start(global: &Global, args: &BrokerArgs, brokers: i32) -> anyhow::Resu
             "node.id" | "broker.id" => {
                 return Err(usage_error(format!("`{key}`: with --brokers they are numbered from 1")));
             }
+            "advertised.listeners" if !has_listeners => {
+                return Err(usage_error(format!(
+                    "`{key}` needs `listeners`: set that first, or use --advertise"
+                )));
+            }
             _ => unused.set(key, value).map_err(usage_error)?,
         }
     }
@@ -82,7 +97,9 @@ async fn start(global: &Global, args: &BrokerArgs, brokers: i32) -> anyhow::Resu
     let port_of =
         |further: i32| Some(first.port()).filter(|port| *port != 0)?.checked_add(further.try_into().ok()?);
     let port = |further| port_of(further).map(|port| SocketAddr::new(first.ip(), port));
-    try_ports(&global.data, (0..brokers).map_while(port))?;
+    if !has_listeners {
+        try_ports(&global.data, (0..brokers).map_while(port))?;
+    }
     let (fsync, settings) = (args.fsync, args.properties.clone());
     let configure = move |config: &mut BrokerConfig| {
         config.fsync = fsync;
@@ -90,12 +107,27 @@ async fn start(global: &Global, args: &BrokerArgs, brokers: i32) -> anyhow::Resu
             // Ignore the result: the setting was already checked above.
             let _ = config.set(&property.key, &property.value);
         }
+        if has_listeners {
+            shift_ports(config);
+        }
     };
     builder.configure(configure).start().await.map_err(|error| match error {
-        ClusterError::Cluster(BrokerError::InvalidConfig(_)) => usage_error(error),
+        ClusterError::Cluster(BrokerError::InvalidConfig(_))
+        | ClusterError::Broker { source: BrokerError::InvalidConfig(_), .. } => usage_error(error),
         ClusterError::Broker { source: BrokerError::Bind { .. }, .. } => port_error(&error),
         error => error.into(),
     })
+}
+
+/// Gives broker 2 the ports after those of broker 1, and so on.
+fn shift_ports(config: &mut BrokerConfig) {
+    let further = u16::try_from(config.node_id - 1).unwrap_or(0);
+    for listener in &mut config.listeners {
+        if listener.bind.port() != 0 {
+            listener.bind.set_port(listener.bind.port().saturating_add(further));
+        }
+        listener.advertised_port = listener.advertised_port.map(|port| port.saturating_add(further));
+    }
 }
 
 async fn close(cluster: Arc<EmbeddedCluster>) -> anyhow::Result<()> {

@@ -13,6 +13,7 @@ mod kcat;
 mod mirror;
 mod produce;
 mod rights;
+mod secured;
 mod settings;
 mod support;
 mod topics;

@@ -93,6 +93,13 @@ impl Place {
         Running::new(self.command("sh", &[&script[..], args].concat()))
     }
 
+    /// Like [`start`](Self::start), but appends standard error to `trace.log`, with all log levels and with backtraces.
+    pub(crate) fn start_traced(&self, args: &[&str]) -> Running {
+        let script =
+            ["-c", "export RUST_LOG=trace RUST_BACKTRACE=full; exec \"$0\" \"$@\" 2>>trace.log", MILENA];
+        Running::new(self.command("sh", &[&script[..], args].concat()))
+    }
+
     /// Runs a command with this standard input until it ends.
     pub(crate) fn run_with<S: AsRef<OsStr>>(&self, args: &[S], input: impl AsRef<[u8]>) -> Finished {
         let mut running = self.start(args);
