@@ -35,10 +35,19 @@ impl Client {
     /// # Panics
     /// If the client cannot be installed and `MILENA_REQUIRE_CLIENTS=1`.
     pub fn start(self, arguments: &[&str]) -> Result<Option<Program>> {
+        self.start_with(arguments, &[])
+    }
+
+    /// Like [`start`](Self::start), with environment variables. `KAFKA_CA` (a file), `KAFKA_MECHANISM`, `KAFKA_USER` and `KAFKA_PASSWORD`
+    /// make the client use SASL_SSL.
+    ///
+    /// # Errors
+    /// If the program cannot be started.
+    pub fn start_with(self, arguments: &[&str], environment: &[(&str, &str)]) -> Result<Option<Program>> {
         match self.installed() {
             Ok(folder) => {
                 let mut command = self.command(folder);
-                command.args(arguments);
+                command.args(arguments).envs(environment.iter().copied());
                 Program::start(command).map(Some)
             }
             Err(why) => {

@@ -33,7 +33,7 @@ func main() {
 }
 
 func produce(bootstrap []string, topic string) error {
-	client, err := kgo.NewClient(
+	client, err := newClient(
 		kgo.SeedBrokers(bootstrap...),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RecordDeliveryTimeout(5*time.Minute),
@@ -73,7 +73,7 @@ func produce(bootstrap []string, topic string) error {
 }
 
 func consume(bootstrap []string, topic, group string) error {
-	client, err := kgo.NewClient(
+	client, err := newClient(
 		kgo.SeedBrokers(bootstrap...),
 		kgo.ConsumeTopics(topic),
 		kgo.ConsumerGroup(group),

@@ -5,6 +5,7 @@ client.py produce BOOTSTRAP TOPIC: each line of the input is a number; it goes t
 client.py consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input ends, and commits.
 """
 
+import os
 import sys
 import threading
 
@@ -15,9 +16,22 @@ def say(*words):
     print(*words, flush=True)
 
 
+def login():
+    if "KAFKA_MECHANISM" not in os.environ:
+        return {}
+    return {
+        "security_protocol": "SASL_SSL",
+        "ssl_cafile": os.environ["KAFKA_CA"],
+        "sasl_mechanism": os.environ["KAFKA_MECHANISM"],
+        "sasl_plain_username": os.environ["KAFKA_USER"],
+        "sasl_plain_password": os.environ["KAFKA_PASSWORD"],
+    }
+
+
 def produce(bootstrap, topic):
     producer = KafkaProducer(
         bootstrap_servers=bootstrap.split(","),
+        **login(),
         acks="all",
         enable_idempotence=True,
         delivery_timeout_ms=300_000,
@@ -43,6 +57,7 @@ def consume(bootstrap, topic, group):
     consumer = KafkaConsumer(
         topic,
         bootstrap_servers=bootstrap.split(","),
+        **login(),
         group_id=group,
         auto_offset_reset="earliest",
         enable_auto_commit=False,

@@ -4,11 +4,15 @@
 // "acked PARTITION OFFSET NUMBER" is printed.
 // client.js consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input ends, and commits.
 
+const fs = require('fs')
 const readline = require('readline')
 const { Kafka, logLevel } = require('kafkajs')
 
 const [mode, bootstrap, topic, groupId] = process.argv.slice(2)
+const { KAFKA_CA: ca, KAFKA_MECHANISM: mechanism, KAFKA_USER: username, KAFKA_PASSWORD: password } = process.env
+const login = mechanism && { ssl: { ca: fs.readFileSync(ca) }, sasl: { mechanism, username, password }, connectionTimeout: 30000 }
 const kafka = new Kafka({
+  ...login,
   brokers: bootstrap.split(','),
   logLevel: logLevel.ERROR,
   retry: { initialRetryTime: 50, maxRetryTime: 1000, retries: 300 },

@@ -3,6 +3,7 @@
 mod foreign;
 mod java;
 mod kills;
+mod secured;
 #[allow(dead_code, reason = "other test binaries use the other functions")]
 #[path = "../support/mod.rs"]
 mod support;
