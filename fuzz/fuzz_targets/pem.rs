@@ -1,0 +1,18 @@
+//! Key stores and trust stores in PEM, and the subjects of their certificates.
+
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+use milena_security::server::subject_of;
+use milena_security::tls::SslSettings;
+
+fuzz_target!(|data: &[u8]| {
+    let mut ssl = SslSettings::default();
+    for field in [&mut ssl.truststore.certificates, &mut ssl.keystore.certificates, &mut ssl.key] {
+        *field = Some(data.to_vec().into());
+    }
+    let _ = ssl.client_config();
+    for certificate in ssl.truststore().into_iter().flatten().flatten() {
+        let _ = subject_of(&certificate);
+    }
+});
