@@ -211,9 +211,16 @@ pub(super) fn not_found(path: &Path) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, format!("{} does not exist", path.display()))
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct MemoryFile {
     data: RwLock<Vec<u8>>,
+}
+
+/// Shows no content, because a file may contain secrets.
+impl std::fmt::Debug for MemoryFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MemoryFile").finish_non_exhaustive()
+    }
 }
 
 impl File for MemoryFile {
