@@ -7,7 +7,7 @@ mod support;
 
 use std::sync::{Arc, Mutex};
 
-use milena_broker::{Broker, BrokerConfig};
+use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use support::Client;
 
 /// Runs a client against a broker with an authorizer. Returns the client's result and the broker's warnings.
@@ -51,6 +51,20 @@ fn security_51_denials_are_logged_at_a_limited_rate() {
         "principal=User:ANONYMOUS host=127.0.0.1 operation=DESCRIBE resource=topic t rule=no ACL allows it";
     let count = written.iter().filter(|written| written.contains(line)).count();
     assert!((20..300).contains(&count), "{written:?}");
+}
+
+#[test]
+fn security_55_both_brokers_log_a_wrong_password() {
+    let builder = EmbeddedCluster::builder().brokers(2).session_timeout(support::SOON).configure(|config| {
+        let jaas = format!("PlainLoginModule required username=b password=of{};", config.node_id);
+        config.set("listener.name.internal.plain.sasl.jaas.config", &jaas).unwrap();
+        config.set("listener.security.protocol.map", "INTERNAL:SASL_PLAINTEXT").unwrap();
+        config.set("sasl.mechanism.inter.broker.protocol", "PLAIN").unwrap();
+    });
+    let (_, written) = warnings_of(async |_| builder.start().await.unwrap_err());
+    for text in ["the login with PLAIN failed: the password of user", "cannot log in to another broker"] {
+        assert!(written.iter().any(|line| line.contains(text)), "{written:?}");
+    }
 }
 
 /// Collects the log lines of level WARN and higher.
