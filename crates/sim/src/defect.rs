@@ -1,7 +1,7 @@
 //! [`Defect`]: an intentional error in the brokers. It shows that the checkers find errors.
 
 use bytes::Bytes;
-use milena_protocol::messages::{FetchRequest, ProduceRequest};
+use milena_protocol::messages::{FetchRequest, OffsetCommitRequest, ProduceRequest, SyncGroupRequest};
 use milena_protocol::{ApiKey, Decoder, Message, Request, RequestHead, decode_request_head, encode_request};
 
 /// Every n-th fetch is affected, so that most of the run is correct.
@@ -16,6 +16,10 @@ pub enum Defect {
     SkippedRecord,
     /// A leader does not report that a follower has different records, so the follower does not truncate its log.
     MissingTruncation,
+    /// The coordinator gives all members the same assignment.
+    SharedAssignment,
+    /// The coordinator accepts commits, but stores offsets that are wrong by this much.
+    ShiftedCommit(i64),
 }
 
 impl Defect {
@@ -43,6 +47,21 @@ impl Defect {
                         partition.fetch_offset += 1;
                     }
                 }
+                encode(&head, &request)
+            }
+            (Self::SharedAssignment, ApiKey::SyncGroup) => {
+                let mut request = SyncGroupRequest::decode(&mut decoder, head.api_version).ok()?;
+                let first = request.assignments.first()?.assignment.clone();
+                request.assignments.iter_mut().for_each(|of| of.assignment = first.clone());
+                encode(&head, &request)
+            }
+            (Self::ShiftedCommit(shift), ApiKey::OffsetCommit) => {
+                let mut request = OffsetCommitRequest::decode(&mut decoder, head.api_version).ok()?;
+                request
+                    .topics
+                    .iter_mut()
+                    .flat_map(|topic| &mut topic.partitions)
+                    .for_each(|of| of.committed_offset += shift);
                 encode(&head, &request)
             }
             _ => None,

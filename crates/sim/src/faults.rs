@@ -264,7 +264,7 @@ fn brokers(sim: &Sim) -> impl Iterator<Item = Place> + '_ {
 }
 
 fn clients(sim: &Sim) -> impl Iterator<Item = Place> + use<> {
-    (0..sim.plan.consumer_ids().end).map(Place::Client)
+    (0..sim.plan.member_ids().end).map(Place::Client)
 }
 
 /// The links between a broker and other machines in both directions.
@@ -273,7 +273,7 @@ fn around(broker: i32, others: impl Iterator<Item = Place>) -> Vec<(Place, Place
     others.filter(|other| *other != own).flat_map(|other| [(own, other), (other, own)]).collect()
 }
 
-async fn blocked(sim: &Sim, links: Vec<(Place, Place)>, lasts: Duration) {
+pub(crate) async fn blocked(sim: &Sim, links: Vec<(Place, Place)>, lasts: Duration) {
     for (from, to) in &links {
         sim.network.block(*from, *to);
     }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
+use crate::groups::GroupHistory;
+
 /// A record that an application has sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sent {
@@ -212,6 +214,8 @@ pub struct History {
     pub read: Vec<Read>,
     /// The assignments of all consumers.
     pub consumer_assignments: Vec<Assignment>,
+    /// The events of the consumer group.
+    pub group: GroupHistory,
     /// The errors of all consumers.
     pub abandoned: Vec<Abandoned>,
     /// The records that brokers have sent to consumers.

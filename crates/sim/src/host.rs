@@ -87,7 +87,7 @@ impl Host {
             advertised_port: Some(port),
             ..ListenerConfig::loopback(0)
         };
-        let config = BrokerConfig {
+        let mut config = BrokerConfig {
             node_id: id,
             file_system: Arc::new(disk.clone()),
             // A low limit, so that the broker often closes and reopens files.
@@ -104,6 +104,9 @@ impl Host {
             replica_selector: ReplicaSelector::RackAware,
             ..BrokerConfig::new(Path::new("data"))
         };
+        if let Some(group) = &plan.group {
+            group.configure(&mut config);
+        }
         Self {
             id,
             disk,

@@ -9,11 +9,12 @@
 //! 1. [`run()`] runs a seed: it creates a [`plan`], applies [`faults`] according to the [`scenario`], heals all of them, and waits until
 //!    the cluster has recovered.
 //! 2. [`network`] connects machines, [`host`] is a machine with a broker, and `client` has the producers and consumers.
+//!    [`groups`] has the members of a consumer group.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. [`trace`] is a readable log of the run.
 //!
-//! Not simulated: transactions, consumer groups, retention, compaction, and the code for real sockets.
+//! Not simulated: transactions, retention, compaction, and the code for real sockets.
 
 #![forbid(unsafe_code)]
 
@@ -22,6 +23,7 @@ pub mod checkers;
 mod client;
 pub mod defect;
 pub mod faults;
+pub mod groups;
 pub mod history;
 pub mod host;
 mod monitor;

@@ -31,7 +31,7 @@ struct Arguments {
     #[arg(long, requires = "trace")]
     logs: bool,
     /// The kind of faults: random, dead-host, zombie, partial-partition, asymmetric, slow-broker, flapping, leaders-flip, all-replaced,
-    /// topic-recreated
+    /// topic-recreated, groups
     #[arg(long, value_name = "NAME", default_value_t)]
     scenario: Scenario,
     /// The number of seeds to run in parallel
@@ -110,7 +110,7 @@ fn summarise(report: &Report) -> Result<()> {
         "seed {}: {} records sent, {} read, {:?} of virtual time, history {:016x}",
         report.seed,
         history.sent.len(),
-        history.read.len(),
+        history.read.len() + history.group.tenures.iter().map(|tenure| tenure.handled.len()).sum::<usize>(),
         report.lasted,
         report.hash
     )?;

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 use crate::history::{Leader, Watermark};
 use crate::host::{Ending, Host};
 use crate::note;
+use crate::plan::TOPIC;
 use crate::sim::{Phase, Sim};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -40,7 +41,7 @@ type Known = std::collections::BTreeMap<(i32, Uuid, i32), (bool, i32, i64)>;
 
 fn look(sim: &Sim, host: &Host, known: &mut Known) {
     let life = host.life();
-    for replica in host.replicas() {
+    for replica in host.replicas().into_iter().filter(|replica| replica.topic == TOPIC) {
         let now = (replica.leads, replica.leader_epoch, replica.high_watermark);
         let before = known.insert((host.id, replica.topic_id, replica.partition), now);
         if before.map(|(leads, epoch, _)| (leads, epoch)) != Some((now.0, now.1)) {

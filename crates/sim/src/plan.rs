@@ -10,16 +10,17 @@ use milena_storage::{FsyncPolicy, LogConfig};
 
 use crate::chance::Chance;
 use crate::defect::Defect;
+use crate::groups::GroupPlan;
 use crate::network::CLIENT_PORT;
 
 /// The topic of all clients.
 pub const TOPIC: &str = "orders";
 
-const fn ms(millis: u64) -> Duration {
+pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-const fn secs(seconds: u64) -> Duration {
+pub(crate) const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
@@ -52,6 +53,8 @@ pub struct Plan {
     pub producers: Vec<ProducerPlan>,
     /// The consumers. Each one reads all partitions.
     pub consumers: Vec<ConsumerPlan>,
+    /// The consumer group, if the run has one.
+    pub group: Option<GroupPlan>,
     /// An intentional error in all brokers.
     pub defect: Option<Defect>,
     /// The duration of the faults.
@@ -110,6 +113,7 @@ impl Plan {
                 .map(|index| ProducerPlan::random(index, brokers, largest, chance))
                 .collect(),
             consumers: vec![ConsumerPlan::random(brokers, chance)],
+            group: None,
             defect: None,
             faults_for: secs(chance.range(4, 20)),
             calm_for: secs(15),
@@ -122,6 +126,25 @@ impl Plan {
         let count = |clients: usize| u32::try_from(clients).unwrap_or(0);
         let first = count(self.producers.len());
         first..first + count(self.consumers.len())
+    }
+
+    /// The ids of the group's machines. They follow the ids of the consumers.
+    #[must_use]
+    pub fn member_ids(&self) -> Range<u32> {
+        let (first, count) =
+            (self.consumer_ids().end, self.group.as_ref().map_or(0, |group| group.seats.len()));
+        first..first + u32::try_from(count).unwrap_or(0)
+    }
+
+    /// Replaces the consumers with a group. The rest of the run becomes small, so that most of its work is that of the group.
+    pub fn add_group(&mut self, chance: &mut Chance) {
+        self.brokers.truncate(3);
+        self.partitions = chance.pick(&[2, 3, 5]);
+        self.partitions_max = self.partitions;
+        self.producers = vec![ProducerPlan { pause: secs(1), ..ProducerPlan::random(0, 3, 2_048, chance) }];
+        self.consumers.clear();
+        self.group = Some(GroupPlan::random(3, chance));
+        self.faults_for += secs(10);
     }
 
     /// The default settings of a topic.
@@ -160,7 +183,7 @@ impl ProducerPlan {
 }
 
 impl ConsumerPlan {
-    fn random(brokers: i32, chance: &mut Chance) -> Self {
+    pub(crate) fn random(brokers: i32, chance: &mut Chance) -> Self {
         // Most consumers read only from leaders.
         let rack = if chance.one_in(4) { rack_of(chance.pick(&[1, 2, 3])) } else { String::new() };
         let config = ConsumerConfig {

@@ -19,6 +19,7 @@ use crate::chance::Chance;
 use crate::checkers;
 use crate::client::{start_consumer, start_producer};
 use crate::defect::Defect;
+use crate::groups::seat;
 use crate::history::{FinalLog, Held, History, Logged, RecordId};
 use crate::host::Host;
 use crate::monitor::watch_brokers;
@@ -99,6 +100,7 @@ async fn play(seed: u64, options: Options) -> Report {
     match options.scenario {
         Scenario::AllReplaced => plan.spare_ids = SPARE_IDS,
         Scenario::TopicRecreated => plan.partitions_max += GROWS_BY,
+        Scenario::Groups => plan.add_group(&mut chance),
         _ => {}
     }
     plan.defect = options.defect;
@@ -151,6 +153,9 @@ impl Story {
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
+        for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.seats)) {
+            self.others.spawn(seat::run(Arc::clone(&sim), id, plan.clone(), self.chance.fork(), until));
+        }
         self.scenario.happen(&sim, self.chance.fork(), until).await;
         // A pending power cut must not happen after all faults are healed.
         sim.hosts.iter().for_each(|host| host.disk.cancel_power_cut());
@@ -270,6 +275,7 @@ fn is_calm(sim: &Sim) -> bool {
             && views.iter().all(|view| (view.log_end_offset, view.high_watermark) == (end, end))
             && views.iter().all(|view| view.leader_epoch == partition.leader_epoch)
             && all_read
+            && checkers::group::unsettled(&sim.history().group, number, end).is_none()
     }) && !has_strays(sim, topic)
 }
 
@@ -306,7 +312,7 @@ fn collect(sim: &Sim) {
     }
     for host in &sim.hosts {
         let logs = host.with_broker(|broker| {
-            let views = broker.replicas().into_iter();
+            let views = broker.replicas().into_iter().filter(|view| view.topic == TOPIC);
             views.map(|view| (broker.batches(&view.topic, view.partition), view)).collect::<Vec<_>>()
         });
         for (batches, view) in logs.unwrap_or_default() {

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::chance::Chance;
 use crate::faults::{self, Fault};
+use crate::groups::coordinator_faults;
 use crate::host::Ending;
 use crate::network::Place;
 use crate::note;
@@ -20,7 +21,7 @@ const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// The kind of faults in a run. All except the first one affect leaders.
+/// The kind of faults in a run. Most of them affect leaders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Scenario {
     /// All kinds of faults at random.
@@ -44,11 +45,13 @@ pub enum Scenario {
     AllReplaced,
     /// The topic is deleted and created again with the same name while faults keep some brokers from noticing.
     TopicRecreated,
+    /// Members of a consumer group come, go and stall, and its coordinator fails.
+    Groups,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Random,
         Self::DeadHost,
         Self::Zombie,
@@ -59,6 +62,7 @@ impl Scenario {
         Self::LeadersFlip,
         Self::AllReplaced,
         Self::TopicRecreated,
+        Self::Groups,
     ];
 
     /// The name on the command line.
@@ -75,6 +79,7 @@ impl Scenario {
             Self::LeadersFlip => "leaders-flip",
             Self::AllReplaced => "all-replaced",
             Self::TopicRecreated => "topic-recreated",
+            Self::Groups => "groups",
         }
     }
 
@@ -84,6 +89,7 @@ impl Scenario {
             Self::Random => return faults::happen(sim, chance, until).await,
             Self::AllReplaced => replace_all(sim, until).await,
             Self::TopicRecreated => return recreation::happen(sim, chance, until).await,
+            Self::Groups => return coordinator_faults::happen(sim, chance, until).await,
             _ => {
                 while Instant::now() < until {
                     let pause = chance.time(ms(100), ms(3_000));
@@ -111,9 +117,12 @@ impl Scenario {
             }
             Self::LeadersFlip if chance.percent(50) => Fault::CutOff { broker },
             Self::LeadersFlip => Fault::Leave { broker },
-            Self::Random | Self::DeadHost | Self::Flapping | Self::AllReplaced | Self::TopicRecreated => {
-                Fault::Unplug { broker }
-            }
+            Self::Random
+            | Self::DeadHost
+            | Self::Flapping
+            | Self::AllReplaced
+            | Self::TopicRecreated
+            | Self::Groups => Fault::Unplug { broker },
         };
         let lasts = match self {
             Self::Flapping => chance.time(ms(10), ms(2_500)),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_broker::simulation::{BoxFuture, SimulatedRegistry, Stream, World};
+use milena_protocol::ApiKey;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, broadcast};
 use tokio::time::Instant;
 
 use crate::chance::Chance;
@@ -48,6 +49,8 @@ pub struct Sim {
     phase: Mutex<Phase>,
     /// Notified when the phase changes.
     pub phase_changed: Notify,
+    /// The requests of clients with their brokers, except Produce and Fetch. Faults wait for them.
+    pub requests: broadcast::Sender<(ApiKey, i32)>,
     started: Instant,
     history: Mutex<History>,
     chance: Mutex<Chance>,
@@ -72,6 +75,7 @@ impl Sim {
             hosts,
             phase: Mutex::new(Phase::Running),
             phase_changed: Notify::new(),
+            requests: broadcast::Sender::new(16),
             started: Instant::now(),
             history: Mutex::default(),
             chance: Mutex::new(chance),

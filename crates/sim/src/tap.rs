@@ -1,15 +1,16 @@
 //! Describes requests and responses for the trace.
 
-use std::fmt::Write;
+use std::fmt::{Debug, Write};
 
 use bytes::Bytes;
+use milena_protocol::messages;
 use milena_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, FetchRequest, FetchResponse, LeaderAndIsrRequest,
     ProduceRequest, ProduceResponse,
 };
 use milena_protocol::records::BatchHeader;
 use milena_protocol::{
-    ApiKey, Decoder, ErrorCode, Message, RequestHead, decode_request_head, decode_response_header,
+    ApiKey, Decoder, ErrorCode, Message, Request, RequestHead, decode_request_head, decode_response_header,
 };
 
 /// A request that the trace describes in detail.
@@ -34,9 +35,32 @@ pub(crate) fn request(frame: &Bytes) -> Option<(Seen, String)> {
             leader_and_isr(&LeaderAndIsrRequest::decode(&mut decoder, seen.version).ok()?)
         }
         ApiKey::StopReplica | ApiKey::ControlledShutdown | ApiKey::InitProducerId => String::new(),
-        _ => return None,
+        api => format!(" {}", group_messages(api)?.0(&mut decoder, seen.version)?),
     };
     Some((seen, format!("{}{said}", seen.api.name())))
+}
+
+type Describe = fn(&mut Decoder, i16) -> Option<String>;
+
+/// The requests and responses of groups are described with all their fields.
+fn group_messages(api: ApiKey) -> Option<(Describe, Describe)> {
+    fn whole<M: Message + Debug>(decoder: &mut Decoder, version: i16) -> Option<String> {
+        Some(format!("{:?}", M::decode(decoder, version).ok()?))
+    }
+    fn both<R: Request<Response: Debug> + Debug>() -> Option<(Describe, Describe)> {
+        Some((whole::<R>, whole::<R::Response>))
+    }
+    match api {
+        ApiKey::FindCoordinator => both::<messages::FindCoordinatorRequest>(),
+        ApiKey::JoinGroup => both::<messages::JoinGroupRequest>(),
+        ApiKey::SyncGroup => both::<messages::SyncGroupRequest>(),
+        ApiKey::Heartbeat => both::<messages::HeartbeatRequest>(),
+        ApiKey::LeaveGroup => both::<messages::LeaveGroupRequest>(),
+        ApiKey::ConsumerGroupHeartbeat => both::<messages::ConsumerGroupHeartbeatRequest>(),
+        ApiKey::OffsetCommit => both::<messages::OffsetCommitRequest>(),
+        ApiKey::OffsetFetch => both::<messages::OffsetFetchRequest>(),
+        _ => None,
+    }
 }
 
 fn produce(request: &ProduceRequest) -> String {
@@ -129,7 +153,7 @@ pub(crate) fn answer(seen: Seen, frame: &Bytes) -> Option<String> {
                 add(answer.partition_index, answer.error_code, now);
             }
         }
-        _ => return None,
+        api => return group_messages(api)?.1(&mut decoder, seen.version),
     }
     Some(said)
 }

@@ -1,15 +1,16 @@
 //! Checks that the simulation finds intentional errors in the brokers.
 
 use milena_sim::defect::Defect;
+use milena_sim::scenario::Scenario;
 use milena_sim::{Options, run};
 
 /// The maximum number of seeds to try. Each error is found by about every second seed.
 const SEEDS: u64 = 30;
 
 #[track_caller]
-fn finds(defect: Defect, violation: &str) {
+fn finds(scenario: Scenario, defect: Defect, violation: &str) {
     let is_found = |seed| {
-        let report = run(seed, Options { defect: Some(defect), ..Options::default() });
+        let report = run(seed, Options { scenario, defect: Some(defect), ..Options::default() });
         report.violations.iter().any(|found| found.starts_with(violation))
     };
     assert!((0..SEEDS).any(is_found), "{defect:?} is not found");
@@ -17,15 +18,27 @@ fn finds(defect: Defect, violation: &str) {
 
 #[test]
 fn acknowledgement_before_replication_is_found() {
-    finds(Defect::EarlyAcknowledgement, "lost");
+    finds(Scenario::Random, Defect::EarlyAcknowledgement, "lost");
 }
 
 #[test]
 fn fetch_that_skips_a_record_is_found() {
-    finds(Defect::SkippedRecord, "skipped");
+    finds(Scenario::Random, Defect::SkippedRecord, "skipped");
 }
 
 #[test]
 fn missing_truncation_is_found() {
-    finds(Defect::MissingTruncation, "replicas differ");
+    finds(Scenario::Random, Defect::MissingTruncation, "replicas differ");
+}
+
+#[test]
+fn partition_with_two_owners_is_found() {
+    finds(Scenario::Groups, Defect::SharedAssignment, "two owners in a generation");
+    finds(Scenario::Groups, Defect::SharedAssignment, "two owners at a time");
+}
+
+#[test]
+fn wrongly_stored_commit_is_found() {
+    finds(Scenario::Groups, Defect::ShiftedCommit(-1), "wrong start");
+    finds(Scenario::Groups, Defect::ShiftedCommit(1), "never handled");
 }

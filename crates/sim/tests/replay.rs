@@ -19,6 +19,27 @@ fn seed_determines_the_history() {
 }
 
 #[test]
+fn seed_determines_the_history_of_a_group() {
+    let options = Options { scenario: Scenario::Groups, trace: TraceMode::Hash, defect: None };
+    for seed in 0..3 {
+        assert_eq!(run(seed, options).hash, run(seed, options).hash, "seed {seed}");
+    }
+}
+
+/// The states are the seven requests of members, and loading.
+#[test]
+fn groups_survive_their_coordinator_in_every_state() {
+    let mut states = std::collections::BTreeSet::new();
+    let is_complete = (0..200).any(|seed| {
+        let report = run(seed, Options { scenario: Scenario::Groups, ..Options::default() });
+        assert_eq!(report.violations, Vec::<String>::new(), "seed {seed}");
+        states.extend(report.history.group.coordinator_faults);
+        states.len() == 8
+    });
+    assert!(is_complete, "only {states:?}");
+}
+
+#[test]
 fn every_scenario_passes() {
     for scenario in Scenario::ALL {
         for seed in 0..2 {

@@ -3,6 +3,7 @@
 pub mod acknowledged;
 pub mod consumed;
 pub mod delayed;
+pub mod group;
 pub mod high_watermark;
 pub mod incarnations;
 pub mod leaders;
@@ -21,6 +22,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(acknowledged::check(history));
     violations.extend(consumed::check(history));
     violations.extend(delayed::check(history));
+    violations.extend(group::check(history));
     violations.extend(order::check(history));
     violations.extend(high_watermark::check(history));
     violations.extend(leaders::check(history));

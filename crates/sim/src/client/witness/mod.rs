@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `produced.rs` | the topic ids of sent and acknowledged records |
 //! | `fetched.rs` | the records, high watermarks and rejected offsets in fetch responses |
+//! | `grouped.rs` | the commits and assignments of a member |
 
 mod fetched;
+mod grouped;
 mod produced;
 
 use std::collections::BTreeMap;
@@ -21,6 +23,7 @@ use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_resp
 use crate::history::RecordId;
 use crate::sim::Sim;
 use fetched::{AskedFetch, FetchWitness};
+use grouped::{AskedCoordinator, GroupWitness};
 use produced::Carried;
 
 /// The maximum size of a batch.
@@ -40,6 +43,7 @@ pub(super) struct Witness {
 enum Asked {
     Produce(Vec<Carried>),
     Fetch(AskedFetch),
+    Coordinator(AskedCoordinator),
 }
 
 impl Witness {
@@ -67,7 +71,13 @@ impl Witness {
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version)
                 .ok()
                 .map(|request| Asked::Fetch(self.fetches.note_request(self.broker(connection), &request))),
-            _ => None,
+            Some(api) => {
+                let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
+                let history = &mut self.sim.history().group;
+                let witness = GroupWitness { client: self.client, at: self.sim.now(), history };
+                witness.note_request(api, version, &mut decoder).map(Asked::Coordinator)
+            }
+            None => None,
         };
         if let Some(asked) = asked {
             self.asked.insert((connection, head.correlation_id), (version, asked));
@@ -81,6 +91,11 @@ impl Witness {
         let Some((version, asked)) = self.asked.remove(&(*connection, correlation_id)) else { return };
         let mut history = self.sim.history();
         match asked {
+            Asked::Coordinator(asked) => {
+                let witness =
+                    GroupWitness { client: self.client, at: self.sim.now(), history: &mut history.group };
+                witness.note_response(asked, version, frame);
+            }
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
                     produced::note_response(self.client, &carried, &response, &mut history);

@@ -1,0 +1,73 @@
+//! [`GroupHistory`]: the recorded events of the group. Times count from the start of the run.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The time for which an application has had a partition, according to its callbacks or its reader.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tenure {
+    /// The member's machine.
+    pub client: u32,
+    /// The partition.
+    pub partition: i32,
+    /// When the application got the partition.
+    pub from: Duration,
+    /// When it gave the partition up, or ended.
+    pub until: Option<Duration>,
+    /// The offsets that it has handled, with the times.
+    pub handled: Vec<(Duration, i64)>,
+}
+
+/// What a member has learned about a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommitAnswer {
+    /// The commit may take effect at any time, or never.
+    Unknown,
+    /// The coordinator has accepted it. The answer arrived at this time.
+    Accepted(Duration),
+    /// The coordinator has written nothing.
+    Refused,
+}
+
+/// An offset in an OffsetCommit request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SentCommit {
+    /// When it was sent.
+    pub at: Duration,
+    /// The member's machine.
+    pub client: u32,
+    /// The generation or member epoch in the request.
+    pub generation: i32,
+    /// The partition.
+    pub partition: i32,
+    /// The offset.
+    pub offset: i64,
+    /// The answer.
+    pub answer: CommitAnswer,
+}
+
+/// The recorded events of the group.
+#[derive(Debug, Clone, Default)]
+pub struct GroupHistory {
+    /// The machines of the members. Empty in a run without a group.
+    pub clients: BTreeSet<u32>,
+    /// Who has had which partition, in the order of their beginnings.
+    pub tenures: Vec<Tenure>,
+    /// The assignments in the coordinator's responses: generation or member epoch, partition, and the member's machine.
+    pub assigned: BTreeSet<(i32, i32, u32)>,
+    /// All commits, in the order of sending.
+    pub commits: Vec<SentCommit>,
+    /// When a member has lost its partitions.
+    pub losses: Vec<Duration>,
+    /// What the applications got that they must never get.
+    pub errors: Vec<String>,
+    /// What the coordinator was doing when a fault hit it.
+    pub coordinator_faults: BTreeSet<&'static str>,
+}
+
+impl GroupHistory {
+    /// The tenures of a machine that have not ended.
+    pub(super) fn open_tenures(&mut self, client: u32) -> impl Iterator<Item = &mut Tenure> {
+        self.tenures.iter_mut().filter(move |tenure| tenure.client == client && tenure.until.is_none())
+    }
+}
