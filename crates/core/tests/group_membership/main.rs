@@ -465,7 +465,7 @@ fn consumer_62_commits_take_effect_in_order() {
     let second = world.members[0].commit(0, 5);
     assert!(outcome(&mut world, first).is_ok() && outcome(&mut world, second).is_ok());
     let offsets: Vec<i64> = world.group().commits.iter().map(|commit| commit.offset).collect();
-    assert_eq!(offsets, [3, 5], "the retry does not overtake");
+    assert_eq!(offsets, [5], "the retry shares a request with the later call, which wins");
 }
 
 #[test]
