@@ -19,13 +19,13 @@ mod replication_queues;
 #[cfg(test)]
 mod replication_tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use foldhash::{HashMap, HashMapExt};
+use foldhash::fast::FixedState;
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::fs::DiskFaults;
 use milena_storage::{LogConfig, LogHandle, LogManager, NewLog, StorageError, TopicPartition};
@@ -83,7 +83,8 @@ pub(crate) struct ReplicaManager {
     disk_writes: Arc<DiskWriteMonitor>,
 }
 
-type HostedTopics = HashMap<Arc<str>, Arc<HostedTopic>>;
+// The hasher is fixed, so that a simulation visits the topics in the same order in each run.
+type HostedTopics = HashMap<Arc<str>, Arc<HostedTopic>, FixedState>;
 type OpenedLogs = BTreeMap<TopicPartition, Result<Arc<LogHandle>, StorageError>>;
 
 #[derive(Debug, Clone)]
@@ -115,7 +116,7 @@ impl ReplicaManager {
         configs: SharedConfigs,
         clock: Clock,
     ) -> Self {
-        let topics = ArcSwap::from_pointee(HashMap::new());
+        let topics = ArcSwap::from_pointee(HostedTopics::default());
         let (queues, inbox) = ReplicationQueues::new();
         let high_watermarks = Mutex::new(logs.read_high_watermarks());
         let log_dir_failure = Arc::new(Notify::new());

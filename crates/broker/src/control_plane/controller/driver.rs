@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use milena_protocol::{ErrorCode, Uuid};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::channel_manager::{ControllerChannelManager, ControllerEvents};
@@ -66,8 +66,8 @@ pub(crate) struct Controller {
     /// Locked while the state is saved.
     active: Mutex<Option<ActiveController>>,
     is_active: Arc<AtomicBool>,
-    /// Incremented with each event of the active controller, to wake waiting requests.
-    events: watch::Sender<u64>,
+    /// Wakes waiting requests after each event of the active controller. A watch channel would wake them in random order.
+    events: Notify,
     /// Start of the engine's time.
     started: Instant,
     own: Weak<Self>,
@@ -110,7 +110,7 @@ impl Controller {
             delivery,
             active: Mutex::new(None),
             is_active: Arc::default(),
-            events: watch::Sender::new(0),
+            events: Notify::new(),
             started: Instant::now(),
             own: own.clone(),
         })
@@ -179,9 +179,8 @@ impl Controller {
 
     /// Runs the timeouts of the engine while this broker is the active controller. Never returns.
     pub(crate) async fn run_timeouts(self: Arc<Self>) {
-        let mut events = self.events.subscribe();
         loop {
-            events.borrow_and_update();
+            let event = self.events.notified();
             let controller = self.clone();
             let look = move || controller.active.lock().as_ref().map(|active| active.engine.next_timeout());
             let Ok(next) = blocking(look).await else { return };
@@ -199,7 +198,7 @@ impl Controller {
                 }
             };
             tokio::select! {
-                changed = events.changed() => if changed.is_err() { return },
+                biased;
                 () = due => {
                     self.wait_until_reachable().await;
                     let now = self.started.elapsed();
@@ -208,6 +207,7 @@ impl Controller {
                         sleep(RETRY_BACKOFF).await;
                     }
                 }
+                () = event => {}
             }
         }
     }
@@ -477,7 +477,7 @@ impl Controller {
             }
         }
         drop(active);
-        self.events.send_modify(|count| *count = count.wrapping_add(1));
+        self.events.notify_waiters();
         Ok(answer)
     }
 
@@ -496,7 +496,7 @@ impl Controller {
         if let Err(error) = self.registry.resign(info) {
             tracing::debug!(%error, "another controller was elected already");
         }
-        self.events.send_modify(|count| *count = count.wrapping_add(1));
+        self.events.notify_waiters();
         match error {
             ClusterRegistryError::Refused(RegistryError::StaleControllerEpoch { .. }) => not_controller(),
             error => failed(error),
@@ -517,13 +517,14 @@ impl Controller {
         }
         let done = names.iter().zip(&answers).filter(|(_, answer)| answer.is_ok());
         let mut left: Vec<String> = done.map(|(name, _)| name.clone()).rev().collect();
-        let mut events = self.events.subscribe();
         let all = async {
             loop {
+                let event = self.events.notified();
                 left = self.clone().incomplete_topics(std::mem::take(&mut left)).await;
-                if left.is_empty() || events.changed().await.is_err() {
+                if left.is_empty() {
                     return;
                 }
+                event.await;
             }
         };
         if timeout(wait, all).await.is_err() {
