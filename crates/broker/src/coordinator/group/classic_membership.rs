@@ -61,8 +61,35 @@ pub(super) fn join(
     if !join.member_id.is_empty() && !context.transient.classic.contains_key(&group_id) {
         return context.answer(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
     }
-    group_of(context, &group_id).handle_join(to, join, new_id, config, now);
+    let (group, instance_id) = (group_of(context, &group_id), join.instance_id.clone());
+    group.handle_join(to, join, new_id.clone(), config, now);
+    if let Some(instance_id) = instance_id.filter(|instance| group.has_unwritten_id(instance, &new_id)) {
+        write_member_id(context, &group_id, &instance_id, new_id);
+    }
     complete_operation(context, &group_id);
+}
+
+/// Puts the new id of a static member that returns during a rebalance into the group's last record. Otherwise the next coordinator
+/// would load the old id, and fence the member for good.
+fn write_member_id(context: &mut GroupContext<'_>, group_id: &str, instance_id: &str, new_id: String) {
+    let Some(mut record) = context.state.classic(group_id).cloned() else { return };
+    let member =
+        record.members.iter_mut().find(|member| member.group_instance_id.as_deref() == Some(instance_id));
+    let Some(member) = member else { return };
+    if record.leader.as_ref() == Some(&member.member_id) {
+        record.leader = Some(new_id.clone());
+    }
+    member.member_id.clone_from(&new_id);
+    context.write(GroupRecord::classic(group_id, Some(record)));
+    let group_id = group_id.to_owned();
+    context.after_write(move |context, outcome| {
+        let group = context.transient.classic.get_mut(&group_id);
+        if let Err(error) = outcome
+            && let Some(to) = group.and_then(|group| group.take_join(&new_id))
+        {
+            context.answer(to, Err(error));
+        }
+    });
 }
 
 /// Handles a SyncGroup.

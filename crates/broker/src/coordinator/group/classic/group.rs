@@ -253,6 +253,16 @@ impl ClassicGroup {
         self.pending_write.take()
     }
 
+    /// Whether an instance has this member id, and no pending write stores it.
+    pub(crate) fn has_unwritten_id(&self, instance_id: &str, member_id: &str) -> bool {
+        self.pending_write.is_none() && self.check_instance(Some(instance_id), member_id).is_ok()
+    }
+
+    /// Takes the waiting JoinGroup of a member.
+    pub(crate) fn take_join(&mut self, member_id: &str) -> Option<Responder<JoinAnswer>> {
+        self.members.get_mut(member_id)?.joining.take()
+    }
+
     /// Continues after the group's record was written or refused.
     pub(crate) fn complete_write(
         &mut self,
@@ -270,8 +280,7 @@ impl ClassicGroup {
             (PendingWrite::Assignments, Ok(())) => self.hand_out_assignments(now),
             (PendingWrite::Assignments, Err(error)) => self.prepare_rebalance(error, now),
             (PendingWrite::StaticMember { member_id, leader_before, skips_assignment }, outcome) => {
-                let joining = self.members.get_mut(&member_id).and_then(|member| member.joining.take());
-                let Some(joining) = joining else { return };
+                let Some(joining) = self.take_join(&member_id) else { return };
                 let answer = outcome.map(|()| {
                     let mut joined = self.current_generation(&member_id);
                     if skips_assignment {

@@ -55,6 +55,19 @@ fn coordinator_48_member_that_was_never_written_is_unknown() {
 }
 
 #[test]
+fn static_member_that_returned_in_a_rebalance_is_not_fenced() {
+    let mut groups = Groups::new();
+    let instance = |name: &'static str| move |join: &mut JoinGroup| join.instance_id = Some(name.to_owned());
+    let _first = groups.join_as("", instance("i"));
+    groups.sync("m1", 1, &[("m1", "all")]);
+    let _other = groups.join_as("", instance("other"));
+    let new_id = joined(&mut groups.join_as("", instance("i"))).member_id;
+    groups.shard.change_leader();
+    assert_eq!(refused(groups.join_as("m1", instance("i"))), ErrorCode::FENCED_INSTANCE_ID);
+    assert_eq!(joined(&mut groups.join_as(&new_id, instance("i"))).member_id, new_id);
+}
+
+#[test]
 fn coordinator_49_dead_members_are_removed_after_their_session() {
     let mut groups = Groups::pair();
     assert_eq!(groups.commit_as("m1", 2), Ok(()));
