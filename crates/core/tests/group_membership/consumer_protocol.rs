@@ -43,6 +43,8 @@ fn consumer_51_all_fields_follow_an_error_or_a_timeout() {
         world.run(ms(1_100));
         world.peer().broker(2).silent = false;
         world.run(secs(5));
+        let last = heartbeats(&mut world).pop().expect("a heartbeat");
+        assert_eq!(last.topic_partitions.is_some(), is_silent, "an unanswered heartbeat may still arrive");
         let next = &heartbeats(&mut world)[1];
         assert!(next.subscribed_topic_names.is_some() && next.topic_partitions.is_some());
         assert_eq!(

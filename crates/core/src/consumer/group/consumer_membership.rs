@@ -35,6 +35,9 @@ const LEAVING_FOR_NOW: i32 = -2;
 /// How long commits wait for the answer to a heartbeat.
 const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long TCP may still deliver a heartbeat after its connection was closed.
+const LATE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(180);
+
 /// The fields that the next heartbeat must contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct UnsentFields {
@@ -60,6 +63,9 @@ pub(super) struct ConsumerMembership {
     has_sent_regex: bool,
     heartbeat: Option<RequestToken>,
     heartbeat_at: Instant,
+    /// Until this time, heartbeats have all fields. One that was given up may still arrive, and get the only answer with a new
+    /// assignment.
+    sends_all_until: Instant,
 }
 
 impl ConsumerMembership {
@@ -72,6 +78,7 @@ impl ConsumerMembership {
             has_sent_regex: false,
             heartbeat: None,
             heartbeat_at: Instant::ORIGIN,
+            sends_all_until: Instant::ORIGIN,
         }
     }
 
@@ -120,6 +127,9 @@ impl ConsumerMembership {
             return due_at;
         }
         let mut request = self.request(turn.state.group.member.generation);
+        if turn.now < self.sends_all_until {
+            self.unsent = UnsentFields::ALL;
+        }
         let unsent = std::mem::take(&mut self.unsent);
         if unsent.settings {
             request.rack_id = config.rack();
@@ -224,6 +234,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
             Ok(response) => self.handle_heartbeat(response, turn),
             Err(failure) if is_temporary(&failure) => {
                 tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer to a heartbeat");
+                self.sends_all_until = turn.now + LATE_HEARTBEAT_TIMEOUT;
                 self.repeat_heartbeat(true, turn.now);
             }
             Err(failure) => self.lifecycle.fail(self.lifecycle.failure(failure), turn),
