@@ -233,3 +233,19 @@ fn consumer_70_partitions_of_a_failed_callback_are_not_read() {
     world.members[0].polls = true;
     world.settle();
 }
+
+#[test]
+fn consumer_74_heartbeats_leave_out_a_denied_topic() {
+    let mut world = World::of_one(1, &[ASSIGNED]);
+    world.peer().cluster.create("secret", &[1]);
+    world.refuse(HEARTBEAT, ErrorCode::TOPIC_AUTHORIZATION_FAILED, 1);
+    world.members[0].subscribe(&["t", "secret"]);
+    for (code, names) in [(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "t"), (ErrorCode::NONE, "secret t")] {
+        world.peer().cluster.topic("secret").error = code;
+        world.run(secs(5));
+        let last =
+            heartbeats(&mut world).into_iter().rev().find_map(|heartbeat| heartbeat.subscribed_topic_names);
+        assert_eq!(last.expect("a subscription").join(" "), names);
+    }
+    assert_eq!((world.members[0].errors.len(), world.members[0].lost()), (1, 0));
+}

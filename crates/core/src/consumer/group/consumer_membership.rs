@@ -21,6 +21,7 @@ use super::{
 use crate::{
     client::{Completion, RequestManager, UnsentRequest},
     consumer::ConsumerState,
+    metadata::RefreshReason,
     network::RequestToken,
     time::Instant,
 };
@@ -37,6 +38,9 @@ const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long TCP may still deliver a heartbeat after its connection was closed.
 const LATE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// After this many heartbeats that were denied because of a topic, the membership ends with that error.
+const DENIED_HEARTBEATS_MAX: u32 = 6;
 
 /// The fields that the next heartbeat must contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -138,7 +142,7 @@ impl ConsumerMembership {
         }
         if unsent.subscription {
             self.has_sent_regex |= topics.broker_regex().is_some();
-            request.subscribed_topic_names = Some(topics.names().iter().map(ToString::to_string).collect());
+            request.subscribed_topic_names = Some(topics.allowed_names());
             request.subscribed_topic_regex =
                 self.has_sent_regex.then(|| topics.broker_regex().unwrap_or_default().to_owned());
         }
@@ -174,6 +178,13 @@ impl ConsumerMembership {
             code if code.is_retriable() => {
                 turn.client.note_coordinator_error(&self.lifecycle.coordinator, code);
                 self.repeat_heartbeat(code.is_stale_coordinator(), turn.now);
+            }
+            // One topic makes the whole heartbeat fail. The metadata shows which one, and the next heartbeat leaves it out.
+            code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                if self.lifecycle.retry.failures < DENIED_HEARTBEATS_MAX =>
+            {
+                turn.client.metadata.request_update(RefreshReason::Stale(code));
+                self.repeat_heartbeat(false, turn.now);
             }
             code => self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message), turn),
         }

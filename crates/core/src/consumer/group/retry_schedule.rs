@@ -10,7 +10,7 @@ use crate::{backoff::ExponentialBackoff, consumer::subscription_state::RETRY_MIN
 pub(super) struct RetrySchedule {
     /// The earliest time of the next attempt.
     pub(super) next_at: Instant,
-    failures: u32,
+    pub(super) failures: u32,
     backoff: ExponentialBackoff,
     rng: SmallRng,
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use milena_protocol::ErrorCode;
 
-use super::{GroupConfig, MembershipError, TopicSelection, group_channel::GroupChannel};
+use super::{GroupConfig, GroupProtocol, MembershipError, TopicSelection, group_channel::GroupChannel};
 use crate::{
     consumer::missing_topics::{MissingTopics, refused_topics},
     metadata::{Metadata, MetadataTopics, RefreshReason},
@@ -49,6 +49,11 @@ impl SubscribedTopics {
         &self.names
     }
 
+    /// The names without those that brokers refuse to describe.
+    pub(super) fn allowed_names(&self) -> Vec<String> {
+        self.names.difference(&self.refused).map(ToString::to_string).collect()
+    }
+
     /// The pattern that the coordinator evaluates.
     pub(super) fn broker_regex(&self) -> Option<&str> {
         match &self.selection {
@@ -80,7 +85,8 @@ impl SubscribedTopics {
         {
             is_changed |= names != self.names;
             (self.names, self.resolved_for) = (names, Some(metadata.version()));
-            self.report_errors(metadata, now);
+            is_changed |=
+                self.report_errors(metadata, now) && self.config.protocol == GroupProtocol::Consumer;
         }
         is_changed
     }
@@ -119,8 +125,9 @@ impl SubscribedTopics {
         }
     }
 
-    /// Reports topics that are refused or missing. They have no partitions that could return the error.
-    fn report_errors(&mut self, metadata: &mut Metadata, now: Instant) {
+    /// Reports topics that are refused or missing. They have no partitions that could return the error. Returns whether the
+    /// refused ones have changed.
+    fn report_errors(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         let reported = std::mem::take(&mut self.refused);
         for (topic, code) in refused_topics(metadata).filter(|(topic, _)| self.names.contains(*topic)) {
             self.refused.insert(Arc::clone(topic));
@@ -134,6 +141,7 @@ impl SubscribedTopics {
         for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata) {
             self.channel.fail(MembershipError::Topic { topic, code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION });
         }
+        reported != self.refused
     }
 
     /// Keeps named topics in the metadata, even if this member reads none of their partitions. Returns whether that was due.
