@@ -144,12 +144,14 @@ impl PartitionProgress {
         Self { position, handled: position, committed: position, topic_id, high_watermark: None }
     }
 
-    /// Moves the position without passing records. It counts as handled if all records before it were.
+    /// Moves the position without passing records. It counts as handled if all records before it were. After a move
+    /// back, no record past it counts as handled.
     pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
         let is_new_log = !self.topic_id.is_zero() && !topic_id.is_zero() && self.topic_id != topic_id;
         let before = self.position.replace(position).map(|before| before.offset);
         for follower in [&mut self.handled, &mut self.committed] {
-            if is_new_log || follower.map(|follower| follower.offset) == before {
+            let offset = follower.map(|follower| follower.offset);
+            if is_new_log || offset == before || offset.min(before) > Some(position.offset) {
                 *follower = Some(position);
             }
         }

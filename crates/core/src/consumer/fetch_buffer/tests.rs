@@ -166,3 +166,13 @@ fn lag_is_the_distance_to_the_high_watermark() {
     assert!(take(&buffer).is_ready());
     assert_eq!(buffer.lag(&partition(0)), Some(8));
 }
+
+#[test]
+fn offsets_are_stored_again_after_a_truncation() {
+    let (buffer, [id, _]) = buffer();
+    buffer.set_position(id, &partition(0), FetchPosition::new(9), Uuid::ZERO);
+    buffer.mark_committed(&partition(0), FetchPosition::new(8));
+    buffer.set_position(id, &partition(0), FetchPosition::new(3), Uuid::ZERO);
+    buffer.store(&partition(0), FetchPosition::new(4));
+    assert_eq!(buffer.handled()[0].1.offset, 4);
+}
