@@ -13,7 +13,9 @@ const RECOVERY: Duration = Duration::from_secs(20);
 pub(super) fn check(history: &History) -> Vec<String> {
     let group = &history.group;
     let mut violations: Vec<_> = group.errors.iter().map(|error| format!("member failed: {error}")).collect();
-    check_generations(group, &mut violations);
+    if !group.is_mixed {
+        check_generations(group, &mut violations);
+    }
     check_overlaps(group, &mut violations);
     check_commits(group, &mut violations);
     violations.extend(group.tenures.iter().filter_map(|tenure| check_reading(group, tenure)));

@@ -1,6 +1,6 @@
 //! [`GroupHistory`]: the recorded events of the group. Times count from the start of the run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The time for which an application has had a partition, according to its callbacks or its reader.
@@ -51,10 +51,14 @@ pub struct SentCommit {
 pub struct GroupHistory {
     /// The machines of the members. Empty in a run without a group.
     pub clients: BTreeSet<u32>,
-    /// Who has had which partition, in the order of their beginnings.
+    /// All tenures, in the order of their beginnings.
     pub tenures: Vec<Tenure>,
     /// The assignments in the coordinator's responses: generation or member epoch, partition, and the member's machine.
     pub assigned: BTreeSet<(i32, i32, u32)>,
+    /// Whether members use both protocols. A conversion of the group uses generations again, as in Kafka.
+    pub is_mixed: bool,
+    /// How many JoinGroup requests without a member id have had no response, by machine.
+    pub unanswered_joins: BTreeMap<u32, usize>,
     /// All commits, in the order of sending.
     pub commits: Vec<SentCommit>,
     /// When a member has lost its partitions.

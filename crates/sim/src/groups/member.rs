@@ -28,6 +28,7 @@ pub(super) struct Member {
     handle: GroupHandle,
     chance: Mutex<Chance>,
     stalled_until: Mutex<Instant>,
+    pub(super) is_fenced: Mutex<bool>,
 }
 
 impl Member {
@@ -39,7 +40,15 @@ impl Member {
         chance: Chance,
     ) -> Arc<Self> {
         let (chance, stalled_until) = (Mutex::new(chance), Mutex::new(Instant::now()));
-        Arc::new(Self { sim: Arc::clone(sim), client, plan: plan.clone(), handle, chance, stalled_until })
+        Arc::new(Self {
+            sim: Arc::clone(sim),
+            client,
+            plan: plan.clone(),
+            handle,
+            chance,
+            stalled_until,
+            is_fenced: Mutex::new(false),
+        })
     }
 
     pub(super) fn subscribe(&self) {
@@ -183,8 +192,14 @@ impl Member {
     }
 
     async fn handle_error(&self, error: &MembershipError) {
-        // The static member before this one has crashed, and its session has not ended yet.
-        if !matches!(error, MembershipError::Refused { code: ErrorCode::UNRELEASED_INSTANCE_ID, .. }) {
+        *self.is_fenced.lock() = error.is_fenced();
+        let is_expected = match error {
+            // The static member before this one has crashed, and its session has not ended yet.
+            MembershipError::Refused { code: ErrorCode::UNRELEASED_INSTANCE_ID, .. } => true,
+            // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
+            _ => error.is_fenced() && self.sim.history().group.unanswered_joins.get(&self.client) > Some(&0),
+        };
+        if !is_expected {
             self.note_error(&error.to_string());
         }
         sleep(ms(200)).await;

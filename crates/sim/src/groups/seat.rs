@@ -33,6 +33,9 @@ enum MemberFault {
 /// Runs members on a machine. The one that runs at `until` stays.
 pub(crate) async fn run(sim: Arc<Sim>, client: u32, plan: SeatPlan, mut chance: Chance, until: Instant) {
     sim.history().group.clients.insert(client);
+    let protocol = plan.config.protocol;
+    sim.history().group.is_mixed =
+        sim.plan.group.iter().flat_map(|group| &group.seats).any(|seat| seat.config.protocol != protocol);
     loop {
         let longest = secs(chance.pick(&[0, 1, 8])).min(until.saturating_duration_since(Instant::now()));
         sleep(chance.time(ms(1), longest)).await;
@@ -71,8 +74,11 @@ async fn disturb(
     loop {
         let longest = secs(chance.pick(&[1, 10, 20]));
         sleep(chance.time(ms(1), longest)).await;
+        if *member.is_fenced.lock() {
+            return Crash;
+        }
         let Some(left) = until.checked_duration_since(Instant::now()) else {
-            return std::future::pending().await;
+            continue;
         };
         let fault = chance.pick(&[Stall, Stall, CutOff, Resubscribe, Close, Drop, Crash]);
         let lasts = chance.time(ms(1), secs(10)).min(left);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::{
-    ConsumerGroupHeartbeatResponse, ConsumerProtocolAssignment, OffsetCommitRequest, OffsetCommitResponse,
-    SyncGroupRequest, SyncGroupResponse,
+    ConsumerGroupHeartbeatResponse, ConsumerProtocolAssignment, JoinGroupRequest, OffsetCommitRequest,
+    OffsetCommitResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message};
 
@@ -21,6 +21,8 @@ pub(super) enum AskedCoordinator {
         generation: i32,
     },
     ConsumerHeartbeat,
+    /// A JoinGroup without a member id.
+    FirstJoin,
 }
 
 /// Records the frames of one client at one time.
@@ -53,12 +55,20 @@ impl GroupWitness<'_> {
                 generation: SyncGroupRequest::decode(body, version).ok()?.generation_id,
             },
             ApiKey::ConsumerGroupHeartbeat => AskedCoordinator::ConsumerHeartbeat,
+            ApiKey::JoinGroup if JoinGroupRequest::decode(body, version).ok()?.member_id.is_empty() => {
+                *history.unanswered_joins.entry(client).or_default() += 1;
+                AskedCoordinator::FirstJoin
+            }
             _ => return None,
         })
     }
 
     pub(super) fn note_response(self, asked: AskedCoordinator, version: i16, frame: &Bytes) -> Option<()> {
         let (generation, partitions) = match asked {
+            AskedCoordinator::FirstJoin => {
+                *self.history.unanswered_joins.get_mut(&self.client)? -= 1;
+                return None;
+            }
             AskedCoordinator::Commit(places) => {
                 let response: OffsetCommitResponse = decode(ApiKey::OffsetCommit, version, frame)?;
                 for commit in self.history.commits.get_mut(places)? {
