@@ -20,7 +20,7 @@ async fn consumer_08_cancelled_polls_lose_no_record() -> TestResult {
         if let Poll::Ready(records) = pin!(consumer.poll()).poll(&mut Context::from_waker(Waker::noop())) {
             offsets.extend(records?.iter().flatten().flatten().map(|record| record.offset));
         }
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        tokio::task::yield_now().await;
     }
     assert_eq!(offsets, (0..100).collect::<Vec<_>>());
     Ok(broker.shutdown().await?)
