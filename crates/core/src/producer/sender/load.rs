@@ -17,6 +17,9 @@ use crate::{
 /// The minimum time between two measurements, because each one takes the lock of every active partition.
 const INTERVAL: Duration = Duration::from_millis(10);
 
+/// With many partitions, the interval is this time for each of them. Measuring then takes about 1 % of the driver's time.
+const INTERVAL_PER_PARTITION: Duration = Duration::from_micros(50);
+
 /// The last values that the partitioners got.
 #[derive(Debug, Default)]
 pub(super) struct PartitionerLoad {
@@ -38,7 +41,8 @@ impl Sender {
         if !is_due || (nothing_to_do && self.load.topics.is_empty()) {
             return;
         }
-        self.load.next_at = now + INTERVAL;
+        let partitions = u32::try_from(self.active.len()).unwrap_or(u32::MAX);
+        self.load.next_at = now + INTERVAL.max(INTERVAL_PER_PARTITION * partitions);
         self.load.as_of = suspicions;
         let Some(cluster) = self.routes.cluster.clone() else { return };
         let lengths = self.queue_lengths(suspects);
