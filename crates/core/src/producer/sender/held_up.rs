@@ -26,7 +26,7 @@ impl Sender {
         {
             return false;
         }
-        let as_of = (self.routes.computed, network.suspicion_changes());
+        let as_of = (self.routes.version, network.suspicion_changes());
         if self.held_up.as_of != as_of {
             self.held_up = HeldUp { partitions: self.find_held_up(network), as_of };
             self.accumulator.pool().set_held_up(&self.held_up.partitions);

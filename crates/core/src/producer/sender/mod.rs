@@ -195,7 +195,6 @@ impl Sender {
             self.next_expiry = self.next_expiry.min(oldest + self.settings.delivery_timeout);
             self.active.push(queue.id);
             self.partitions.add(queue);
-            self.routes.are_stale = true;
         }
         self.arrivals = arrivals;
     }
@@ -204,7 +203,7 @@ impl Sender {
     /// Sender, because it wakes up in time anyway.
     fn retire_idle(&mut self, now: Instant) {
         let Self { partitions, settings, .. } = self;
-        let mut retired = |id: &QueueId| {
+        let mut try_retire = |id: &QueueId| {
             let Some(partition) = partitions.get_mut(*id) else { return true };
             if !partition.is_idle() {
                 partition.idle_since = None;
@@ -220,8 +219,7 @@ impl Sender {
         };
         let before = self.active.len();
         work::count(before);
-        self.active.retain(|id| !retired(id));
-        self.routes.are_stale |= self.active.len() != before;
+        self.routes.remove(self.active.extract_if(.., |id| try_retire(id)).collect());
         self.free_spare_buffers(before > 0, now);
     }
 

@@ -19,10 +19,12 @@ pub(super) struct Routes {
     pub(super) leaderless: Vec<QueueId>,
     /// The snapshot that the routes were computed from. Compared by pointer.
     pub(super) cluster: Option<Arc<Cluster>>,
-    /// Whether to compute the routes again, because other partitions are active or a batch may have another leader.
+    /// The number of active partitions that have a route. Partitions that became active since then are behind them in the list.
+    routed: usize,
+    /// Whether to compute all routes again, because a batch may have another leader.
     pub(super) are_stale: bool,
-    /// How often the routes were computed.
-    pub(super) computed: u64,
+    /// Grows with each change of the routes.
+    pub(super) version: u64,
 }
 
 /// The active partitions of a node.
@@ -40,20 +42,46 @@ pub(super) struct NodeQueue {
     pub(super) drained_at: Option<Instant>,
 }
 
+impl Routes {
+    /// Removes the routes of partitions that are no longer active.
+    pub(super) fn remove(&mut self, mut retired: Vec<QueueId>) {
+        if retired.is_empty() {
+            return;
+        }
+        retired.sort_unstable();
+        self.retain(|id| retired.binary_search(id).is_err());
+    }
+
+    fn retain(&mut self, keep: impl Fn(&QueueId) -> bool) {
+        self.version += 1;
+        self.routed = 0;
+        for ids in self.nodes.values_mut().map(|queue| &mut queue.partitions).chain([&mut self.leaderless]) {
+            ids.retain(&keep);
+            self.routed += ids.len();
+        }
+    }
+}
+
 impl Sender {
-    /// Computes the routes if the metadata or the active partitions have changed (field_12).
+    /// Finds the leaders of partitions that have become active, or of all active partitions if the metadata has changed (field_12).
     pub(super) fn route(&mut self, turn: &mut ProducerTurn<'_>) {
         let metadata = &mut turn.client.metadata;
         let changed =
             self.routes.cluster.as_ref().is_none_or(|routed| !Arc::ptr_eq(routed, metadata.cluster()));
         if changed || self.routes.are_stale {
-            let cluster = Arc::clone(metadata.cluster());
-            self.routes.cluster = Some(Arc::clone(&cluster));
+            let cluster = metadata.cluster();
+            self.routes.cluster = Some(Arc::clone(cluster));
             self.routes.are_stale = false;
-            self.compute_routes(&cluster, turn.state);
+            self.routes.retain(|_| false);
+            self.add_routes(cluster, turn.state);
+            self.routes
+                .nodes
+                .retain(|node, queue| !queue.partitions.is_empty() || cluster.node(*node).is_some());
             if changed {
                 self.take_back_moved(turn.state);
             }
+        } else if self.routes.routed < self.active.len() {
+            self.add_routes(metadata.cluster(), turn.state);
         }
         if self.routes.leaderless.is_empty() {
             return;
@@ -76,15 +104,13 @@ impl Sender {
         }
     }
 
-    fn compute_routes(&mut self, cluster: &Cluster, state: &mut ProducerState) {
+    /// Adds the routes of the active partitions that have none.
+    fn add_routes(&mut self, cluster: &Cluster, state: &mut ProducerState) {
         let Self { routes, partitions, active, settings, .. } = self;
-        routes.computed += 1;
-        routes.leaderless.clear();
-        for queue in routes.nodes.values_mut() {
-            queue.partitions.clear();
-        }
-        work::count(active.len());
-        for id in active {
+        let new = &active[std::mem::replace(&mut routes.routed, active.len())..];
+        routes.version += 1;
+        work::count(new.len());
+        for id in new {
             let Some(partition) = partitions.get_mut(*id) else { continue };
             let topic = cluster.topic(&partition.queue.topic);
             if let Some(topic) = topic {
@@ -104,6 +130,5 @@ impl Sender {
                 None => routes.leaderless.push(*id),
             }
         }
-        routes.nodes.retain(|node, queue| !queue.partitions.is_empty() || cluster.node(*node).is_some());
     }
 }
