@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use milena::Delivery;
 
 /// The maximum number of partitions to check at once. Checking more would cost more than sending.
-const PARTITIONS_AT_ONCE: usize = 256;
+const PARTITIONS_AT_ONCE: usize = 32;
 
 /// How often to check all partitions if there are more than that.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// Receives the results. Times are in nanoseconds since the start.
 pub trait Sink {
