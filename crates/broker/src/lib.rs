@@ -83,7 +83,9 @@ pub mod engines {
 }
 
 pub use broker::{Broker, StartedOrJoined};
-pub use cluster::{BrokerState, BrokerStatus, ClusterError, EmbeddedCluster, EmbeddedClusterBuilder};
+pub use cluster::{
+    BrokerState, BrokerStatus, ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, StoredRecord,
+};
 pub use configs::{
     AuthorizerConfig, BoundedTime, BrokerConfig, ConsumerGroupAssignor, ConsumerGroupConfig,
     ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,

@@ -190,3 +190,22 @@ async fn connections_41_no_record_is_written_to_another_cluster() -> TestResult 
     producer.close(LIMIT).await?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_returns_acknowledged_records_after_a_failover() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = EmbeddedCluster::start().await?;
+    cluster.create_topic("orders", 2, 3).await?;
+    let producer = Producer::builder(cluster.bootstrap()).set("compression.type", "lz4").build()?;
+    let records =
+        [(1, "c"), (0, "a"), (0, "b")].map(|(id, value)| Record::to("orders").partition(id).value(value));
+    producer.send_all(records).await?.all().await?;
+    cluster.kill(cluster.leader("orders", 0).ok_or("no leader")?)?;
+
+    let stored = cluster.records("orders").await?;
+    let stored: Vec<_> =
+        stored.iter().map(|record| (record.partition, record.offset, record.value.as_deref())).collect();
+    assert_eq!(stored, [(0, 0, Some(&b"a"[..])), (0, 1, Some(b"b")), (1, 0, Some(b"c"))]);
+    let unknown = cluster.records("missing").await.err().ok_or("records of a missing topic")?;
+    assert_eq!(unknown.to_string(), "unknown topic `missing`: create it first");
+    Ok(())
+}

@@ -156,7 +156,7 @@ impl EmbeddedClusterBuilder {
         let prepared = prepared.map_err(|error| {
             error.try_into_panic().map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
         });
-        EmbeddedCluster::start(prepared??).await
+        EmbeddedCluster::start_brokers(prepared??).await
     }
 
     /// Reads or creates the files of the cluster. Blocking.

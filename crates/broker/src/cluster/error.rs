@@ -46,6 +46,19 @@ pub enum ClusterError {
         /// What is wrong.
         message: String,
     },
+    /// The cluster has no topic of this name.
+    #[error("unknown topic `{0}`: create it first")]
+    UnknownTopic(String),
+    /// The log of a partition is damaged, or its disk has failed.
+    #[error("cannot read the log of {topic}-{partition}: {source}")]
+    UnreadableLog {
+        /// The topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// The cause.
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// The expected state was not reached in time: it may need brokers that are down, or the machine is too busy.
     #[error("timed out after {waited:?} waiting for {what}")]
     TimedOut {

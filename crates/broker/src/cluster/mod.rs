@@ -8,6 +8,7 @@ mod faults_tests;
 #[cfg(test)]
 mod intercept_tests;
 mod ports;
+mod records;
 mod secured;
 mod status;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 pub use self::builder::EmbeddedClusterBuilder;
 pub use self::error::ClusterError;
 use self::ports::PortReservation;
+pub use self::records::StoredRecord;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 pub use self::status::{BrokerState, BrokerStatus};
 use crate::control_plane::controller::{Controller, CreateTopic};
@@ -106,6 +108,15 @@ struct ClusterMember {
 }
 
 impl EmbeddedCluster {
+    /// Starts three brokers with their data in memory. Use [`builder`](Self::builder) for other clusters. Dropping the future kills the
+    /// brokers that have started.
+    ///
+    /// # Errors
+    /// Like [`EmbeddedClusterBuilder::start`].
+    pub async fn start() -> Result<Self, ClusterError> {
+        Self::builder().start().await
+    }
+
     /// Creates a builder for a cluster.
     pub fn builder() -> EmbeddedClusterBuilder {
         EmbeddedClusterBuilder::new()
@@ -119,7 +130,7 @@ impl EmbeddedCluster {
             .then(|| i32::try_from(count_brokers(&fs, dir)).unwrap_or(i32::MAX))
     }
 
-    async fn start(prepared: PreparedCluster) -> Result<Self, ClusterError> {
+    async fn start_brokers(prepared: PreparedCluster) -> Result<Self, ClusterError> {
         let PreparedCluster { configs, registry, secured, data_dir } = prepared;
         let mut cluster = Self {
             brokers: Mutex::default(),
