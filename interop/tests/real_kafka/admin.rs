@@ -6,10 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use milena::{Admin, Consumer, NewTopic, Producer, Record, TopicDescription};
 use milena_interop::{milena, tools};
 use milena_protocol::ErrorCode;
+use milena_protocol::messages::MetadataResponseTopic;
 use tokio::time::timeout;
 
 use crate::cluster::cluster;
-use crate::support::LIMIT;
+use crate::support::{LIMIT, wait_for_metadata};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn admin_client_and_topic_command_agree() -> Result<()> {
@@ -21,6 +22,10 @@ async fn admin_client_and_topic_command_agree() -> Result<()> {
     let created = admin.create_topic(ours).await?;
     assert_eq!((created.partitions, created.replication_factor), (Some(4), Some(3)));
     tools::create_topic(&bootstrap, "theirs", 2, 2)?;
+    let is_of_this_test =
+        |topic: &&MetadataResponseTopic| matches!(topic.name.as_deref(), Some("ours" | "theirs"));
+    let count = |topics: &[MetadataResponseTopic]| topics.iter().filter(is_of_this_test).count();
+    wait_for_metadata(&bootstrap, |topics| count(topics) == 2).await?;
 
     let theirs = tools::topics(&bootstrap, &["--describe", "--topic", "ours|theirs"])?;
     let described = describe(&admin, &["ours", "theirs"]).await?;
@@ -36,16 +41,13 @@ async fn admin_client_and_topic_command_agree() -> Result<()> {
 
     tools::topics(&bootstrap, &["--delete", "--topic", "theirs"])?;
     admin.delete_topics(["ours"]).await?.all()?;
+    wait_for_metadata(&bootstrap, |topics| count(topics) == 0).await?;
     let listed = tools::topics(&bootstrap, &["--list"])?;
     ensure!(!listed.lines().any(|topic| topic == "ours"), "{listed}");
-    // A broker may still have the topic after the controller has confirmed the deletion.
-    let gone = async {
-        while admin.list_topics().await?.iter().any(|topic| topic.name == "theirs") {
-            tokio::task::yield_now().await;
-        }
-        anyhow::Ok(())
-    };
-    timeout(LIMIT, gone).await.context("the topic was not deleted")??;
+    ensure!(
+        admin.list_topics().await?.iter().all(|topic| topic.name != "theirs"),
+        "the topic was not deleted"
+    );
     admin.close().await;
     Ok(())
 }
@@ -79,7 +81,7 @@ async fn all_errors_name_the_missing_topic() -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
     let bootstrap = kafka.bootstrap();
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-    let producer = Producer::builder(&bootstrap).set("max.block.ms", "1000").build()?;
+    let producer = Producer::builder(&bootstrap).set("max.block.ms", "5000").build()?;
     let error = producer.send(Record::to("missing").value("v")).await.err().context("queued")?.to_string();
     ensure!(error.contains("`missing`") && error.contains("UNKNOWN_TOPIC_OR_PARTITION"), "{error}");
     producer.close(LIMIT).await?;

@@ -6,7 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use milena::{Admin, Consumer, ConsumerRecord, NewTopic, StartAt, TopicPartition};
-use tokio::time::timeout;
+use milena_protocol::messages::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
+use milena_protocol::{Decoder, Message as _, Request as _, decode_response_header, encode_request};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{interval, timeout};
 
 /// A timeout that is much longer than any operation in these tests.
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
@@ -19,12 +23,44 @@ pub(crate) fn earthquakes() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/data/earthquakes.jsonl")
 }
 
-/// Creates a new topic.
+/// Creates a new topic, and waits until all brokers know it.
 pub(crate) async fn create_topic(bootstrap: &str, topic: NewTopic) -> Result<()> {
     let admin = Admin::new(bootstrap)?;
-    admin.create_topic(topic).await.context("creating a topic")?;
+    let created = admin.create_topic(topic).await.context("creating a topic")?;
     admin.close().await;
+    let is_created = |topic: &MetadataResponseTopic| topic.topic_id == created.id;
+    wait_for_metadata(bootstrap, |topics| topics.iter().any(is_created)).await
+}
+
+/// Waits until the topics of each broker meet a condition. Kafka's brokers apply a change some time after the controller has confirmed it.
+pub(crate) async fn wait_for_metadata(
+    bootstrap: &str,
+    is_expected: impl Fn(&[MetadataResponseTopic]) -> bool,
+) -> Result<()> {
+    let mut ticks = interval(Duration::from_millis(20));
+    for address in bootstrap.split(',') {
+        let expected = async {
+            let mut broker = TcpStream::connect(address).await?;
+            while !is_expected(&metadata(&mut broker).await?.topics) {
+                ticks.tick().await;
+            }
+            anyhow::Ok(())
+        };
+        timeout(LIMIT, expected).await.with_context(|| format!("{address} still has old metadata"))??;
+    }
     Ok(())
+}
+
+/// Asks one broker for all topics. A client would select the broker itself.
+async fn metadata(broker: &mut TcpStream) -> Result<MetadataResponse> {
+    const VERSION: i16 = 12;
+    let request = MetadataRequest { topics: None, ..Default::default() };
+    broker.write_all(&encode_request(&request, VERSION, 0, None)?.to_bytes()).await?;
+    let mut frame = vec![0; usize::try_from(broker.read_i32().await?)?];
+    broker.read_exact(&mut frame).await?;
+    let mut decoder = Decoder::new(frame.into());
+    decode_response_header(&mut decoder, MetadataRequest::API_KEY, VERSION)?;
+    Ok(MetadataResponse::decode(&mut decoder, VERSION)?)
 }
 
 /// All records that a topic has now, by partition, as our consumer reads them.
