@@ -155,6 +155,11 @@ pub mod properties;
 #[doc = include_str!("../../../README.md")]
 struct Readme;
 
+/// Wrong uses of the API do not compile.
+#[cfg(doctest)]
+#[doc = include_str!("../tests/wrong_uses.md")]
+struct WrongUses;
+
 mod admin;
 mod client_config;
 mod clock;
