@@ -199,26 +199,15 @@ mod tests {
 
     #[test]
     fn description_shows_leaders_and_changed_settings() {
-        let partition = |partition, leader| PartitionDescription {
-            partition,
-            leader,
-            leader_epoch: 4,
-            replicas: vec![1, 2, 3],
-            isr: vec![1, 3],
-            offline_replicas: if leader.is_none() { vec![2] } else { vec![] },
-        };
-        let topic = TopicDescription {
-            name: "quakes".to_owned(),
-            id: Default::default(),
-            is_internal: false,
-            partitions: vec![partition(0, Some(1)), partition(1, None)],
-        };
-        let config = ConfigEntry {
-            name: "retention.ms".to_owned(),
-            value: Some("1000".to_owned()),
-            is_default: false,
-            read_only: false,
-        };
+        let mut online = PartitionDescription::default();
+        (online.leader, online.leader_epoch) = (Some(1), 4);
+        (online.replicas, online.isr) = (vec![1, 2, 3], vec![1, 3]);
+        let mut offline = online.clone();
+        (offline.partition, offline.leader, offline.offline_replicas) = (1, None, vec![2]);
+        let mut topic = TopicDescription::default();
+        (topic.name, topic.partitions) = ("quakes".to_owned(), vec![online, offline]);
+        let mut config = ConfigEntry::default();
+        (config.name, config.value) = ("retention.ms".to_owned(), Some("1000".to_owned()));
         assert_eq!(
             description(&topic, &[config]),
             "topic quakes, id AAAAAAAAAAAAAAAAAAAAAA\n\

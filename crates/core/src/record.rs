@@ -167,6 +167,7 @@ impl From<SystemTime> for Timestamp {
 
 /// The position of an acknowledged record (Kafka: `RecordMetadata`).
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RecordMetadata {
     /// The topic's name.
     pub topic: Arc<str>,

@@ -64,6 +64,7 @@ impl NewTopic {
 
 /// What the controller answers about a topic that it created.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct CreatedTopic {
     /// Its id; zero from brokers before Kafka 2.8.
     pub id: Uuid,
@@ -74,7 +75,8 @@ pub struct CreatedTopic {
 }
 
 /// A topic and its partitions.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct TopicDescription {
     /// Its name.
     pub name: String,
@@ -87,7 +89,8 @@ pub struct TopicDescription {
 }
 
 /// A partition: its leader and its replicas.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PartitionDescription {
     /// Its id.
     pub partition: i32,
@@ -104,7 +107,8 @@ pub struct PartitionDescription {
 }
 
 /// A setting of a topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConfigEntry {
     /// Its Kafka name.
     pub name: String,
