@@ -53,11 +53,11 @@ fn invalid_compressed_data_is_rejected() {
 
 #[test]
 fn truncated_compressed_records_are_rejected() {
-    let body: Vec<u8> = (0..100).flat_map(record).collect();
+    let body: Vec<u8> = (0..60).flat_map(record).collect();
     for codec in Compression::ALL {
         let whole = compressed(codec, &body);
         for cut in [1, whole.len() / 2, whole.len()] {
-            let (kind, error) = append_error(batch_of(codec, 100, &whole[..whole.len() - cut]));
+            let (kind, error) = append_error(batch_of(codec, 60, &whole[..whole.len() - cut]));
             assert_eq!(kind, ErrorKind::InvalidRecord, "{codec} without {cut} bytes: {error}");
         }
     }
