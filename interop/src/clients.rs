@@ -1,4 +1,4 @@
-//! Clients in other languages: kafka-python, kafkajs, franz-go. Their programs are in `interop/clients`. The first use installs their
+//! Clients in other languages: kafka-python, kafkajs, franz-go, librdkafka. Their programs are in `interop/clients`. The first use installs their
 //! dependencies under target/, with pip, npm and Go, in the versions that the files there contain.
 
 use std::path::{Path, PathBuf};
@@ -22,6 +22,8 @@ pub enum Client {
     KafkaJs,
     /// Go.
     FranzGo,
+    /// C, in the Python package `confluent-kafka`. Its program is only a member for the example `mixed-group`.
+    Librdkafka,
 }
 
 impl Client {
@@ -64,6 +66,7 @@ impl Client {
             Self::KafkaPython => "kafka-python",
             Self::KafkaJs => "kafkajs",
             Self::FranzGo => "franz-go",
+Self::Librdkafka => "librdkafka",
         }
     }
 
@@ -73,7 +76,7 @@ impl Client {
 
     fn command(self, folder: &Path) -> Command {
         match self {
-            Self::KafkaPython => {
+            Self::KafkaPython | Self::Librdkafka => {
                 let mut python = Command::new("python3");
                 python.env("PYTHONPATH", folder).arg(self.source().join("client.py"));
                 python
@@ -89,8 +92,7 @@ impl Client {
 
     /// The folder with the dependencies. They are installed once per process. The error has the reason.
     fn installed(self) -> Result<&'static Path, &'static str> {
-        static PREPARED: [OnceLock<Result<PathBuf, String>>; 3] =
-            [OnceLock::new(), OnceLock::new(), OnceLock::new()];
+        static PREPARED: [OnceLock<Result<PathBuf, String>>; 4] = [const { OnceLock::new() }; 4];
         let installed =
             PREPARED[self as usize].get_or_init(|| self.install().map_err(|error| format!("{error:#}")));
         installed.as_deref().map_err(String::as_str)
@@ -116,7 +118,7 @@ impl Client {
             .prefix("incomplete-")
             .tempdir_in(parent)
             .context("cannot create a folder")?;
-        if self == Self::KafkaPython {
+        if matches!(self, Self::KafkaPython | Self::Librdkafka) {
             let mut pip = Command::new("python3");
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--target"]);
             prepare(pip.arg(own.path()).arg("--requirement").arg(source.join("requirements.txt")))?;
@@ -140,7 +142,7 @@ impl Client {
     /// The folder for these versions of the dependencies.
     fn folder(self) -> Result<PathBuf> {
         let manifest = match self {
-            Self::KafkaPython => "requirements.txt",
+            Self::KafkaPython | Self::Librdkafka => "requirements.txt",
             Self::KafkaJs => "package-lock.json",
             Self::FranzGo => "go.sum",
         };

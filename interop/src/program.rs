@@ -92,6 +92,16 @@ impl Program {
         }
     }
 
+    /// The lines that the program has printed since the last call. Does not wait.
+    ///
+    /// # Errors
+    /// If the program has ended.
+    pub fn available_lines(&mut self) -> Result<Vec<String>> {
+        let is_running = self.child.try_wait()?.is_none();
+        ensure!(is_running, "{} has ended too early. Its output:\n{}", self.name, self.complete_tail());
+        Ok(self.lines.try_iter().collect())
+    }
+
     /// Reads lines until `wanted` returns true for one. Returns this line.
     ///
     /// # Errors
@@ -134,10 +144,22 @@ impl Program {
     ///
     /// # Errors
     /// If the program does not end.
-    pub fn terminate(mut self) -> Result<Vec<String>> {
+    pub fn terminate(self) -> Result<Vec<String>> {
+        self.end_with(Signal::TERM)
+    }
+
+    /// Like [`terminate`](Self::terminate), with SIGKILL.
+    ///
+    /// # Errors
+    /// If the program does not end.
+    pub fn kill(self) -> Result<Vec<String>> {
+        self.end_with(Signal::KILL)
+    }
+
+    fn end_with(mut self, signal: Signal) -> Result<Vec<String>> {
         let pid =
             i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).context("invalid process id")?;
-        kill_process(pid, Signal::TERM).with_context(|| format!("cannot stop {}", self.name))?;
+        kill_process(pid, signal).with_context(|| format!("cannot stop {}", self.name))?;
         let mut rest = Vec::new();
         while let Some(line) = self.next_line()? {
             rest.push(line);

@@ -3,6 +3,7 @@
 // client produce BOOTSTRAP TOPIC: each line of the input is a number; it goes to partition number % 3, and once it is acknowledged,
 // "acked PARTITION OFFSET NUMBER" is printed.
 // client consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input ends, and commits.
+// client member BOOTSTRAP TOPIC GROUP PROTOCOL: see member.go.
 package main
 
 import (
@@ -23,6 +24,8 @@ func main() {
 	var err error
 	if mode == "produce" {
 		err = produce(bootstrap, topic)
+	} else if mode == "member" {
+		err = member(bootstrap, topic, os.Args[4], os.Args[5])
 	} else {
 		err = consume(bootstrap, topic, os.Args[4])
 	}

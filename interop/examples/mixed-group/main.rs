@@ -1,0 +1,158 @@
+//! Members of Milena, the Java client, librdkafka and franz-go share one group, while members and brokers are killed.
+//!
+//! `cargo run -p milena-interop --example mixed-group -- [CLUSTER PROTOCOL…]` runs the given cases, or all of [`CASES`]. CLUSTER is
+//! `embedded` or a version of Kafka. PROTOCOL is `range` or `cooperative-sticky` for a classic group, and `consumer` for KIP-848. With a
+//! list such as `range,consumer,range`, the members return with the next protocol: a rolling upgrade and downgrade.
+//!
+//! Each member is killed in turn, together with a broker; every second time that is the coordinator. Records arrive all the time.
+//! `history` checks that each record is consumed, that no member skips one, that no partition has two owners in a generation, and that
+//! no commit goes back within a generation.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
+
+mod brokers;
+mod history;
+mod members;
+mod milena_member;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use milena::{Admin, NewTopic, Producer, Record};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::brokers::{BROKERS, Brokers};
+use crate::members::{Library, Members, PARTITIONS};
+
+const CASES: [(&str, &[&str]); 3] = [
+    ("embedded", &["range", "cooperative-sticky", "consumer", "cooperative-sticky,consumer,cooperative-sticky"]),
+    ("4.4.0", &["cooperative-sticky", "consumer"]),
+    ("3.9.1", &["range"]),
+];
+
+/// Each partition gets one record in this time.
+const TICK: Duration = Duration::from_millis(200);
+/// How long the group may need to recover from a kill.
+const TIMEOUT: Duration = Duration::from_secs(240);
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let cases = match arguments.as_slice() {
+        ["member", bootstrap, topic, group, protocol] => return milena_member::run(bootstrap, topic, group, protocol).await,
+        [] => CASES.to_vec(),
+        [_] => bail!("name a cluster and a protocol, for example `embedded consumer` or `3.9.1 range`"),
+        [cluster, protocols @ ..] => vec![(*cluster, protocols)],
+    };
+    for (cluster, cases) in cases {
+        let brokers = Brokers::start(cluster).await?;
+        for protocols in cases {
+            let started_at = Instant::now();
+            let mut case = Case::new(&brokers, protocols.replace(',', "-")).await?;
+            let outcome = case.run(&protocols.split(',').collect::<Vec<_>>()).await;
+            outcome.with_context(|| format!("{cluster} {protocols} failed{}", case.members.tails()))?;
+            println!("{cluster} {protocols}: ok in {:.0?}: {}", started_at.elapsed(), case.members.history);
+        }
+    }
+    Ok(())
+}
+
+/// One group that reads one topic.
+struct Case<'a> {
+    brokers: &'a Brokers,
+    admin: Admin,
+    /// The name of the group and of the topic.
+    name: String,
+    members: Members,
+    /// The number of records sent to each partition. Dropping it stops the producer.
+    sent: watch::Receiver<i64>,
+}
+
+impl<'a> Case<'a> {
+    async fn new(brokers: &'a Brokers, name: String) -> Result<Self> {
+        let admin = Admin::new(brokers.bootstrap())?;
+        admin.create_topic(NewTopic::new(&name).partitions(PARTITIONS).replication_factor(3)).await?;
+        let (count, sent) = watch::channel(0);
+        let producing = produce(Producer::builder(brokers.bootstrap()).build()?, name.clone(), count);
+        tokio::spawn(async { producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}")) });
+        Ok(Self { brokers, admin, name, members: Members::default(), sent })
+    }
+
+    async fn run(&mut self, protocols: &[&str]) -> Result<()> {
+        for library in Library::ALL {
+            self.start_member(library, protocols[0])?;
+        }
+        let mut end = self.wait_for_progress().await?;
+        for protocol in protocols.iter().skip(usize::from(protocols.len() > 1)) {
+            for (round, library) in Library::ALL.into_iter().enumerate() {
+                let coordinator = self.wait_for_replicas().await?;
+                let broker = if round % 2 == 1 { coordinator } else { coordinator % BROKERS + 1 };
+                eprintln!("killing {library:?} and broker {broker}; the coordinator is {coordinator}");
+                self.members.kill(library)?;
+                self.brokers.kill(broker)?;
+                self.wait_for_progress().await?;
+                self.start_member(library, protocol)?;
+                self.brokers.restart(broker).await?;
+                end = self.wait_for_progress().await?;
+            }
+            self.check_coordinator(protocol, end).await?;
+        }
+        self.members.read_output()?;
+        (0..PARTITIONS).try_for_each(|partition| self.members.history.check_consumed(partition.into(), end))
+    }
+
+    fn start_member(&mut self, library: Library, protocol: &str) -> Result<()> {
+        self.members.start(library, &["member", &self.brokers.bootstrap(), &self.name, &self.name, protocol])
+    }
+
+    /// Waits until the members share the partitions evenly, and have committed records that are not sent yet. Returns that offset.
+    async fn wait_for_progress(&mut self) -> Result<i64> {
+        let (offset, started_at) = (*self.sent.borrow() + 2, Instant::now());
+        while !self.members.have_reached(offset) {
+            ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for commits of offset {offset}");
+            self.sent.changed().await?;
+            self.members.read_output()?;
+        }
+        Ok(offset)
+    }
+
+    /// Waits until all replicas are in sync. Returns the coordinator.
+    async fn wait_for_replicas(&mut self) -> Result<i32> {
+        let started_at = Instant::now();
+        loop {
+            let topics = self.admin.describe_topics(["__consumer_offsets", &self.name]).await?.all()?;
+            if topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.isr.len() == 3) {
+                return topics[0].partitions[0].leader.context("the group has no coordinator");
+            }
+            ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for replicas: {topics:?}");
+            self.sent.changed().await?;
+        }
+    }
+
+    /// Checks that the coordinator has a group of this protocol, with commits of at least `end`.
+    async fn check_coordinator(&self, protocol: &str, end: i64) -> Result<()> {
+        let group = self.admin.describe_groups([&self.name]).await?.all()?.remove(0);
+        let is_consumer_group = group.group_type.eq_ignore_ascii_case("consumer");
+        ensure!(is_consumer_group == (protocol == "consumer"), "wrong type of group: {group:?}");
+        let offsets = self.admin.list_group_offsets([&self.name]).await?.all()?.remove(0);
+        let complete = offsets.values().filter(|committed| committed.offset >= end).count();
+        ensure!(complete == PARTITIONS as usize, "commits of offset {end} are lost: {offsets:?}");
+        Ok(())
+    }
+}
+
+/// Sends records whose value is their offset, until `count` has no receiver. A lost record shows as a wrong value in the next one.
+async fn produce(producer: Producer, topic: String, count: watch::Sender<i64>) -> Result<()> {
+    let (mut ticks, mut offset) = (interval(TICK), 0);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while count.send(offset).is_ok() {
+        ticks.tick().await;
+        let value = offset.to_string();
+        for partition in 0..PARTITIONS {
+            drop(producer.send(Record::to(&topic).partition(partition).value(&value)).await?);
+        }
+        offset += 1;
+    }
+    Ok(())
+}
