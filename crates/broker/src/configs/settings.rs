@@ -121,7 +121,7 @@ fn at_least<T: FromStr + PartialOrd + Copy>(value: &str, min: T) -> Option<T> {
 
 /// A setting with its own parser.
 macro_rules! parsed {
-    ($name:literal, $type:ident, $($field:ident).+, $parse:expr, $show:expr, $allowed:literal, $doc:literal) => {
+    ($name:literal, $type:ident, $($field:ident).+, $parse:expr, $show:expr, $allowed:expr, $doc:literal) => {
         BrokerSetting {
             name: $name,
             config_type: ConfigType::$type,
@@ -156,13 +156,16 @@ macro_rules! from_zero {
 
 macro_rules! millis {
     ($name:literal, $($field:ident).+, $doc:literal) => {
+        millis!($name, $($field).+, from 1, $doc)
+    };
+    ($name:literal, $($field:ident).+, from $min:literal, $doc:literal) => {
         parsed!(
             $name,
             Long,
             $($field).+,
-            |value| at_least(value, 1).map(Duration::from_millis),
+            |value| at_least(value, $min).map(Duration::from_millis),
             |duration: &Duration| duration.as_millis().to_string(),
-            "a number of milliseconds, 1 or more",
+            concat!("a number of milliseconds, ", $min, " or more"),
             $doc
         )
     };
@@ -220,13 +223,10 @@ static SETTINGS: &[BrokerSetting] = &[
         "Replication factor of new topics, if the request has none."
     ),
     boolean!("delete.topic.enable", delete_topics, "Whether topics can be deleted."),
-    parsed!(
+    millis!(
         "group.consumer.assignment.interval.ms",
-        Int,
         groups.consumer.assignment_interval.value,
-        |value| at_least(value, 0).map(Duration::from_millis),
-        |interval: &Duration| interval.as_millis().to_string(),
-        "a number of milliseconds, 0 or more",
+        from 0,
         "Shortest time in milliseconds between two assignments of a group."
     ),
     parsed!(
@@ -242,6 +242,12 @@ static SETTINGS: &[BrokerSetting] = &[
         "group.consumer.heartbeat.interval.ms",
         groups.consumer.heartbeat_interval.value,
         "Milliseconds between two heartbeats of a member."
+    ),
+    millis!(
+        "group.consumer.max.assignment.interval.ms",
+        groups.consumer.assignment_interval.max,
+        from 0,
+        "Longest assignment interval that a group can set."
     ),
     millis!(
         "group.consumer.max.heartbeat.interval.ms",
@@ -267,6 +273,12 @@ static SETTINGS: &[BrokerSetting] = &[
         |policy: &ConsumerGroupMigrationPolicy| policy.name().to_owned(),
         "bidirectional, upgrade, downgrade or disabled",
         "Whether groups change their protocol when a member of the other protocol joins."
+    ),
+    millis!(
+        "group.consumer.min.assignment.interval.ms",
+        groups.consumer.assignment_interval.min,
+        from 0,
+        "Shortest assignment interval that a group can set."
     ),
     millis!(
         "group.consumer.min.heartbeat.interval.ms",
