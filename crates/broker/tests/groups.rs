@@ -5,6 +5,7 @@ mod support;
 #[allow(clippy::unwrap_used)]
 mod groups {
     use std::collections::BTreeMap;
+    use std::path::Path;
 
     use milena_broker::EmbeddedCluster;
     use milena_protocol::messages::offset_commit_request::{
@@ -228,6 +229,54 @@ mod groups {
         let response = Client::to(&broker).await.call(4, &request).await;
         let feature = response.finalized_features.iter().find(|feature| feature.name == "group.version");
         assert!(feature.unwrap().max_version_level == 1 && response.finalized_features_epoch >= 0);
+    }
+
+    fn copy_folder(from: &Path, to: &Path) {
+        std::fs::create_dir_all(to).unwrap();
+        for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+            let (from, to) = (entry.path(), to.join(entry.file_name()));
+            if from.is_dir() {
+                copy_folder(&from, &to);
+            } else {
+                std::fs::copy(from, to).unwrap();
+            }
+        }
+    }
+
+    /// A broker from before the coordinator runtime wrote the directory: kcat produced ten records, and read seven in the group `g`.
+    #[tokio::test]
+    async fn coordinator_40_old_data_directory_keeps_its_offsets() {
+        let dir = tempfile::tempdir().unwrap();
+        copy_folder(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-group-records"),
+            dir.path(),
+        );
+        for offset in [7, 8] {
+            let broker = start(dir.path()).await;
+            let mut client = Client::to(&broker).await;
+            assert_eq!(committed(&mut client, 0).await.0, offset);
+            client.call(9, &commit(&no_member(), &[(0, offset + 1)])).await;
+            broker.shutdown().await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn coordinator_33_invalid_offsets_fail_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = start(dir.path()).await;
+        let mut client = Client::to(&broker).await;
+        client.create_topic("t", 2, &[]).await;
+        client.coordinator("g").await;
+        let mut request = commit(&no_member(), &[(0, 7), (1, 7), (2, 7)]);
+        request.topics[0].partitions[1].committed_metadata = Some("x".repeat(4_097));
+        request.topics[0].topic_id = Uuid([1; 16]);
+        let by_name =
+            [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
+        for (version, expected) in [(9, by_name), (10, [ErrorCode::UNKNOWN_TOPIC_ID; 3])] {
+            let partitions = client.call(version, &request).await.topics.remove(0).partitions;
+            assert_eq!(partitions.iter().map(|partition| partition.error_code).collect::<Vec<_>>(), expected);
+        }
+        assert_eq!((committed(&mut client, 0).await.0, committed(&mut client, 1).await.0), (7, -1));
     }
 
     fn leave(member_id: &str) -> LeaveGroupRequest {
