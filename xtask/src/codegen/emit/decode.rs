@@ -89,10 +89,11 @@ fn read_value(
                 format!("dec.bytes({flexible}, {place})?"),
                 format!("dec.nullable_bytes({flexible}, {place})?"),
             ),
-            Kind::Struct(name) => (
-                format!("{name}::read(dec, version)?"),
-                format!("if dec.i8({place})? < 0 {{ None }} else {{ Some({name}::read(dec, version)?) }}"),
-            ),
+            Kind::Struct(name) => {
+                let read = format!("{name}::read(dec, version)?");
+                let is_null = if field.tagged.is_empty() { "< 0" } else { "<= 0" };
+                (read.clone(), format!("if dec.i8({place})? {is_null} {{ None }} else {{ Some({read}) }}"))
+            }
             kind => (format!("{}?", number(kind, &place)), String::new()),
         }
     };

@@ -132,9 +132,13 @@ fn nullable_value(field: &Field, name: &str, flexible: &str, place: &str) -> Str
     match &field.kind {
         Kind::String => format!("enc.nullable_string({name}.as_deref(), {flexible}, {place})?;"),
         Kind::Bytes => format!("enc.nullable_bytes({name}.as_ref(), {flexible}, {place})?;"),
-        _ => format!(
-            "match &{name} {{ None => enc.i8(-1), Some(value) => {{ enc.i8(1); value.write(enc, version)?; }} }}"
-        ),
+        _ => {
+            // In a tagged field, Kafka writes the marker as an unsigned varint.
+            let null = if field.tagged.is_empty() { -1 } else { 0 };
+            format!(
+                "match &{name} {{ None => enc.i8({null}), Some(value) => {{ enc.i8(1); value.write(enc, version)?; }} }}"
+            )
+        }
     }
 }
 

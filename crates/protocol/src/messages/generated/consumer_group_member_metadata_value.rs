@@ -80,7 +80,7 @@ impl Message for ConsumerGroupMemberMetadataValue {
         if self.classic_member_metadata != Some(ClassicMemberMetadata::default()) {
             enc.tagged_field(0, "ConsumerGroupMemberMetadataValue.classic_member_metadata", |enc| {
                 match &self.classic_member_metadata {
-                    None => enc.i8(-1),
+                    None => enc.i8(0),
                     Some(value) => {
                         enc.i8(1);
                         value.write(enc, version)?;
@@ -115,7 +115,7 @@ impl Message for ConsumerGroupMemberMetadataValue {
             match tag {
                 0 => {
                     out.classic_member_metadata =
-                        if dec.i8("ConsumerGroupMemberMetadataValue.classic_member_metadata")? < 0 {
+                        if dec.i8("ConsumerGroupMemberMetadataValue.classic_member_metadata")? <= 0 {
                             None
                         } else {
                             Some(ClassicMemberMetadata::read(dec, version)?)
