@@ -187,7 +187,9 @@ fn look_for_silent_members(context: &mut GroupContext<'_>) {
 pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
     context.transient.silent_removed_at = Some(context.now);
     context.allow_several_batches();
-    let ids: Vec<String> = context.transient.classic.keys().cloned().collect();
+    let mut ids: Vec<String> = context.transient.classic.keys().cloned().collect();
+    // The simulation needs the same order of records in each run.
+    ids.sort_unstable();
     for id in ids {
         if let Some(group) = context.transient.classic.get_mut(&id) {
             group.remove_silent(SILENT_AFTER, context.now);

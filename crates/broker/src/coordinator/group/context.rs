@@ -1,8 +1,6 @@
 //! [`GroupContext`]: what an operation on the groups of one partition of `__consumer_offsets` can read and
 //! change.
 
-use std::collections::BTreeMap;
-
 use foldhash::HashMap;
 use tokio::time::Instant;
 
@@ -21,7 +19,7 @@ pub(crate) struct GroupShard;
 #[derive(Debug, Default)]
 pub(crate) struct GroupTransient {
     /// The classic groups that have members, or member ids that may still join.
-    pub(super) classic: BTreeMap<String, ClassicGroup>,
+    pub(super) classic: HashMap<String, ClassicGroup>,
     /// The consumer groups that have members.
     pub(super) consumer: HashMap<String, ConsumerGroupSessions>,
     pub(super) memory: GroupMemory,

@@ -1,8 +1,9 @@
 //! [`GroupShardState`]: the groups and offsets in the log of one partition of `__consumer_offsets`.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
+use foldhash::HashMap;
 use milena_protocol::messages::{GroupMetadataValue, OffsetCommitValue};
 
 use super::consumer::ConsumerGroup;
@@ -20,7 +21,9 @@ const MAP_BYTES: usize = 1_000;
 /// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct GroupShardState {
-    pub(super) groups: BTreeMap<String, GroupState>,
+    pub(super) groups: HashMap<String, GroupState>,
+    /// The keys of `groups`, for a cleanup that continues after an id.
+    pub(super) sorted_ids: BTreeSet<String>,
     /// The estimated memory of all groups.
     pub(super) bytes: usize,
 }
@@ -121,6 +124,7 @@ impl GroupShardState {
             Entry::Occupied(group) => group.into_mut(),
             Entry::Vacant(new) => {
                 self.bytes += MAP_BYTES + new.key().len();
+                self.sorted_ids.insert(new.key().clone());
                 new.insert(GroupState::default())
             }
         }
@@ -132,6 +136,7 @@ impl GroupShardState {
         };
         if self.groups.get(group_id).is_some_and(is_empty) {
             self.groups.remove(group_id);
+            self.sorted_ids.remove(group_id);
             self.bytes -= MAP_BYTES + group_id.len();
         }
     }
