@@ -66,7 +66,7 @@ impl Client {
             Self::KafkaPython => "kafka-python",
             Self::KafkaJs => "kafkajs",
             Self::FranzGo => "franz-go",
-Self::Librdkafka => "librdkafka",
+            Self::Librdkafka => "librdkafka",
         }
     }
 

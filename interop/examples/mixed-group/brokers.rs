@@ -31,7 +31,12 @@ impl Brokers {
             return Ok(Self::Embedded(Box::new(builder.start().await?)));
         }
         let builder = RealKafka::builder().version(name).brokers(BROKERS.try_into()?);
-        Ok(Self::Real(SETTINGS.into_iter().fold(builder, |builder, (key, value)| builder.property(key, value)).start()?))
+        Ok(Self::Real(
+            SETTINGS
+                .into_iter()
+                .fold(builder, |builder, (key, value)| builder.property(key, value))
+                .start()?,
+        ))
     }
 
     pub(crate) fn bootstrap(&self) -> String {

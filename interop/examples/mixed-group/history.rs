@@ -46,12 +46,16 @@ impl GroupHistory {
             ("revoked", revoked) => positions.retain(|partition, _| !revoked.contains(partition)),
             ("consumed", &[partition, offset, value]) => {
                 ensure!(value == offset, "the record has a wrong value");
-                let Some(position) = positions.get_mut(&partition) else { bail!("the member does not own the partition") };
+                let Some(position) = positions.get_mut(&partition) else {
+                    bail!("the member does not own the partition")
+                };
                 let expected = position.replace(offset + 1).unwrap_or(offset);
                 ensure!(offset <= expected, "the member skipped offset {expected}");
                 self.repeats += usize::from(!self.consumed.insert((partition, offset)));
             }
-            ("committed", &[generation, after, partition, offset]) if generation == after && generation > 0 => {
+            ("committed", &[generation, after, partition, offset])
+                if generation == after && generation > 0 =>
+            {
                 self.claim(member, generation, partition)?;
                 let before = self.commits.insert((generation, partition), offset).unwrap_or(offset);
                 ensure!(before <= offset, "the commit goes back from {before}");
@@ -80,7 +84,8 @@ impl GroupHistory {
     /// Whether the member has committed at least `offset` for a partition.
     pub(crate) fn has_committed(&self, member: &str, partition: i64, offset: i64) -> bool {
         let mut commits = self.commits.iter();
-        commits.any(|(key, committed)| key.1 == partition && *committed >= offset && self.owners[key] == member)
+        commits
+            .any(|(key, committed)| key.1 == partition && *committed >= offset && self.owners[key] == member)
     }
 
     /// Checks that all records of a partition before `end` were consumed.

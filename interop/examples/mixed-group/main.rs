@@ -25,7 +25,10 @@ use crate::brokers::{BROKERS, Brokers};
 use crate::members::{Library, Members, PARTITIONS};
 
 const CASES: [(&str, &[&str]); 3] = [
-    ("embedded", &["range", "cooperative-sticky", "consumer", "cooperative-sticky,consumer,cooperative-sticky"]),
+    (
+        "embedded",
+        &["range", "cooperative-sticky", "consumer", "cooperative-sticky,consumer,cooperative-sticky"],
+    ),
     ("4.4.0", &["cooperative-sticky", "consumer"]),
     ("3.9.1", &["range"]),
 ];
@@ -40,7 +43,9 @@ async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let cases = match arguments.as_slice() {
-        ["member", bootstrap, topic, group, protocol] => return milena_member::run(bootstrap, topic, group, protocol).await,
+        ["member", bootstrap, topic, group, protocol] => {
+            return milena_member::run(bootstrap, topic, group, protocol).await;
+        }
         [] => CASES.to_vec(),
         [_] => bail!("name a cluster and a protocol, for example `embedded consumer` or `3.9.1 range`"),
         [cluster, protocols @ ..] => vec![(*cluster, protocols)],
@@ -75,7 +80,9 @@ impl<'a> Case<'a> {
         admin.create_topic(NewTopic::new(&name).partitions(PARTITIONS).replication_factor(3)).await?;
         let (count, sent) = watch::channel(0);
         let producing = produce(Producer::builder(brokers.bootstrap()).build()?, name.clone(), count);
-        tokio::spawn(async { producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}")) });
+        tokio::spawn(async {
+            producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}"))
+        });
         Ok(Self { brokers, admin, name, members: Members::default(), sent })
     }
 

@@ -28,7 +28,9 @@ impl Library {
                 command.args(arguments);
                 Program::start(command)
             }
-            Self::Java => tools::start(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/Member.java"), arguments),
+            Self::Java => {
+                tools::start(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/Member.java"), arguments)
+            }
             Self::Librdkafka => Client::Librdkafka.start(arguments)?.context("cannot install librdkafka"),
             Self::FranzGo => Client::FranzGo.start(arguments)?.context("cannot install franz-go"),
         }
@@ -72,7 +74,9 @@ impl Members {
             if owned.len() * self.running.len() != PARTITIONS as usize {
                 return false;
             }
-            committed.extend(owned.into_iter().filter(|partition| self.history.has_committed(name, *partition, offset)));
+            committed.extend(
+                owned.into_iter().filter(|partition| self.history.has_committed(name, *partition, offset)),
+            );
         }
         committed.sort_unstable();
         committed.into_iter().eq(0..PARTITIONS.into())
@@ -81,7 +85,11 @@ impl Members {
     /// The partitions and the last output of each member, for an error.
     pub(crate) fn tails(&self) -> String {
         let tails = self.running.values();
-        tails.map(|(name, program)| format!("\n{name} owns {:?}:\n{}", self.history.owned(name), program.tail())).collect()
+        tails
+            .map(|(name, program)| {
+                format!("\n{name} owns {:?}:\n{}", self.history.owned(name), program.tail())
+            })
+            .collect()
     }
 }
 

@@ -45,7 +45,11 @@ pub(crate) async fn run(bootstrap: &str, topic: &str, group: &str, protocol: &st
 struct PrintingListener;
 
 impl RebalanceListener for PrintingListener {
-    async fn assigned(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn assigned(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         println!("assigned {}{}", control.group_metadata().generation, numbers(partitions));
         Ok(())
     }

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{NewTopic, Producer, Record};
+use milena::{Consumer, NewTopic, Pattern, Producer, Record};
+use milena_broker::{BoundedTime, Broker, BrokerConfig};
 use milena_interop::{Output, tools};
 
 use crate::broker_for_kafkas_programs;
 use crate::support::{LIMIT, create_topic};
 
-const TOPIC: &str = "shared";
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const TOPIC: &str = "shared";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn console_consumer_continues_at_the_committed_offsets() -> Result<()> {
@@ -56,21 +59,83 @@ async fn coordinator_41_kafkas_tools_read_our_records() -> Result<()> {
         assert_eq!(read.matches(r#""group":"java""#).count(), lines, "{read}");
     }
     broker.shutdown().await?;
-    let mut dump = String::new();
-    for partition in 0..6 {
-        let files = crate::segments::files(folder.path(), &format!("{OFFSETS_TOPIC}-{partition}"))?;
-        let logs: Vec<&str> = files
-            .iter()
-            .filter(|file| file.extension().is_some_and(|extension| extension == "log"))
-            .filter_map(|file| file.to_str())
-            .collect();
-        let arguments = ["--offsets-decoder", "--files", &logs.join(",")];
-        dump += &tools::output("org.apache.kafka.tools.DumpLogSegments", &arguments)?;
-    }
+    let dump = dump_offsets_topic(folder.path())?;
     assert!(dump.contains(r#""type":"1","data":{"group":"java","topic":"shared""#), "{dump}");
     assert!(dump.contains(r#""protocolType":"consumer","generation":1,"protocol":"range""#), "{dump}");
     assert!(dump.contains(r#""clientHost":"/127.0.0.1""#), "{dump}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn coordinator_41_kafkas_tools_work_with_a_consumer_group() -> Result<()> {
+    if !tools::available() {
+        return Ok(());
+    }
+    let folder = tempfile::tempdir()?;
+    let mut config = BrokerConfig::new(folder.path());
+    config.groups.consumer.heartbeat_interval = BoundedTime::fixed(Duration::from_millis(200));
+    let broker = Broker::start(config).await?;
+    let bootstrap = broker.bootstrap();
+    create_topic(&bootstrap, NewTopic::new(TOPIC).partitions(3)).await?;
+    produce(&bootstrap, 0..30).await?;
+    let topic = ["--bootstrap-server", &bootstrap, "--topic", TOPIC];
+    let more = ["--group-id", "java", "--group-protocol", "consumer", "--reset-policy", "earliest"];
+    let mut member =
+        tools::start("org.apache.kafka.tools.VerifiableConsumer", &[&topic[..], &more].concat())?;
+    member.wait_for(|line| line.contains("offsets_committed") && line.contains(r#""success":true"#))?;
+    let described = groups(&bootstrap, &["--describe", "--group", "java", "--members", "--verbose"])?;
+    assert_eq!(described.matches("shared:0,1,2").count(), 2, "current and target: {described}");
+    member.terminate()?;
+
+    groups(
+        &bootstrap,
+        &["--reset-offsets", "--group", "next", "--topic", TOPIC, "--to-offset", "9", "--execute"],
+    )?;
+    let more = ["--group", "next", "--command-property", "group.protocol=consumer"];
+    let read = tools::console_consumer(&bootstrap, TOPIC, 3, &more)?;
+    assert_eq!(read.lines().map(str::to_owned).collect::<BTreeSet<_>>(), values(27..30));
+    let more = ["--num-records", "30", "--timeout", "120000", "--hide-header"];
+    let report = tools::output("org.apache.kafka.tools.ConsumerPerformance", &[&topic[..], &more].concat())?;
+    assert_eq!(report.split(", ").nth(4), Some("30"), "{report}");
+
+    let mut by_pattern = Consumer::builder(&bootstrap)
+        .group("pattern")
+        .set("group.protocol", "consumer")
+        .set("auto.offset.reset", "earliest")
+        .build()?;
+    by_pattern.subscribe_pattern(Pattern::for_broker("sha.*"))?;
+    tokio::time::timeout(LIMIT, by_pattern.poll()).await??;
+    by_pattern.close(LIMIT).await?;
+    broker.shutdown().await?;
+    let dump = dump_offsets_topic(folder.path())?;
+    for field in [
+        "metadataHash",
+        "subscribedTopicNames",
+        "assignmentTimestamp",
+        "topicPartitions",
+        "assignmentEpochs",
+        "regularExpression",
+    ] {
+        assert!(dump.contains(field), "no {field} in {dump}");
+    }
+    Ok(())
+}
+
+/// Runs `DumpLogSegments --offsets-decoder`, which must be able to read all records.
+fn dump_offsets_topic(data: &Path) -> Result<String> {
+    let mut logs = Vec::new();
+    for partition in 0..6 {
+        let files = crate::segments::files(data, &format!("{OFFSETS_TOPIC}-{partition}"))?;
+        logs.extend(
+            files.iter().map(|file| file.display().to_string()).filter(|file| file.ends_with(".log")),
+        );
+    }
+    let dump = tools::output(
+        "org.apache.kafka.tools.DumpLogSegments",
+        &["--offsets-decoder", "--files", &logs.join(",")],
+    )?;
+    ensure!(!dump.contains("Error at offset") && !dump.contains("Unknown record"), "{dump}");
+    Ok(dump)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,7 +156,7 @@ async fn kcat_continues_at_the_committed_offsets() -> Result<()> {
     Ok(())
 }
 
-async fn produce(bootstrap: &str, numbers: Range<usize>) -> Result<()> {
+pub(crate) async fn produce(bootstrap: &str, numbers: Range<usize>) -> Result<()> {
     let producer = Producer::builder(bootstrap).build()?;
     for number in numbers {
         let partition = i32::try_from(number % 3)?;

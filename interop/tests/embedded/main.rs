@@ -3,6 +3,7 @@
 mod console;
 mod groups;
 mod kcat;
+mod offsets_topic;
 mod producers;
 mod rights;
 mod segments;
