@@ -131,3 +131,8 @@ fn watch_a_member(protocol: &str) {
 fn watch_follows_a_classic_group() {
     watch_a_member("classic");
 }
+
+#[test]
+fn watch_follows_a_kip_848_group() {
+    watch_a_member("consumer");
+}
