@@ -3,8 +3,8 @@
 use anyhow::Result;
 use comfy_table::{CellAlignment, Table, presets::ASCII_MARKDOWN};
 
-/// The name of a measured value, and its number of decimal places. The first two values are always records per second and CPU time per
-/// record.
+/// The name of a measured value, and its number of decimal places. For [`ratios`], the first two values are records per
+/// second and CPU time per record.
 pub type Column = (&'static str, usize);
 
 /// A client with its results.
@@ -53,9 +53,7 @@ pub fn in_turns<P>(
             let contestant = &mut contestants[at];
             let Some(figures) = run(contestant, round, at)? else { continue };
             let which = if round == 0 { "warm-up".to_owned() } else { format!("round {round}") };
-            if let [speed, cpu, ..] = figures[..] {
-                eprintln!("{which}: {:<14} {speed:>9.0} records/s {cpu:>7.3} µs CPU", contestant.name);
-            }
+            eprintln!("{which}: {:<14} {figures:.3?}", contestant.name);
             if round > 0 {
                 contestant.runs.push(figures);
             }

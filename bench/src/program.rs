@@ -224,14 +224,6 @@ fn kafka_jars() -> Result<String> {
 fn build(words: &[&str], source: &Path, copy: &Path) -> Result<()> {
     ensure!(source.is_dir(), "no folder {}; --peers or PEERS says where the peers are", source.display());
     copy_folder(source, copy)?;
-    let manifest = copy.join("Cargo.toml");
-    if manifest.is_file() {
-        // Otherwise cargo would treat the copy as a member of the surrounding workspace.
-        let text = std::fs::read_to_string(&manifest)?;
-        if !text.contains("[workspace]") {
-            std::fs::write(&manifest, format!("{text}\n[workspace]\n"))?;
-        }
-    }
     let mut command = Command::new(words[0]);
     command.args(&words[1..]).current_dir(copy).env_remove("CARGO_TARGET_DIR");
     let status = command.status().with_context(|| format!("running {}", words[0]))?;
@@ -250,7 +242,7 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
         }
         let bytes = std::fs::read(entry.path())?;
         // Write the content instead of copying the file, which may be read-only. Keep unchanged files, so that they are not built again.
-        if entry.file_name() != "Cargo.toml" && std::fs::read(&target).is_ok_and(|old| old == bytes) {
+        if std::fs::read(&target).is_ok_and(|old| old == bytes) {
             continue;
         }
         std::fs::write(&target, bytes).with_context(|| format!("writing {}", target.display()))?;

@@ -42,3 +42,11 @@ pub struct Figures {
     /// The maximum resident memory in MiB.
     pub rss_mb: i64,
 }
+
+/// Parses the value of `-X`.
+///
+/// # Errors
+/// The text has no `=`.
+pub fn property(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("expected key=value")
+}

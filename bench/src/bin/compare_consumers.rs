@@ -20,6 +20,9 @@ struct Args {
     /// Another build of `consume`, for example from before a change
     #[arg(long)]
     against: Option<PathBuf>,
+    /// Run each client also as the only member of a new classic group, with auto-commit
+    #[arg(long)]
+    groups: bool,
     /// The number of measured rounds
     #[arg(long, default_value_t = 5)]
     rounds: usize,
@@ -55,12 +58,18 @@ struct Consumed {
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    let contestant = |client: &Client| {
-        Ok(Contestant::new(client.name().to_owned(), client.program(Does::Consume, &args.peers)?))
-    };
-    let mut contestants = args.clients.iter().map(contestant).collect::<Result<Vec<_>>>()?;
+    let mut contestants = Vec::new();
+    for client in &args.clients {
+        let program = client.program(Does::Consume, &args.peers)?;
+        if args.groups {
+            contestants
+                .push(Contestant::new(format!("{} in a group", client.name()), (program.clone(), true)));
+        }
+        contestants.push(Contestant::new(client.name().to_owned(), (program, false)));
+    }
     if let Some(against) = &args.against {
-        contestants.push(Contestant::new("milena, other build".to_owned(), Program::new(against.clone())));
+        contestants
+            .push(Contestant::new("milena, other build".to_owned(), (Program::new(against.clone()), false)));
     }
     let kafka = RealKafka::builder().jvm(&["-Xmx512m"]).start()?;
     let bootstrap = kafka.bootstrap();
@@ -70,12 +79,16 @@ fn main() -> Result<()> {
     let fill = ["--bootstrap", &bootstrap, "--topic", TOPIC, "--records", &records, "--size", &size];
     Client::Milena.program(Does::Produce, &args.peers)?.run(&fill, PATIENCE)?;
 
-    in_turns(&mut contestants, args.rounds, |contestant, _, _| {
+    in_turns(&mut contestants, args.rounds, |contestant, round, at| {
+        let ((program, is_member), group) = (&contestant.program, format!("group-{round}-{at}"));
         let mut arguments = vec!["--bootstrap", &bootstrap, "--topic", TOPIC, "--records", &records];
         if contestant.name.starts_with(Client::Milena.name()) {
             arguments.extend(["--partitions", &partitions]);
         }
-        let ended = contestant.program.run(&arguments, PATIENCE)?;
+        if *is_member {
+            arguments.extend(["--group", &group]);
+        }
+        let ended = program.run(&arguments, PATIENCE)?;
         let line = ended.said.lines().rev().find(|line| line.starts_with('{'));
         let line = line.with_context(|| format!("{} printed no figures: {}", contestant.name, ended.said))?;
         let told: Consumed = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
@@ -84,7 +97,7 @@ fn main() -> Result<()> {
         Ok(Some(vec![told.rec_per_s, told.cpu_us_per_rec, told.rss_mb.unwrap_or(f64::NAN)]))
     })?;
     println!(
-        "{} records of {} B from the beginning of {} partitions, no group, {} rounds: least / middle / greatest",
+        "{} records of {} B from the beginning of {} partitions, {} rounds: least / middle / greatest",
         args.records, args.size, args.topic_partitions, args.rounds
     );
     println!("{}", spreads(&contestants, &COLUMNS));

@@ -1,12 +1,12 @@
-//! Reads a topic from its beginning with Milena, without a group, and prints a line of results. Arguments and output are the same
+//! Reads a topic from its beginning with Milena, with or without a group, and prints a line of results. Arguments and output are the same
 //! as those of the other clients' programs.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
-use milena::{Consumer, StartAt, TopicPartition};
-use milena_bench_programs::Usage;
+use milena::{Consumer, ConsumerRecords, OffsetReset, StartAt, TopicPartition};
+use milena_bench_programs::{Usage, property};
 
 #[derive(Parser)]
 struct Args {
@@ -20,6 +20,12 @@ struct Args {
     /// The number of partitions of the topic.
     #[arg(long, default_value_t = 6)]
     partitions: i32,
+    /// Subscribes in this new group, with auto-commit.
+    #[arg(long)]
+    group: Option<String>,
+    /// A property of the consumer, key=value.
+    #[arg(long = "set", short = 'X', value_parser = property)]
+    set: Vec<(String, String)>,
 }
 
 fn main() -> Result<()> {
@@ -30,14 +36,32 @@ fn main() -> Result<()> {
 }
 
 async fn run(args: &Args) -> Result<()> {
-    let mut consumer = Consumer::builder(&args.bootstrap).build().context("building the consumer")?;
+    let builder = Consumer::builder(&args.bootstrap);
+    if let Some(group) = &args.group {
+        let builder =
+            args.set.iter().fold(builder.group(group), |builder, (key, value)| builder.set(key, value));
+        let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
+        consumer.subscribe([&args.topic])?;
+        measure(args, async || consumer.poll().await).await?;
+        return Ok(consumer.close(Duration::from_secs(10)).await?);
+    }
+    let mut consumer =
+        args.set.iter().fold(builder, |builder, (key, value)| builder.set(key, value)).build()?;
     let partitions = (0..args.partitions).map(|id| TopicPartition::new(&*args.topic, id));
     consumer.assign(partitions.map(|partition| (partition, StartAt::Beginning)))?;
+    measure(args, async || consumer.poll().await).await?;
+    consumer.close().await;
+    Ok(())
+}
 
+async fn measure(
+    args: &Args,
+    mut poll: impl AsyncFnMut() -> milena::Result<Option<ConsumerRecords>>,
+) -> Result<()> {
     let (start, before) = (Instant::now(), Usage::now());
     let (mut records, mut bytes) = (0u64, 0u64);
     while records < args.records {
-        for record in &consumer.poll().await.context("fetching")?.context("the consumer was closed")? {
+        for record in &poll().await.context("fetching")?.context("the consumer was closed")? {
             records += 1;
             bytes += record.context("reading a record")?.value.map_or(0, |value| value.len() as u64);
         }
@@ -49,6 +73,5 @@ async fn run(args: &Args) -> Result<()> {
          \"cpu_us_per_rec\":{cpu:.3},\"rss_mb\":{}}}",
         after.rss_mb
     );
-    consumer.close().await;
     Ok(())
 }

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
-use milena_bench_programs::{Fate, Figures, Observer, Sink, Usage, monotonic};
+use milena_bench_programs::{Fate, Figures, Observer, Sink, Usage, monotonic, property};
 
 /// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
 /// microseconds.
@@ -62,8 +62,8 @@ struct Args {
     #[arg(long)]
     any_order: bool,
     /// A property of the producer, key=value.
-    #[arg(long = "set", short = 'X')]
-    set: Vec<String>,
+    #[arg(long = "set", short = 'X', value_parser = property)]
+    set: Vec<(String, String)>,
 }
 
 fn main() -> Result<()> {
@@ -78,9 +78,7 @@ async fn run(args: &Args) -> Result<()> {
     let mut builder = Producer::builder(&args.bootstrap)
         .set("linger.ms", &args.linger.to_string())
         .set("compression.type", &args.codec);
-    for property in &args.set {
-        let (key, value) =
-            property.split_once('=').with_context(|| format!("`{property}` is not key=value"))?;
+    for (key, value) in &args.set {
         builder = builder.set(key, value);
     }
     let producer = builder.build().context("building the producer")?;
