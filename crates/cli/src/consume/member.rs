@@ -11,8 +11,8 @@ use std::{
 
 use anyhow::Context as _;
 use milena::{
-    ConsumerRecords, ErrorKind, GroupConsumer, GroupControl, RebalanceListener, StartAt, TopicPartition,
-    properties::ClientKind,
+    ConsumerRecords, ErrorKind, GroupConsumer, GroupControl, Pattern, RebalanceListener, StartAt,
+    TopicPartition, properties::ClientKind,
 };
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -92,10 +92,7 @@ fn subscribe(
     }
     let mut consumer = client::group_consumer(cluster, &defaults, &overrides, member)?;
     match &args.pattern {
-        Some(pattern) => {
-            let regex = regex_lite::Regex::new(&format!("^(?:{pattern})$")).map_err(usage_error)?;
-            consumer.subscribe_matching(move |topic| regex.is_match(topic))
-        }
+        Some(pattern) => Pattern::new(pattern).and_then(|pattern| consumer.subscribe_pattern(pattern)),
         None => consumer.subscribe(&args.topics),
     }
     .map_err(usage_error)?;
@@ -128,8 +125,8 @@ struct MemberProgress {
     ends: BTreeMap<TopicPartition, Option<i64>>,
     /// The offsets after the records that were written out since the last commit.
     uncommitted: BTreeMap<TopicPartition, i64>,
-    /// When the assignment has last changed.
-    changed_at: Option<Instant>,
+    /// The end of the last rebalance. `None` during a rebalance.
+    assigned_at: Option<Instant>,
     is_in_listener: bool,
 }
 
@@ -210,6 +207,7 @@ impl Member {
     fn release(&self, event: &str, partitions: &[TopicPartition]) {
         self.end_event(event, partitions);
         let mut progress = self.progress.lock();
+        progress.assigned_at = None;
         for partition in partitions {
             progress.ends.remove(partition);
             progress.uncommitted.remove(partition);
@@ -220,8 +218,7 @@ impl Member {
         if self.is_verbose {
             say(&format!("{event}: {}", partition_list(partitions)));
         }
-        let mut progress = self.progress.lock();
-        (progress.is_in_listener, progress.changed_at) = (false, Some(Instant::now()));
+        self.progress.lock().is_in_listener = false;
     }
 }
 
@@ -234,6 +231,7 @@ impl RebalanceListener for Member {
         self.progress.lock().is_in_listener = true;
         let sought = self.seek_to_start(control, partitions).await;
         self.progress.lock().ends.extend(partitions.iter().map(|partition| (partition.clone(), None)));
+        self.progress.lock().assigned_at = Some(Instant::now());
         self.end_event("assigned", partitions);
         sought
     }
@@ -254,7 +252,7 @@ impl RebalanceListener for Member {
 impl MemberProgress {
     fn is_at_end(&mut self, control: &GroupControl) -> bool {
         if self.ends.is_empty() {
-            let has_timed_out = self.changed_at.is_some_and(|at| at.elapsed() >= EMPTY_ASSIGNMENT_TIMEOUT);
+            let has_timed_out = self.assigned_at.is_some_and(|at| at.elapsed() >= EMPTY_ASSIGNMENT_TIMEOUT);
             if has_timed_out {
                 say("the group has assigned no partitions to this member");
             }
