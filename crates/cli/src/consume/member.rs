@@ -56,15 +56,15 @@ pub(super) async fn consume(
         commit_interval: commits.then(|| millis.map_or(COMMIT_INTERVAL, Duration::from_millis)),
         is_verbose: global.verbose,
     };
-    let mut consumer = subscribe(cluster, group, args, member.clone())?;
-    let reading = async {
-        if args.exit_at_end {
-            check_topics(cluster, args).await?;
+    if args.exit_at_end {
+        tokio::select! {
+            checked = check_topics(cluster, args) => checked?,
+            () = stop.asked(1) => return Ok(Outcome::Done),
         }
-        member.read(&mut consumer, printer, args.exit_at_end).await
-    };
+    }
+    let mut consumer = subscribe(cluster, group, args, member.clone())?;
     let read = tokio::select! {
-        read = reading => read,
+        read = member.read(&mut consumer, printer, args.exit_at_end) => read,
         () = stop.asked(1) => Ok(()),
     };
     // This revokes the partitions, and the listener commits.
