@@ -246,3 +246,17 @@ fn security_31_one_refusing_broker_delays_only_its_partition() {
     test.outcome(held_up).unwrap();
     assert!(test.harness.now >= spread_at);
 }
+
+#[test]
+fn security_31_old_refusal_does_not_count_in_a_later_outage() {
+    let spread_at = support::START + secs(30);
+    let mut test = producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
+    let (held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
+    test.outcome(other).unwrap();
+    test.harness.advance(spread_at - test.harness.now);
+    // Broker 2 dies before the client has learned that broker 1 accepts it.
+    test.harness.peer.broker(1).delay = ms(100);
+    test.harness.peer.broker(2).reach = Reach::Refuses;
+    test.harness.disconnect(2, "killed");
+    assert!(test.outcome(held_up).is_ok());
+}

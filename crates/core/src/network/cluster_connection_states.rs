@@ -12,11 +12,14 @@ use super::{
     connect_race::ConnectRace,
     handshake::{self, BrokerIdentity, ChannelSecurity, Handshake},
     in_flight_requests::InFlightRequest,
-    outage::{Outage, elapsed},
+    outage::{FailedAttempt, Outage, elapsed},
     rival::{OPEN_AFTER, REPEAT_AFTER, Rival},
     suspicion::ResponseTimes,
 };
-use crate::{backoff::ExponentialBackoff, cluster::Node, config::ClientConfig, time::Instant};
+use crate::{
+    authentication::AuthenticationFailure, backoff::ExponentialBackoff, cluster::Node, config::ClientConfig,
+    time::Instant,
+};
 
 /// The reason if a handshake waits too long for the SASL mechanism.
 pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
@@ -170,11 +173,19 @@ impl NodeConnection {
         self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| !channel.handshake.is_done())
     }
 
-    /// Whether an attempt has failed since the last connection, or the host does not answer the current one.
+    /// Whether an attempt has recently failed, or the host does not answer the current one.
     pub(super) fn has_failed_to_connect(&self) -> bool {
         let is_silent =
             self.state == ConnectionState::Connecting && self.suspected_since > Some(self.connecting_since);
-        is_silent || (self.outage.began_at().is_some() && self.outage.cause().is_some())
+        is_silent || self.outage.recent_failure.is_some()
+    }
+
+    /// The error of a recent attempt that has failed in the authentication, unless the next attempt has started.
+    pub(super) fn refusal(&self) -> Option<AuthenticationFailure> {
+        match (&self.outage.recent_failure, self.state) {
+            (Some(FailedAttempt::Refused(failure)), ConnectionState::Disconnected) => Some(failure.clone()),
+            _ => None,
+        }
     }
 
     /// The number of requests in flight.
@@ -415,6 +426,10 @@ impl ClusterConnectionStates {
         self.iter()
             .filter(|(node, _)| node.lane == Lane::Main)
             .map(|(node, connection)| (node.id, connection))
+    }
+
+    pub(super) fn forget_recent_failures(&mut self) {
+        self.nodes.values_mut().for_each(|node| node.outage.recent_failure = None);
     }
 
     pub(super) fn remove(&mut self, node: NodeLane) {

@@ -16,8 +16,14 @@ pub(super) struct Outage {
     next_warning_at: Instant,
     /// The reason of the last failed attempt, with the address. Before the first attempt: why the last connection ended.
     cause: Option<Arc<str>>,
-    /// The error of the last attempt, if it has failed in TLS or in the login.
-    pub(super) authentication_failure: Option<AuthenticationFailure>,
+    /// The last attempt, if it has failed after the client's last working connection has ended. An older failure may be outdated.
+    pub(super) recent_failure: Option<FailedAttempt>,
+}
+
+#[derive(Debug)]
+pub(super) enum FailedAttempt {
+    Refused(AuthenticationFailure),
+    Unreachable,
 }
 
 impl Outage {

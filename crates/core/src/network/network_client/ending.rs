@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     engine::Command,
-    network::{Response, in_flight_requests::InFlightRequests},
+    network::{Response, in_flight_requests::InFlightRequests, outage::FailedAttempt},
     time::Instant,
 };
 
@@ -32,6 +32,8 @@ impl NetworkClient {
         if unwanted && state.suspected_since.take().is_some() {
             self.suspicion_changes += 1;
         }
+        let has_worked =
+            state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
         state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
         let retiring = state.retiring;
         let (channel, rival) = (state.channel.take(), state.rival.take());
@@ -45,8 +47,13 @@ impl NetworkClient {
         let change = NodeStateChange { node, address: self.address(node), change };
         if let (Some(failure), Some(state)) = (change.failure(), self.nodes.get_mut(node)) {
             state.outage.note_failure(&failure);
-            state.outage.authentication_failure = change.authentication_failure();
+            state.outage.recent_failure = Some(
+                change.authentication_failure().map_or(FailedAttempt::Unreachable, FailedAttempt::Refused),
+            );
             self.warn_of_outage(node, now);
+        }
+        if has_worked {
+            self.nodes.forget_recent_failures();
         }
         self.changes.push_back(change);
         if let Some(since) = owed.filter(|_| !unwanted && self.suspicion_floor.is_some()) {

@@ -145,7 +145,7 @@ impl NetworkClient {
             return None;
         }
         let has_failed = |id| self.nodes.lanes(id).any(|(_, state)| state.has_failed_to_connect());
-        let earlier = || self.nodes.iter().find_map(|(_, state)| state.outage.authentication_failure.clone());
+        let earlier = || self.nodes.iter().find_map(|(_, state)| state.refusal());
         let failure = change.authentication_failure().or_else(earlier)?;
         self.nodes.mains().all(|(id, state)| state.retiring || has_failed(id)).then_some(failure)
     }
