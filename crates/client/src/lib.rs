@@ -88,7 +88,7 @@
 //!
 //! Each builder has methods for common settings, and [`set`](ProducerBuilder::set) for all settings by their Kafka names. `build`
 //! returns an error if a setting is invalid. [`ClientConfig`] contains the settings that several clients of a cluster have in
-//! common. [`properties::read`] reads the files of Java's clients.
+//! common. [`properties::read`] reads the files of Java's clients. For a secured cluster, see [`Tls`] and [`Sasl`].
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
