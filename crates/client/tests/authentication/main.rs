@@ -1,0 +1,13 @@
+//! TLS and logins with real sockets.
+//!
+//! All secrets in these tests contain [`MARKER`]. Each error and each log line at TRACE is searched for it (security_32).
+
+#![allow(clippy::unwrap_used)]
+
+mod certificates;
+mod logins;
+mod settings;
+mod support;
+mod tokens;
+
+const MARKER: &str = "MARKER";
