@@ -1,6 +1,6 @@
 //! Access to the cluster's metadata.
 
-use std::{future::poll_fn, sync::Arc};
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
 use milena_core::metadata::{
     AuthenticationWatch, MetadataError, MetadataHandle, MetadataView, RefreshReason, RefreshReport,
@@ -89,4 +89,17 @@ impl MetadataWatch {
             changed.await;
         }
     }
+}
+
+/// Waits for a call, unless TLS or the login fails at all brokers first (security_30).
+pub(crate) async fn unless_refused<T>(metadata: &MetadataHandle, call: impl Future<Output = T>) -> Result<T> {
+    let (mut call, mut watch) = (pin!(call), None);
+    poll_fn(|cx| {
+        if let Poll::Ready(outcome) = call.as_mut().poll(cx) {
+            return Poll::Ready(Ok(outcome));
+        }
+        let watch = watch.get_or_insert_with(|| AuthenticationWatch::new(metadata));
+        watch.poll_failure(cx).map(|failure| Err(Error::of_authentication(&failure)))
+    })
+    .await
 }

@@ -2,8 +2,9 @@
 
 use std::{marker::PhantomData, sync::Arc, time::Duration};
 
-use milena_core::consumer::{
-    ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig,
+use milena_core::{
+    consumer::{ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig},
+    metadata::AuthenticationWatch,
 };
 
 use super::{Consumer, ConsumerControl};
@@ -79,7 +80,8 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
         let max_frame = config.max_response_size();
         let driver =
             driver::spawn("milena-consumer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
-        Ok(Consumer { control: ConsumerControl { handle, clock, timeout: config.api_timeout }, driver }
-            .into())
+        let authentication = AuthenticationWatch::new(handle.metadata());
+        let control = ConsumerControl { handle, clock, timeout: config.api_timeout };
+        Ok(Consumer { control, driver, authentication }.into())
     }
 }

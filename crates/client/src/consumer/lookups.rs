@@ -10,7 +10,10 @@ use milena_core::{
 use milena_protocol::ErrorCode;
 
 use super::ConsumerControl;
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    metadata::unless_refused,
+};
 
 impl ConsumerControl {
     pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
@@ -64,7 +67,7 @@ impl ConsumerControl {
     }
 
     async fn wait_for(&self, pending: PendingOffsets) -> Result<Offsets> {
-        let found = pending.await;
+        let found = unless_refused(self.handle.metadata(), pending).await?;
         let view = self.handle.metadata().view();
         found
             .map_err(|error| Error::of_request(error, &view))?

@@ -26,7 +26,7 @@ pub use control::ConsumerControl;
 use milena_core::{
     cluster::{PartitionInfo, TopicPartition},
     consumer::{OffsetAndTimestamp, StartAt},
-    metadata::MetadataError,
+    metadata::{AuthenticationWatch, MetadataError},
 };
 pub use records::{ConsumerRecord, ConsumerRecords, ConsumerRecordsIter};
 pub use stream::ConsumerStream;
@@ -62,6 +62,7 @@ use crate::{
 pub struct Consumer {
     control: ConsumerControl,
     driver: DriverHandle,
+    authentication: AuthenticationWatch,
 }
 
 impl Consumer {
@@ -107,12 +108,17 @@ impl Consumer {
     /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other partitions, and
     /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues
     /// by itself when it is allowed. It is also an error if there is no partition to read.
+    /// If no broker accepts the login, the error is [`ErrorKind::Authentication`].
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         poll_fn(|cx| self.poll_records(cx)).await
     }
 
     fn poll_records(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<ConsumerRecords>>> {
-        Poll::Ready(match ready!(self.control.handle.poll_next(cx)) {
+        let Poll::Ready(next) = self.control.handle.poll_next(cx) else {
+            let failure = ready!(self.authentication.poll_failure(cx));
+            return Poll::Ready(Err(Error::of_authentication(&failure)));
+        };
+        Poll::Ready(match next {
             Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
             Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
             None => self.ended(),

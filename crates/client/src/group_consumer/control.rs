@@ -16,6 +16,7 @@ use crate::{
     clock::Clock,
     consumer::{ConsumerControl, ConsumerRecord, check_start},
     error::{Error, Result},
+    metadata::unless_refused,
 };
 
 /// How long a dropped consumer may take in the background to commit and to leave its group.
@@ -71,7 +72,7 @@ impl GroupControl {
     pub fn commit_async(&self) -> impl Future<Output = Result<()>> + Send + use<> {
         let pending = self.handle.commit(CommitScope::All, CommitMode::Async, self.clock.now());
         let control = self.clone();
-        async move { control.commit_outcome(pending.await) }
+        async move { control.commit_outcome(control.unless_refused(pending).await?) }
     }
 
     pub(super) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
@@ -80,7 +81,11 @@ impl GroupControl {
 
     async fn commit_scope(&self, what: CommitScope) -> Result<()> {
         let pending = self.handle.commit(what, CommitMode::Sync, self.clock.now());
-        self.commit_outcome(pending.await)
+        self.commit_outcome(self.unless_refused(pending).await?)
+    }
+
+    pub(super) async fn unless_refused<T>(&self, call: impl Future<Output = T>) -> Result<T> {
+        unless_refused(self.handle.consumer().metadata(), call).await
     }
 
     fn commit_outcome<T>(&self, outcome: Result<Result<T, CommitError>, AdminError>) -> Result<T> {
@@ -122,7 +127,7 @@ impl GroupControl {
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
         let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
-        self.commit_outcome(pending.await)
+        self.commit_outcome(self.unless_refused(pending).await?)
     }
 
     /// Like [`GroupConsumer::store`](super::GroupConsumer::store).

@@ -258,7 +258,7 @@ impl GroupConsumer {
         let _poll = PollGuard::new(&self.control, None);
         loop {
             self.callbacks.check(&self.control).await?;
-            match poll_fn(|cx| self.control.handle.poll_event(cx)).await {
+            match self.control.unless_refused(poll_fn(|cx| self.control.handle.poll_event(cx))).await? {
                 Some(GroupEvent::Fetched(Ok(fetched))) => return Ok(Some(ConsumerRecords::new(fetched))),
                 Some(GroupEvent::Fetched(Err((partition, error)))) => {
                     return Err(Error::of_partition(&partition, error));

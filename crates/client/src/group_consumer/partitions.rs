@@ -55,7 +55,7 @@ impl Partitions {
         self.consumer.check_source()?;
         let control = &self.consumer.control;
         let _poll = PollGuard::new(control, None);
-        match poll_fn(|cx| control.handle.poll_partition(cx)).await {
+        match control.unless_refused(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
             Some(Ok(partition)) => Ok(Some(PartitionReader { control: control.clone(), partition })),
             Some(Err(error)) => Err(control.error_of(error)),
             None => control.ended(),
@@ -99,7 +99,7 @@ impl PartitionReader {
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         let handle = &self.control.handle;
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
-        match poll_fn(|cx| handle.poll_fetched(&self.partition, cx)).await {
+        match self.control.unless_refused(poll_fn(|cx| handle.poll_fetched(&self.partition, cx))).await? {
             Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
             Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
             None => Ok(None),
