@@ -1,6 +1,7 @@
 //! The broker's side of TLS and SASL (feature `server`).
 //!
 //! - `certificate_authority`: a throw-away CA for tests.
+//! - `client_verifier`: checks the certificate of a client.
 //! - `principal_mapper`: the user name of a certificate.
 //! - `jwks`, `token_validator`: the keys of an identity provider, and the check of its tokens.
 //! - `scram_credential`: what a broker stores instead of a password.
@@ -13,6 +14,7 @@ mod authenticator;
 #[cfg(test)]
 mod authenticator_tests;
 mod certificate_authority;
+mod client_verifier;
 mod jwks;
 mod listener_settings;
 mod mechanisms;

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
-use rustls::{RootCertStore, ServerConfig, ServerConnection};
+use rustls::{ServerConfig, ServerConnection};
 
+use super::client_verifier::ClientVerifier;
 use super::principal_mapper::{SslPrincipalMapper, subject_of};
 use crate::error::{Result, SecurityError, bail};
 use crate::tls::SslSettings;
@@ -37,19 +39,14 @@ impl ServerTls {
             bail!("TLS needs ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain");
         };
         let provider = ssl.provider()?;
-        let verifier = if client_auth == SslClientAuth::None {
+        let verifier: Arc<dyn ClientCertVerifier> = if client_auth == SslClientAuth::None {
             WebPkiClientVerifier::no_client_auth()
         } else {
             // Java would take the system's roots, and with them any certificate that can be bought.
             let Some(trusted) = ssl.truststore()? else {
                 bail!("ssl.client.auth needs ssl.truststore.location or ssl.truststore.certificates");
             };
-            let mut roots = RootCertStore::empty();
-            trusted.into_iter().try_for_each(|certificate| roots.add(certificate)).map_err(invalid)?;
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
-            let is_optional = client_auth == SslClientAuth::Requested;
-            if is_optional { verifier.allow_unauthenticated() } else { verifier }.build().map_err(invalid)?
+            Arc::new(ClientVerifier::new(trusted, &provider, client_auth == SslClientAuth::Required)?)
         };
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&ssl.versions())
@@ -82,6 +79,6 @@ impl ServerTls {
     }
 }
 
-fn invalid(error: impl std::fmt::Display) -> SecurityError {
+pub(super) fn invalid(error: impl std::fmt::Display) -> SecurityError {
     SecurityError::new(format!("invalid TLS settings: {error}"))
 }

@@ -10,7 +10,7 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertSt
 use x509_cert::der::DateTime;
 
 use super::settings::SslSettings;
-use super::verifier::ServerVerifier;
+use super::verifier::{ServerVerifier, is_end_entity};
 use crate::error::{Result, SecurityError, bail};
 
 impl SslSettings {
@@ -28,9 +28,9 @@ impl SslSettings {
             roots.add_parsable_certificates(if truststore.is_empty() {
                 system_roots()?
             } else {
-                truststore.clone()
+                truststore.iter().filter(|certificate| !is_end_entity(certificate)).cloned().collect()
             });
-            if roots.is_empty() {
+            if roots.is_empty() && !truststore.iter().any(is_end_entity) {
                 bail!("all certificates of the trust store are damaged");
             }
         }

@@ -29,3 +29,5 @@ pub use pem::Pem;
 pub(crate) use provider::PROVIDERS;
 pub use provider::{provider, signing_key};
 pub use settings::{SslSettings, StoreSettings};
+#[cfg(feature = "server")]
+pub(crate) use verifier::is_end_entity;

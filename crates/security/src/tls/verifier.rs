@@ -13,7 +13,7 @@ use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, Uni
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
 use x509_cert::der::Decode;
-use x509_cert::ext::pkix::{SubjectAltName, name::GeneralName};
+use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName, name::GeneralName};
 use x509_cert::{Certificate, TbsCertificate, Version};
 
 use crate::error::SecurityError;
@@ -122,6 +122,18 @@ pub(super) fn public_key_of(
 ) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
     let anchor = webpki::anchor_from_trusted_cert(certificate).map_err(|_| CertificateError::BadEncoding)?;
     Ok(webpki::spki_for_anchor(&anchor))
+}
+
+/// Whether a certificate is known not to be a CA. Such a certificate must not become a root: rustls lets every root sign for any name.
+///
+/// Java: `PKIXValidator.verifyTrustAnchor`.
+pub(crate) fn is_end_entity(certificate: &CertificateDer<'_>) -> bool {
+    let Ok(fields) = fields_of(certificate) else { return false };
+    if fields.version() == Version::V1 {
+        // Version 1 has no extensions, and some old root CAs use it.
+        return fields.subject() != fields.issuer();
+    }
+    !matches!(fields.get_extension::<BasicConstraints>(), Ok(Some((_, constraints))) if constraints.ca)
 }
 
 fn fields_of(certificate: &CertificateDer<'_>) -> Result<TbsCertificate, Error> {

@@ -117,6 +117,12 @@ fn security_05_certificate_in_the_truststore_is_accepted() {
 }
 
 #[test]
+fn security_05_certificate_in_the_truststore_cannot_sign_others() {
+    let forger = server(&["forged.pem", "leaf.key"]);
+    assert_error(connect(&client("not-a-ca.pem", &[]), "localhost", &forger), "no trusted CA");
+}
+
+#[test]
 fn security_05_other_odd_certificates_are_explained() {
     for (name, expected) in [
         ("self-signed.pem", "self-signed: add this certificate"),

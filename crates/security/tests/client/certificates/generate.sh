@@ -20,6 +20,9 @@ issue intermediate intermediate "Test intermediate" ca basicConstraints=CA:true
 issue leaf leaf leaf intermediate subjectAltName=DNS:localhost,IP:127.0.0.1
 issue version-1 leaf localhost ca ""
 issue cn-only leaf localhost ca basicConstraints=CA:false
+openssl req -x509 -config /dev/null -days 36500 -key leaf.key -subj /CN=guest -addext basicConstraints=CA:false -out not-a-ca.pem
+openssl req -x509 -config /dev/null -days 36500 -key leaf.key -subj /CN=admin -addext subjectAltName=DNS:localhost \
+    -CA not-a-ca.pem -CAkey leaf.key -out forged.pem
 
 openssl ec -in leaf.key -out sec1.key
 openssl pkcs8 -topk8 -in leaf.key -v2 aes-256-cbc -passout pass:key-password -out aes.key
