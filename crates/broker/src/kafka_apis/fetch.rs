@@ -93,6 +93,8 @@ async fn answer(
         Err(error_code) => return refused(error_code),
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
+    // The request may be large, and the wait may take minutes.
+    drop(request);
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
     if throttle_time_ms > 0 {
         let empty =

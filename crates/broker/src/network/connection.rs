@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use milena_protocol::{Frame, FrameReader};
+use milena_protocol::{ApiKey, Frame, FrameReader};
 use milena_security::server::LoginStep;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -280,7 +280,7 @@ impl<'a> Connection<'a> {
         })
     }
 
-    /// Passes a request to the handler. Frees its memory when the handler has accepted it.
+    /// Passes a request to the handler. Frees its share of the common memory when the handler has accepted it.
     async fn handle(
         &self,
         frame: Bytes,
@@ -295,14 +295,17 @@ impl<'a> Connection<'a> {
                 .map(|memory| RequestMemory { _memory: memory, reservation: None }),
         };
         let Some(request_memory) = request_memory else { return Ok(None) };
+        // A waiting Produce request has passed its records to the log. Other requests keep their content until the response.
+        let is_produce = frame.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
+        let waiting_bytes = if is_produce { 0 } else { frame.len() };
         let reply = self.shared.handler.handle(self.session.clone(), frame).await?;
         drop(request_memory);
-        let answer_bytes = match &reply {
+        let queued_bytes = match &reply {
             Reply::Now(Some(frame)) => frame.len(),
-            // The response does not exist yet.
-            Reply::Now(None) | Reply::Later(_) | Reply::InTurn(_) => 0,
+            Reply::Now(None) => 0,
+            Reply::Later(_) | Reply::InTurn(_) => waiting_bytes,
         };
-        Ok(self.reserve(answer_bytes).await.map(|memory| QueuedReply { reply, memory }))
+        Ok(self.reserve(queued_bytes).await.map(|memory| QueuedReply { reply, memory }))
     }
 
     /// Reserves `bytes`, or everything if `bytes` is above the limit. `None` if the connection is closing.

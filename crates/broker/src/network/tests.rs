@@ -289,6 +289,19 @@ fn large_request(id: i32) -> Vec<u8> {
     [&i32::try_from(body.len()).unwrap().to_be_bytes()[..], &body].concat()
 }
 
+#[tokio::test]
+async fn bad_input_34_waiting_requests_count_as_pipelined_bytes() {
+    let config = SocketConfig { max_pipelined_bytes: 2 * request(2).len(), ..Default::default() };
+    let server = serve(config, 0).await;
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    stream.write_all(&request(2).repeat(10)).await.unwrap();
+    for answered in 1..=10 {
+        server.release.notify_one();
+        assert_eq!(answer(&mut stream).await, Some(2));
+        assert!(server.handled.load(Ordering::Relaxed) <= answered + 2);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_incoming_requests_share_limited_memory() {
     // Memory for one and a half requests.
