@@ -220,7 +220,9 @@ impl RequestAppender {
         for data in topic.partition_data {
             let result = match &name {
                 Ok(name) => self.append_partition(*name, topic.topic_id, data.index, data.records).await,
-                Err(rejection) => Err(rejection.clone()),
+                // Only the first partition gets the message: copies could make the response 200 times the size of the request.
+                Err(rejection) if partition_responses.is_empty() => Err(rejection.clone()),
+                Err(rejection) => Err(AppendRejection::from(rejection.code)),
             };
             partition_responses.push(to_response(data.index, result.as_ref().map(|(_, appended)| appended)));
             match result {

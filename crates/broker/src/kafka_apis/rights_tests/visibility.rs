@@ -133,6 +133,21 @@ async fn security_48_waiting_fetch_gets_no_later_records() {
 }
 
 #[tokio::test]
+async fn denied_produce_has_one_message_for_each_topic() {
+    let broker = start().await;
+    let mut request = produce(&broker, &["secret"], 1);
+    request.topic_data[0].partition_data.push(PartitionProduceData { index: 1, records: None });
+    let topics = call(&broker, "alice", 9, &request).await.responses;
+    assert_eq!(
+        each(&topics[0].partition_responses, |partition| (
+            partition.error_code,
+            partition.error_message.is_some()
+        )),
+        [(TOPIC_DENIED, true), (TOPIC_DENIED, false)]
+    );
+}
+
+#[tokio::test]
 async fn other_principal_cannot_use_or_close_a_fetch_session() {
     let broker = start().await;
     let in_session = open_session(&broker).await;
