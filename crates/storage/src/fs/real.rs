@@ -34,6 +34,9 @@ impl FileSystem for RealFileSystem {
         #[cfg(unix)]
         if mode == OpenMode::CreatePrivate {
             std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+            // An existing file would keep its owner and its mode. If it cannot be removed, `create_new` fails.
+            let _removed = fs::remove_file(path);
+            options.create_new(true);
         }
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
@@ -182,3 +185,21 @@ struct RealLock {
 }
 
 impl FileLock for RealLock {}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn private_file_replaces_a_readable_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("secret");
+        fs::write(&path, "").unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
+        RealFileSystem.open(&path, OpenMode::CreatePrivate).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+}
