@@ -1,9 +1,16 @@
 //! Handles Ctrl-C, SIGTERM and SIGHUP: the first signal stops the command cleanly, the second one stops it immediately, and the third one
 //! ends the process.
 
-use std::{future::pending, io, process};
+use std::{
+    future::pending,
+    io, process,
+    time::{Duration, Instant},
+};
 
 use tokio::sync::watch;
+
+/// Signals within this time count as one. `timeout` sends its signal twice: to the process, and to the process group.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Counts how often the user has asked the command to stop. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -21,12 +28,17 @@ impl Stop {
         let mut terminate = Terminate::new()?;
         // Ignore later errors of a handler.
         tokio::spawn(async move {
+            let mut counted_at: Option<Instant> = None;
             loop {
                 tokio::select! {
                     Ok(()) = tokio::signal::ctrl_c() => {}
                     () = terminate.received() => {}
                     else => return,
                 }
+                if counted_at.is_some_and(|at| at.elapsed() < REPEAT_INTERVAL) {
+                    continue;
+                }
+                counted_at = Some(Instant::now());
                 ask.send_modify(|times| *times += 1);
                 if *ask.borrow() > 2 {
                     process::exit(130);
