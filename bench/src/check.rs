@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use milena::{Consumer, StartAt, TopicPartition};
 
 /// The timeout for reading.
-const PATIENCE: Duration = Duration::from_secs(120);
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The content of a topic: the first eight bytes of each value as a number, in order, by partition.
 #[derive(Debug, Clone, Default)]
@@ -34,7 +34,7 @@ impl Found {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().context("a tokio runtime")?;
         let reading = async {
-            tokio::time::timeout(PATIENCE, read(bootstrap, topic, partitions))
+            tokio::time::timeout(READ_TIMEOUT, read(bootstrap, topic, partitions))
                 .await
                 .context("reading back")?
         };

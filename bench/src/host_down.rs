@@ -54,10 +54,10 @@ impl PortDown {
             .spawn()
             .context("starting sh")?;
         let lifeline = guard.stdin.take();
-        let said = guard.stdout.take().context("the guard's output")?;
+        let guard_output = guard.stdout.take().context("the guard's output")?;
         let down = Self { guard, lifeline };
         let mut line = String::new();
-        BufReader::new(said).read_line(&mut line).context("waiting for iptables")?;
+        BufReader::new(guard_output).read_line(&mut line).context("waiting for iptables")?;
         if line.trim() != "down" {
             bail!("iptables refused to drop packets of port {port}");
         }

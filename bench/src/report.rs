@@ -29,10 +29,10 @@ impl Report {
     ///
     /// # Errors
     /// The output contains no results.
-    pub fn read(said: &str, records: u64) -> Result<Self> {
+    pub fn read(output: &str, records: u64) -> Result<Self> {
         let mut report = Self::default();
         let mut found = false;
-        for line in said.lines() {
+        for line in output.lines() {
             if let Some(sick) = line.strip_prefix("sick: ") {
                 report.sick_max_ms = Some(named(sick, "max")?);
             } else if line.starts_with('{') {
@@ -54,7 +54,7 @@ impl Report {
                 found = true;
             }
         }
-        anyhow::ensure!(found, "no line of figures in: {said}");
+        anyhow::ensure!(found, "no line of figures in: {output}");
         Ok(report)
     }
 }
@@ -81,9 +81,9 @@ impl TwoLoops {
     ///
     /// # Errors
     /// The output has no such line.
-    pub fn read(said: &str) -> Result<Self> {
-        let line = said.lines().find(|line| line.contains("healthy/s:") && line.contains("sick/s:"));
-        let line = line.with_context(|| format!("no line of two loops in: {said}"))?;
+    pub fn read(output: &str) -> Result<Self> {
+        let line = output.lines().find(|line| line.contains("healthy/s:") && line.contains("sick/s:"));
+        let line = line.with_context(|| format!("no line of two loops in: {output}"))?;
         let (healthy, sick) = line.split_once('|').context("one loop only")?;
         let numbers = |text: &str| -> Vec<u64> {
             let text = text.split_once("/s:").map_or("", |(_, numbers)| numbers);

@@ -18,7 +18,7 @@ use milena_protocol::{Decoder, ErrorCode, Message as _, Request, decode_response
 /// The timeout for connecting and for a response.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for creating a topic, and for the recovery of all replicas.
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How often to check the cluster while waiting.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The maximum size of a response.
@@ -254,11 +254,11 @@ pub fn delete_topic(bootstrap: &str, topic: &str) -> Result<()> {
 /// # Errors
 /// It takes longer than 90 s.
 pub fn wait_until_whole(bootstrap: &str, topic: &str, partitions: usize) -> Result<()> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + WAIT_TIMEOUT;
     let whole =
         |address: &str| -> Result<bool> { Ok(Wire::connect(address)?.view(topic)?.is_whole(partitions)) };
     while !bootstrap.split(',').all(|address| whole(address).unwrap_or(false)) {
-        ensure!(Instant::now() < until, "the replicas of {topic} were not whole within {PATIENCE:?}");
+        ensure!(Instant::now() < until, "the replicas of {topic} were not whole within {WAIT_TIMEOUT:?}");
         thread::sleep(LOOK_EVERY);
     }
     Ok(())
@@ -280,7 +280,7 @@ fn controller(bootstrap: &str, topic: &str) -> Result<Wire> {
 /// # Errors
 /// It takes longer than 90 s, or the broker does not respond.
 pub fn wait_for_leaders(wire: &mut Wire, topic: &str, sick: &[usize], dead: i32) -> Result<Instant> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + WAIT_TIMEOUT;
     loop {
         let view = wire.view(topic)?;
         let moved = |&partition: &usize| {
@@ -289,7 +289,7 @@ pub fn wait_for_leaders(wire: &mut Wire, topic: &str, sick: &[usize], dead: i32)
         if sick.iter().all(moved) {
             return Ok(Instant::now());
         }
-        ensure!(Instant::now() < until, "the leaders did not move within {PATIENCE:?}");
+        ensure!(Instant::now() < until, "the leaders did not move within {WAIT_TIMEOUT:?}");
         thread::sleep(LOOK_EVERY);
     }
 }

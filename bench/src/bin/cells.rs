@@ -62,7 +62,7 @@ enum Placed {
 }
 
 /// The timeout of a run.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RUN_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The number of keys. At least ten for each partition.
 const KEYS: &str = "1000000";
@@ -153,8 +153,8 @@ fn compare_consumers(args: &Args, rate: u64) -> Result<()> {
             }
             let consumer = contestant.program.start(&reads)?;
             arguments.extend(["--partitions", &count, "--rate", &rate]);
-            producer.run(&arguments, PATIENCE)?;
-            let ended = consumer.wait(PATIENCE)?;
+            producer.run(&arguments, RUN_TIMEOUT)?;
+            let ended = consumer.wait(RUN_TIMEOUT)?;
             let line = ended.said.lines().rev().find(|line| line.starts_with('{')).context("no figures")?;
             let read: Consumed = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
             ensure!(read.consumed == args.records, "{} read something else: {line}", contestant.name);
@@ -236,7 +236,7 @@ impl Cell<'_> {
             arguments.extend(["-X", &buffer]);
         }
         let before = broker.process.cpu()?;
-        let ended = contestant.program.run(&arguments, PATIENCE)?;
+        let ended = contestant.program.run(&arguments, RUN_TIMEOUT)?;
         let broker_cpu_s = (broker.process.cpu()? - before).as_secs_f64();
 
         let line = ended.said.lines().rev().find(|line| line.starts_with('{')).context("no figures")?;

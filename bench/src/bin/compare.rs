@@ -54,7 +54,7 @@ struct Args {
 }
 
 /// The timeout of a run.
-const PATIENCE: Duration = Duration::from_secs(1_200);
+const RUN_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// A program with its own arguments.
 struct Sends {
@@ -119,7 +119,7 @@ fn run(
         vec!["--bootstrap", bootstrap, "--topic", topic, "--records", &count, "--size", &size];
     arguments.extend(["--linger", &linger, "--rate", &rate]);
     arguments.extend(contestant.program.extra.iter().map(String::as_str));
-    let ended = contestant.program.program.run(&arguments, PATIENCE)?;
+    let ended = contestant.program.program.run(&arguments, RUN_TIMEOUT)?;
     let (said, errors) = (ended.said, ended.complained);
     let line = said.lines().rev().find(|line| line.starts_with('{'));
     let line = line.with_context(|| format!("{} printed no figures: {said}\n{errors}", contestant.name))?;

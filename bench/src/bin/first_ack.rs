@@ -13,7 +13,7 @@ use milena_bench::{Client, Does, On, Program, Report, Stage, greatest, median, t
 /// The dead host.
 const DEAD: i32 = 3;
 /// The timeout of a start.
-const PATIENCE: Duration = Duration::from_secs(130);
+const RUN_TIMEOUT: Duration = Duration::from_secs(130);
 
 #[derive(Parser)]
 #[command(
@@ -111,7 +111,7 @@ fn start(contestant: &Contestant, addresses: &[&str], topic: &str) -> Result<Dur
     let bootstrap = addresses.join(",");
     let Some(program) = &contestant.program else { return start_here(&bootstrap, topic) };
     let arguments = ["--bootstrap", &bootstrap, "--topic", topic, "--records", "1", "--linger", "0"];
-    let ended = program.run(&arguments, PATIENCE)?;
+    let ended = program.run(&arguments, RUN_TIMEOUT)?;
     let report = Report::read(&ended.said, 1)?;
     ensure!(report.ok == 1, "{} did not deliver its record: {}", contestant.client.name(), ended.complained);
     Ok(Duration::from_secs_f64(report.wall_s))

@@ -17,7 +17,7 @@ const PREFIX: &str = "topic-";
 const TOPICS_CREATED_TOGETHER: u32 = 1_000;
 const CREATE_TOPICS: i16 = 7;
 /// The timeout of a run.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RUN_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Parser)]
 struct Args {
@@ -48,7 +48,7 @@ fn main() -> Result<()> {
         // The first round is not measured. In it, the broker creates the log of each topic.
         in_turns(&mut contestants, args.rounds, |contestant, _, _| {
             let arguments = ["--bootstrap", &bootstrap, "--prefix", PREFIX, "--topics", &count];
-            let said = contestant.program.run(&arguments, PATIENCE)?.said;
+            let said = contestant.program.run(&arguments, RUN_TIMEOUT)?.said;
             let (seconds, cpu) =
                 said.trim().split_once(' ').with_context(|| format!("no figures: {said}"))?;
             let seconds: f64 = seconds.parse()?;

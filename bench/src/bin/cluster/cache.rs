@@ -15,7 +15,7 @@ use milena_broker::metadata_cache::{
 use milena_protocol::Uuid;
 
 /// The number of lookups per measurement, because reading the clock takes longer than a lookup.
-const TOGETHER: usize = 1_000;
+const LOOKUPS_PER_SAMPLE: usize = 1_000;
 const BROKERS: i32 = 3;
 
 #[derive(clap::Args)]
@@ -88,7 +88,7 @@ struct Lookups {
     p999_ns: f64,
 }
 
-/// Looks topics up like a Metadata request: takes the snapshot, finds the topic by name, and reads the leader of each partition.
+/// Looks topics up like a Metadata request: takes the snapshot, finds the topic by name, and reads its id and partition count.
 fn lookups(args: &Args, cache: &MetadataCache, topics: usize) -> Lookups {
     let names: Vec<String> = (0..topics).map(name).collect();
     let until = Instant::now() + Duration::from_secs(args.seconds);
@@ -102,15 +102,15 @@ fn lookups(args: &Args, cache: &MetadataCache, topics: usize) -> Lookups {
     let Ok(mut single) = Histogram::<u64>::new(3) else { return Lookups { mean_ns: 0.0, p999_ns: 0.0 } };
     while Instant::now() < until {
         let begun = Instant::now();
-        for _ in 0..TOGETHER {
-            look(cache, next());
+        for _ in 0..LOOKUPS_PER_SAMPLE {
+            look_up_topic(cache, next());
         }
         nanos += begun.elapsed().as_nanos();
-        counted += TOGETHER as u64;
-        for _ in 0..TOGETHER / 10 {
+        counted += LOOKUPS_PER_SAMPLE as u64;
+        for _ in 0..LOOKUPS_PER_SAMPLE / 10 {
             let name = next();
             let begun = Instant::now();
-            look(cache, name);
+            look_up_topic(cache, name);
             // Ignore the result: the histogram grows automatically.
             _ = single.record(begun.elapsed().as_nanos() as u64);
         }
@@ -118,7 +118,7 @@ fn lookups(args: &Args, cache: &MetadataCache, topics: usize) -> Lookups {
     Lookups { mean_ns: nanos as f64 / counted.max(1) as f64, p999_ns: single.value_at_quantile(0.999) as f64 }
 }
 
-fn look(cache: &MetadataCache, name: &str) {
+fn look_up_topic(cache: &MetadataCache, name: &str) {
     let snapshot = cache.load();
     black_box(snapshot.topic(name).map(|topic| (topic.id, topic.partitions().len())));
 }

@@ -11,7 +11,7 @@ use milena_interop::RealKafka;
 use crate::{MilenaBroker, milena};
 
 /// The timeout of a run.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RUN_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -121,11 +121,11 @@ fn turn(
     let per_record = |cpu_s: f64| cpu_s * 1e6 / records as f64;
 
     let before = side.process.cpu_s()?;
-    let ended = sender.run(&[&common[..], &["--size", &size]].concat(), PATIENCE)?;
+    let ended = sender.run(&[&common[..], &["--size", &size]].concat(), RUN_TIMEOUT)?;
     let sent = side.process.cpu_s()?;
     let report = Report::read(&ended.said, records)?;
     ensure!(report.ok == records, "records failed: {}", ended.complained);
-    reader.run(&common, PATIENCE)?;
+    reader.run(&common, RUN_TIMEOUT)?;
     let read = side.process.cpu_s()?;
 
     runs.produced.push(per_record(sent - before));

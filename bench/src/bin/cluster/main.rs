@@ -47,7 +47,7 @@ struct MilenaBroker {
     child: Child,
     bootstrap: String,
     // Keep the pipe open, or the broker cannot write its log. Declared after the child process, so that it is dropped later.
-    _said: BufReader<ChildStdout>,
+    _output: BufReader<ChildStdout>,
     _data: tempfile::TempDir,
 }
 
@@ -61,13 +61,13 @@ impl MilenaBroker {
         }
         command.env("RUST_LOG", "error").stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().with_context(|| format!("running {}", program.display()))?;
-        let mut said = BufReader::new(child.stdout.take().context("the broker's output")?);
+        let mut output = BufReader::new(child.stdout.take().context("the broker's output")?);
         let mut line = String::new();
-        said.read_line(&mut line).context("waiting for the broker's address")?;
+        output.read_line(&mut line).context("waiting for the broker's address")?;
         let bootstrap = line.trim().to_owned();
-        let broker = Self { child, bootstrap, _said: said, _data: data };
+        let broker = Self { child, bootstrap, _output: output, _data: data };
         let addresses = broker.bootstrap.split(',').filter(|address| address.contains(':')).count();
-        ensure!(addresses == brokers, "`{}` is not what a cluster of {brokers} says", broker.bootstrap);
+        ensure!(addresses == brokers, "`{}` does not have the addresses of {brokers} brokers", broker.bootstrap);
         Ok(broker)
     }
 

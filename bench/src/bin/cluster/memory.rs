@@ -10,7 +10,7 @@ use milena_bench::{Client, Does, Report, table};
 use crate::{MilenaBroker, milena};
 
 /// The timeout of a run.
-const PATIENCE: Duration = Duration::from_secs(1_200);
+const RUN_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -36,7 +36,7 @@ pub fn run(args: &Args) -> Result<()> {
         let (before, _) = broker.process().resident_mb()?;
         let records = args.records.to_string();
         let arguments = ["--bootstrap", &broker.bootstrap, "--topic", "many", "--records", &records];
-        let ended = sender.run(&arguments, PATIENCE)?;
+        let ended = sender.run(&arguments, RUN_TIMEOUT)?;
         let report = Report::read(&ended.said, args.records)?;
         ensure!(report.ok == args.records, "records failed: {}", ended.complained);
         let (now, peak) = broker.process().resident_mb()?;

@@ -25,7 +25,7 @@ const SICK: [usize; 2] = [0, 3];
 /// How long before the end of sending to take the last measurement, so that the program is still working.
 const BEFORE_THE_END: Duration = Duration::from_millis(200);
 /// The timeout for a client to recover.
-const PATIENCE: Duration = Duration::from_secs(200);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(200);
 
 #[derive(Parser)]
 #[command(about = "A host dies under each client in turn (needs root and iptables, with --on real)")]
@@ -98,7 +98,7 @@ fn warm_up(args: &Args, stage: &Stage) -> Result<()> {
     let program = Client::Milena.program(Does::Produce, &args.peers)?;
     let run = Run { args, stage, client: Client::Milena, program: &program, topic: &topic };
     let records = args.rate() * seconds;
-    run.start(records, None)?.wait(PATIENCE)?;
+    run.start(records, None)?.wait(RECOVERY_TIMEOUT)?;
     Ok(())
 }
 
@@ -232,7 +232,7 @@ impl Run<'_> {
             moved: fault,
             end: mark(Duration::from_secs(self.args.seconds()) - BEFORE_THE_END),
         };
-        let ended = running.wait(PATIENCE)?;
+        let ended = running.wait(RECOVERY_TIMEOUT)?;
         let report = Report::read(&ended.said, records)?;
         let fates = fates.map(|path| Fate::read_all(&path)).transpose()?;
         let verdict = self.check(records, &report)?;
@@ -258,10 +258,10 @@ impl Run<'_> {
         let moved = Mark::now(process)?;
         let end = mark_at(Duration::from_secs(self.args.seconds()) - BEFORE_THE_END)?;
         let moved_s = (moved_at - down.since).as_secs_f64();
-        let ended = running.wait(PATIENCE)?;
+        let ended = running.wait(RECOVERY_TIMEOUT)?;
         drop(down);
         if !ended.complained.is_empty() {
-            eprintln!("{} said: {}", self.client.name(), ended.complained.trim());
+            eprintln!("stderr of {}: {}", self.client.name(), ended.complained.trim());
         }
         let report = Report::read(&ended.said, records)?;
         let fates = fates.map(|path| Fate::read_all(&path)).transpose()?;

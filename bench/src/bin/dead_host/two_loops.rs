@@ -7,7 +7,7 @@ use anyhow::Result;
 use milena_bench::wire::{self, Wire};
 use milena_bench::{Client, Pace, Program, Stage, TwoLoops, table};
 
-use crate::{Args, DEAD, PATIENCE, REPLICAS, SICK, Topic};
+use crate::{Args, DEAD, RECOVERY_TIMEOUT, REPLICAS, SICK, Topic};
 
 pub fn run(args: &Args, stage: &Stage, programs: &[(Client, Program)]) -> Result<()> {
     let (seconds, rate) = (args.seconds(), args.rate());
@@ -28,7 +28,7 @@ pub fn run(args: &Args, stage: &Stage, programs: &[(Client, Program)]) -> Result
         let fault_s = (down.since - started).as_secs() as usize;
         let moved = wire::wait_for_leaders(&mut probe, &topic.name, &SICK, DEAD)?;
         let moved_s = (moved - down.since).as_secs_f64();
-        let ended = running.wait(PATIENCE)?;
+        let ended = running.wait(RECOVERY_TIMEOUT)?;
         drop(down);
         let loops = TwoLoops::read(&ended.said)?;
         let row = LoopsRow::of(&loops, args.settle as usize, fault_s);
