@@ -64,13 +64,13 @@ impl Broker {
             .spawn()
             .context("cannot start a broker with sh")?;
         let lifeline = guard.stdin.take();
-        let mut said = BufReader::new(guard.stdout.take().context("the broker's output")?);
+        let mut output = BufReader::new(guard.stdout.take().context("the broker's output")?);
         let mut line = String::new();
-        said.read_line(&mut line).context("cannot read the process id of the broker")?;
+        output.read_line(&mut line).context("cannot read the process id of the broker")?;
         let pid = line.trim().strip_prefix("pid ").and_then(|pid| pid.parse().ok()).and_then(Pid::from_raw);
         let pid = pid.with_context(|| format!("invalid process id of the broker: `{}`", line.trim()))?;
         let state = Arc::default();
-        listen(said, Arc::clone(&state));
+        listen(output, Arc::clone(&state));
         Ok(Self { guard, lifeline, pid, state })
     }
 
@@ -83,18 +83,18 @@ impl Broker {
             ensure!(
                 !left.is_zero(),
                 "the broker did not start within {timeout:?}. Its output:\n{}",
-                state.said()
+                state.output()
             );
             (state, _) = self.state.1.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner);
         }
-        ensure!(!state.ended, "the broker has exited. Its output:\n{}", state.said());
+        ensure!(!state.ended, "the broker has exited. Its output:\n{}", state.output());
         Ok(())
     }
 
     /// Sends the process a signal.
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         if self.state().ended {
-            bail!("the broker has exited. Its output:\n{}", self.state().said());
+            bail!("the broker has exited. Its output:\n{}", self.state().output());
         }
         kill_process(self.pid, signal).with_context(|| format!("cannot send {signal:?} to the broker"))
     }
@@ -121,15 +121,15 @@ impl Drop for Broker {
 }
 
 impl State {
-    fn said(&self) -> String {
+    fn output(&self) -> String {
         self.tail.iter().map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 }
 
-fn listen(said: BufReader<ChildStdout>, state: Arc<(Mutex<State>, Condvar)>) {
+fn listen(output: BufReader<ChildStdout>, state: Arc<(Mutex<State>, Condvar)>) {
     thread::spawn(move || {
         // Invalid UTF-8 in the log must not end the loop. Otherwise, the broker would block on its full pipe.
-        for line in said.split(b'\n').map_while(Result::ok) {
+        for line in output.split(b'\n').map_while(Result::ok) {
             let line = String::from_utf8_lossy(&line).into_owned();
             let mut state_now = state.0.lock().unwrap_or_else(PoisonError::into_inner);
             state_now.started |= line.contains(STARTED);

@@ -239,10 +239,10 @@ impl Builder {
     /// # Errors
     /// If Java or the jars are missing, or a broker does not start. The error then has its output.
     pub fn start(&self) -> Result<RealKafka> {
-        let taken = |error: &anyhow::Error| format!("{error:#}").contains("Address already in use");
+        let is_port_in_use = |error: &anyhow::Error| format!("{error:#}").contains("Address already in use");
         for _ in 1..ATTEMPTS {
             match self.start_once() {
-                Err(error) if taken(&error) => {}
+                Err(error) if is_port_in_use(&error) => {}
                 outcome => return outcome,
             }
         }

@@ -44,14 +44,14 @@ pub(crate) fn run(command: &mut Command, stdin: &[u8], timeout: Duration) -> Res
         .stderr(Stdio::piped())
         .spawn()
         .with_context(|| format!("cannot start {program}"))?;
-    let (said, ends) = channel();
+    let (sender, ends) = channel();
     if let Some(mut pipe) = child.stdin.take() {
         let input = stdin.to_vec();
         // A program can close its input without reading it. That is not an error.
         thread::spawn(move || _ = pipe.write_all(&input));
     }
-    read_to_end(child.stdout.take(), said.clone(), Stream::Out);
-    read_to_end(child.stderr.take(), said, Stream::Error);
+    read_to_end(child.stdout.take(), sender.clone(), Stream::Out);
+    read_to_end(child.stderr.take(), sender, Stream::Error);
     let streams = Streams::collect(&ends, deadline);
     let Some(Streams { out, error }) = streams else {
         end(&mut child);
@@ -90,13 +90,13 @@ impl Streams {
     }
 }
 
-fn read_to_end(pipe: Option<impl Read + Send + 'static>, said: Sender<(Stream, Vec<u8>)>, stream: Stream) {
+fn read_to_end(pipe: Option<impl Read + Send + 'static>, sender: Sender<(Stream, Vec<u8>)>, stream: Stream) {
     let Some(mut pipe) = pipe else { return };
     thread::spawn(move || {
         let mut bytes = Vec::new();
         // The output before a read error is still useful.
         _ = pipe.read_to_end(&mut bytes);
-        _ = said.send((stream, bytes));
+        _ = sender.send((stream, bytes));
     });
 }
 

@@ -200,7 +200,8 @@ pub fn dump_log_segments(files: &[&Path]) -> Result<String> {
 pub fn dump_compacted_log_segments(files: &[&Path]) -> Result<String> {
     let is_gap =
         |line: &&str| line.starts_with("Non-consecutive offsets in ") || line.contains(" is followed by ");
-    let without_gaps = |said: &str| said.lines().filter(|line| !is_gap(line)).collect::<Vec<_>>().join("\n");
+    let without_gaps =
+        |tool_output: &str| tool_output.lines().filter(|line| !is_gap(line)).collect::<Vec<_>>().join("\n");
     dump(files, &["--deep-iteration", "--print-data-log"], without_gaps)
 }
 
@@ -211,8 +212,11 @@ pub fn dump_compacted_log_segments(files: &[&Path]) -> Result<String> {
 /// If the tool failed, found an error, or did not check all files.
 pub fn check_indexes(files: &[&Path]) -> Result<()> {
     dump(files, &["--verify-index-only"], without_false_gaps)?;
-    let said = dump(files, &["--index-sanity-check"], without_false_gaps)?;
-    ensure!(said.matches("passed sanity check").count() == files.len(), "not all indexes passed: {said}");
+    let tool_output = dump(files, &["--index-sanity-check"], without_false_gaps)?;
+    ensure!(
+        tool_output.matches("passed sanity check").count() == files.len(),
+        "not all indexes passed: {tool_output}"
+    );
     Ok(())
 }
 
@@ -224,18 +228,18 @@ fn dump(files: &[&Path], how: &[&str], relevant: impl Fn(&str) -> String) -> Res
     let output = run("org.apache.kafka.tools.DumpLogSegments", &[how, &["--files", &files]].concat(), b"")?;
     let errors = output.stderr.clone();
     let dump = output.text()?;
-    let said = relevant(&format!("{dump}\n{errors}"));
-    let complaint = DUMP_ERRORS.iter().find(|complaint| said.contains(**complaint));
-    ensure!(complaint.is_none(), "DumpLogSegments found an error: {said}");
+    let tool_output = relevant(&format!("{dump}\n{errors}"));
+    let dump_error = DUMP_ERRORS.iter().find(|dump_error| tool_output.contains(**dump_error));
+    ensure!(dump_error.is_none(), "DumpLogSegments found an error: {tool_output}");
     Ok(dump)
 }
 
 /// Removes false errors of `DumpLogSegments` 4.4.0, which reports a gap at the start of each segment except the first one: "-1 is followed
 /// by 555" in 00000000000000000555.log.
-fn without_false_gaps(said: &str) -> String {
+fn without_false_gaps(tool_output: &str) -> String {
     let mut kept = String::new();
     let mut heading = None;
-    for line in said.lines() {
+    for line in tool_output.lines() {
         if line.starts_with("Non-consecutive offsets in ") {
             heading = Some(line);
             continue;
@@ -293,13 +297,13 @@ mod tests {
     #[test]
     fn gap_at_the_start_of_a_segment_is_ignored() {
         let heading = "Non-consecutive offsets in /data/t-0/00000000000000000555.log";
-        let said = |gaps: &str| without_false_gaps(&format!("{heading}\n{gaps}after\n"));
-        assert_eq!(said("  -1 is followed by 555\n"), "after\n");
+        let tool_output = |gaps: &str| without_false_gaps(&format!("{heading}\n{gaps}after\n"));
+        assert_eq!(tool_output("  -1 is followed by 555\n"), "after\n");
         for gap in ["  -1 is followed by 556\n", "  560 is followed by 562\n"] {
-            assert_eq!(said(gap), format!("{heading}\n{gap}after\n"));
+            assert_eq!(tool_output(gap), format!("{heading}\n{gap}after\n"));
         }
         assert_eq!(
-            said("  -1 is followed by 555\n  560 is followed by 562\n"),
+            tool_output("  -1 is followed by 555\n  560 is followed by 562\n"),
             format!("{heading}\n  560 is followed by 562\nafter\n")
         );
     }

@@ -102,13 +102,13 @@ async fn consume_verifiably(cluster: &milena_broker::EmbeddedCluster, arguments:
     let mut ends = BTreeMap::new();
     while !killed || numbers.len() < NUMBERS + 1 || committed != ends {
         let line = waiting(|| consumer.next_line())?.with_context(|| consumer.tail())?;
-        let said: Value = serde_json::from_str(&line).with_context(|| line.clone())?;
-        match said["name"].as_str() {
+        let event: Value = serde_json::from_str(&line).with_context(|| line.clone())?;
+        match event["name"].as_str() {
             Some("record_data") => {
-                numbers.insert(said["value"].as_str().context("no value")?.parse::<usize>()?);
+                numbers.insert(event["value"].as_str().context("no value")?.parse::<usize>()?);
             }
-            Some("offsets_committed") if said["success"] == Value::Bool(true) => {
-                for offset in said["offsets"].as_array().context("no offsets")? {
+            Some("offsets_committed") if event["success"] == Value::Bool(true) => {
+                for offset in event["offsets"].as_array().context("no offsets")? {
                     let partition = offset["partition"].as_i64().context("no partition")?;
                     committed.insert(partition, offset["offset"].as_i64().context("no offset")?);
                 }
@@ -133,12 +133,12 @@ fn end(records: &[milena::ConsumerRecord]) -> i64 {
 
 /// The acknowledgement in this line, if there is one. An error if the producer has given up on a record.
 fn acked(line: &str) -> Result<Option<((i32, i64), usize)>> {
-    let said: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
-    match said["name"].as_str() {
+    let event: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
+    match event["name"].as_str() {
         Some("producer_send_success") => {
-            let partition = i32::try_from(said["partition"].as_i64().context("no partition")?)?;
-            let offset = said["offset"].as_i64().context("no offset")?;
-            Ok(Some(((partition, offset), said["value"].as_str().context("no value")?.parse()?)))
+            let partition = i32::try_from(event["partition"].as_i64().context("no partition")?)?;
+            let offset = event["offset"].as_i64().context("no offset")?;
+            Ok(Some(((partition, offset), event["value"].as_str().context("no value")?.parse()?)))
         }
         Some("producer_send_error") => anyhow::bail!("{line}"),
         _ => Ok(None),

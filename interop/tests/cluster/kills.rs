@@ -1,5 +1,5 @@
-//! The steps of all clients: the leader of a partition is killed while the client produces, and the coordinator of its group while it
-//! consumes.
+//! Test steps that all clients share: the leader of a partition is killed while the client produces, and the coordinator of its group while
+//! it consumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub(crate) async fn restart_broker(cluster: &EmbeddedCluster, broker: i32, topic
     cluster.restart(broker).await?;
     let is_whole =
         |cluster: &EmbeddedCluster| (0..PARTITIONS).all(|number| cluster.isr(topic, number).len() == 3);
-    cluster.wait("whole ISRs", is_whole).await?;
+    cluster.wait("full ISRs", is_whole).await?;
     Ok(())
 }
 
@@ -86,7 +86,7 @@ pub(crate) async fn read_all_numbers_once(bootstrap: &str, topic: &str) -> Resul
     for (partition, records) in read_topic(bootstrap, topic).await? {
         let mut before = None;
         for record in records {
-            let number: usize = std::str::from_utf8(&record.value.context("a null")?)?.parse()?;
+            let number: usize = std::str::from_utf8(&record.value.context("the value is null")?)?.parse()?;
             ensure!(
                 before.is_none_or(|before| before < number),
                 "wrong order in partition {partition}: {number} after {before:?}"

@@ -83,8 +83,8 @@ async fn produce(bootstrap: &str, topic: &str) -> Result<()> {
 
 fn offsets(bootstrap: &str) -> Result<()> {
     let arguments = ["--bootstrap-server", bootstrap, "--topic", "t"];
-    let said = tools::output("org.apache.kafka.tools.GetOffsetShell", &arguments)?;
-    assert_eq!(said, "t:0:1000\nt:1:1000\nt:2:1000\n");
+    let tool_output = tools::output("org.apache.kafka.tools.GetOffsetShell", &arguments)?;
+    assert_eq!(tool_output, "t:0:1000\nt:1:1000\nt:2:1000\n");
     Ok(())
 }
 
@@ -94,15 +94,15 @@ fn delete_records(bootstrap: &str) -> Result<()> {
         "version": 1,
     }))?;
     let arguments = ["--bootstrap-server", bootstrap, "--offset-json-file", path(&file)?];
-    let said = tools::output("org.apache.kafka.tools.DeleteRecordsCommand", &arguments)?;
-    ensure!(said.contains("partition: t-1\tlow_watermark: 100"), "{said}");
+    let tool_output = tools::output("org.apache.kafka.tools.DeleteRecordsCommand", &arguments)?;
+    ensure!(tool_output.contains("partition: t-1\tlow_watermark: 100"), "{tool_output}");
     Ok(())
 }
 
 fn log_dirs(bootstrap: &str) -> Result<()> {
     let arguments = ["--bootstrap-server", bootstrap, "--describe", "--topic-list", "t"];
-    let said = tools::output("org.apache.kafka.tools.LogDirsCommand", &arguments)?;
-    let line = said.lines().find(|line| line.starts_with('{')).with_context(|| said.clone())?;
+    let tool_output = tools::output("org.apache.kafka.tools.LogDirsCommand", &arguments)?;
+    let line = tool_output.lines().find(|line| line.starts_with('{')).with_context(|| tool_output.clone())?;
     let described: Value = serde_json::from_str(line)?;
     let brokers = described["brokers"].as_array().context("no brokers")?;
     assert_eq!(brokers.len(), 3, "{described}");
@@ -140,11 +140,11 @@ async fn preferred_leaders(cluster: &EmbeddedCluster, bootstrap: &str) -> Result
     cluster.wait("other leaders", |cluster| !leaders(cluster).contains(&2)).await?;
     cluster.restart(2).await?;
     let whole = |cluster: &EmbeddedCluster| (0..3).all(|number| cluster.isr("t", number).len() == 3);
-    cluster.wait("whole ISRs", whole).await?;
+    cluster.wait("full ISRs", whole).await?;
     let arguments =
         ["--bootstrap-server", bootstrap, "--election-type", "preferred", "--all-topic-partitions"];
-    let said = tools::output("org.apache.kafka.tools.LeaderElectionCommand", &arguments)?;
-    ensure!(said.contains("Successfully completed leader election (PREFERRED)"), "{said}");
+    let tool_output = tools::output("org.apache.kafka.tools.LeaderElectionCommand", &arguments)?;
+    ensure!(tool_output.contains("Successfully completed leader election (PREFERRED)"), "{tool_output}");
     assert_eq!(leaders(cluster), before);
     Ok(())
 }
@@ -157,8 +157,9 @@ async fn reassign(cluster: &EmbeddedCluster, bootstrap: &str, folder: &Path) -> 
     };
     let topics = json_file(&json!({ "topics": [{ "topic": "t" }], "version": 1 }))?;
     let generate = ["--generate", "--topics-to-move-json-file", path(&topics)?, "--broker-list", "1,2,3"];
-    let said = tool(&generate)?;
-    let proposed = said.lines().rfind(|line| line.starts_with('{')).with_context(|| said.clone())?;
+    let tool_output = tool(&generate)?;
+    let proposed =
+        tool_output.lines().rfind(|line| line.starts_with('{')).with_context(|| tool_output.clone())?;
     let proposed: Value = serde_json::from_str(proposed)?;
     assert_eq!(proposed["partitions"].as_array().map(Vec::len), Some(3), "{proposed}");
 
@@ -173,8 +174,11 @@ async fn reassign(cluster: &EmbeddedCluster, bootstrap: &str, folder: &Path) -> 
     let throttled = tool(&[&["--execute", "--throttle", "1000000"][..], &from_file].concat());
     let refused = throttled.map_err(|error| format!("{error:#}")).err().context("a throttle was accepted")?;
     ensure!(refused.contains("throttles"), "{refused}");
-    let said = tool(&[&["--execute"][..], &from_file].concat())?;
-    ensure!(said.contains("Successfully started partition reassignments for t-0,t-1,t-2"), "{said}");
+    let tool_output = tool(&[&["--execute"][..], &from_file].concat())?;
+    ensure!(
+        tool_output.contains("Successfully started partition reassignments for t-0,t-1,t-2"),
+        "{tool_output}"
+    );
     let sorted = |cluster: &EmbeddedCluster, number| {
         let mut isr = cluster.isr("t", number);
         isr.sort_unstable();
@@ -187,9 +191,12 @@ async fn reassign(cluster: &EmbeddedCluster, bootstrap: &str, folder: &Path) -> 
                 .all(|(number, isr)| sorted(cluster, number) == isr)
         })
         .await?;
-    let said = tool(&[&["--verify"][..], &from_file].concat())?;
+    let tool_output = tool(&[&["--verify"][..], &from_file].concat())?;
     for number in 0..3 {
-        ensure!(said.contains(&format!("Reassignment of partition t-{number} is completed.")), "{said}");
+        ensure!(
+            tool_output.contains(&format!("Reassignment of partition t-{number} is completed.")),
+            "{tool_output}"
+        );
     }
     let gone = folder.join("broker-2").join("logs").join("t-0");
     cluster.wait("the removal of the old log", |_| !gone.exists()).await?;

@@ -38,11 +38,11 @@ async fn verifiable_producer_finds_all_acknowledged_records() -> Result<()> {
     let lines = tools::verifiable_producer(&bootstrap, topic, 10_000)?;
     let mut acknowledged = BTreeSet::new();
     for line in lines.lines() {
-        let said: serde_json::Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
-        match said["name"].as_str() {
+        let event: serde_json::Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
+        match event["name"].as_str() {
             Some("producer_send_success") => {
-                let value = said["value"].as_str().context("no value")?.to_owned();
-                let (partition, offset) = (said["partition"].as_i64(), said["offset"].as_i64());
+                let value = event["value"].as_str().context("no value")?.to_owned();
+                let (partition, offset) = (event["partition"].as_i64(), event["offset"].as_i64());
                 acknowledged.insert((
                     partition.context("no partition")?,
                     offset.context("no offset")?,
@@ -50,7 +50,7 @@ async fn verifiable_producer_finds_all_acknowledged_records() -> Result<()> {
                 ));
             }
             Some("tool_data") => {
-                assert_eq!((said["sent"].as_i64(), said["acked"].as_i64()), (Some(10_000), Some(10_000)));
+                assert_eq!((event["sent"].as_i64(), event["acked"].as_i64()), (Some(10_000), Some(10_000)));
             }
             Some("producer_send_error") => anyhow::bail!("{line}"),
             _ => {}
@@ -59,7 +59,7 @@ async fn verifiable_producer_finds_all_acknowledged_records() -> Result<()> {
     let mut read = BTreeSet::new();
     for (partition, records) in read_topic(&bootstrap, topic).await? {
         for record in records {
-            let value = String::from_utf8(record.value.context("a null")?.to_vec())?;
+            let value = String::from_utf8(record.value.context("the value is null")?.to_vec())?;
             read.insert((i64::from(partition), record.offset, value));
         }
     }

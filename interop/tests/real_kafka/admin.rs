@@ -66,10 +66,13 @@ async fn metadata_contains_all_brokers() -> Result<()> {
     let found: Vec<_> = view.cluster.nodes().map(|node| (node.host.to_string(), node.port)).collect();
     let wanted: Vec<_> = (1..=3).map(|id| ("127.0.0.1".to_owned(), kafka.port(id))).collect();
     assert_eq!(found, wanted);
-    let said = milena(&["-b", &bootstrap, "metadata"], b"")?.text()?;
+    let tool_output = milena(&["-b", &bootstrap, "metadata"], b"")?.text()?;
     for (id, (host, port)) in (1..).zip(&found) {
         let row = [id.to_string(), host.clone(), port.to_string()];
-        ensure!(said.lines().any(|line| line.split_whitespace().take(3).eq(&row)), "no {row:?} in {said}");
+        ensure!(
+            tool_output.lines().any(|line| line.split_whitespace().take(3).eq(&row)),
+            "no {row:?} in {tool_output}"
+        );
     }
     admin.close().await;
     Ok(())

@@ -23,13 +23,13 @@ async fn assigned(control: &GroupControl, count: usize) -> Result<()> {
     Ok(timeout(LIMIT, assigned).await?)
 }
 
-/// The Java member leads the group at first, and ours once the other is gone.
-async fn share(topic: &str, ours: &[(&str, &str)], javas: &[&str]) -> Result<()> {
+/// The Java member is the group leader at first. Milena's member takes over when the Java member has left.
+async fn share(topic: &str, ours: &[(&str, &str)], java_arguments: &[&str]) -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
     let bootstrap = kafka.bootstrap();
     create_topic(&bootstrap, NewTopic::new(topic).partitions(PARTITIONS)).await?;
     let arguments = ["--bootstrap-server", &bootstrap, "--topic", topic, "--group-id", topic];
-    let arguments = [&arguments, &["--reset-policy", "earliest"][..], javas].concat();
+    let arguments = [&arguments, &["--reset-policy", "earliest"][..], java_arguments].concat();
     let mut java = tools::start("org.apache.kafka.tools.VerifiableConsumer", &arguments)?;
     java.wait_for(|line| line.contains("partitions_assigned") && line.matches("\"partition\"").count() == 4)?;
 
@@ -54,13 +54,13 @@ async fn share(topic: &str, ours: &[(&str, &str)], javas: &[&str]) -> Result<()>
         drop(producer.send(Record::to(topic).partition(number % PARTITIONS).value("v")).await?);
     }
     producer.close(LIMIT).await?;
-    let mut javas_count = 0;
-    while javas_count < 100 {
+    let mut java_count = 0;
+    while java_count < 100 {
         let line = java.wait_for(|line| line.contains("records_consumed"))?;
         let consumed: serde_json::Value = serde_json::from_str(&line)?;
-        javas_count += consumed["count"].as_u64().unwrap_or(0);
+        java_count += consumed["count"].as_u64().unwrap_or(0);
     }
-    ensure!(javas_count == 100, "the Java member has read {javas_count} of 200 records");
+    ensure!(java_count == 100, "the Java member has read {java_count} of 200 records");
     java.terminate()?;
     assigned(&control, 4).await?;
     control.close();
