@@ -25,7 +25,7 @@ use crate::control_plane::controller::TopicSelector;
 use crate::metadata_cache::NO_LEADER;
 use crate::network::InterBrokerConnection;
 use crate::node::BrokerContext;
-use crate::test_cluster::{INTERNAL, PATIENCE, TestCluster, connect};
+use crate::test_cluster::{INTERNAL, TestCluster, WAIT_TIMEOUT, connect};
 use crate::{Broker, BrokerConfig};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,7 +40,7 @@ async fn controller_17_created_topic_is_known_to_all_brokers_at_once() {
     }
     let controller = &cluster.controller().unwrap().node().controller;
     let selector = TopicSelector::Name("a".to_owned());
-    controller.delete_topics(vec![selector], PATIENCE).await.remove(0).unwrap();
+    controller.delete_topics(vec![selector], WAIT_TIMEOUT).await.remove(0).unwrap();
     for broker in cluster.brokers.values() {
         assert!(broker.node().metadata_cache.load().topic("a").is_none());
         assert!(broker.node().replica_manager.partition("a", 0).is_err());
@@ -60,7 +60,7 @@ async fn controller_18_killed_broker_returns_as_a_follower() {
     assert!(!cluster.serves(2, "t"));
     // After it has caught up, the leader adds it to the ISR.
     cluster
-        .wait("a whole ISR", |cluster| {
+        .wait("a full ISR", |cluster| {
             let state = cluster.registry.cluster_state();
             state.partition("t", 0).is_some_and(|partition| partition.isr.len() == 3)
         })
@@ -171,7 +171,7 @@ async fn elections_22_stopping_broker_first_moves_its_leaderships() {
     let state = cluster.registry.cluster_state();
     assert_eq!(state.partition("t", 0).unwrap().leader, 1);
     // The controller responds after its decision. The new leader receives its role a little later.
-    cluster.wait("its work done", |cluster| cluster.serves(1, "t")).await;
+    cluster.wait("the new leader to serve the partition", |cluster| cluster.serves(1, "t")).await;
     cluster.wait("no leader", |cluster| cluster.all_see("alone", NO_LEADER)).await;
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn produce_request(topic_id: Uuid, partition: i32, records: Bytes, ac
 }
 
 const SESSION: Duration = Duration::from_millis(400);
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) const INTERNAL: &str = "INTERNAL";
 
 /// A registry and its brokers. Some may be down.
@@ -119,15 +119,15 @@ impl TestCluster {
         self.brokers.values().find(|broker| broker.node().controller.is_active())
     }
 
-    /// Waits until `is_so` returns true. `what` names the expected state.
-    pub(crate) async fn wait(&self, what: &str, is_so: impl Fn(&Self) -> bool) {
+    /// Waits until `condition` returns true. `what` names the expected state.
+    pub(crate) async fn wait(&self, what: &str, condition: impl Fn(&Self) -> bool) {
         let waiting = async {
             let mut ticks = tokio::time::interval(Duration::from_millis(5));
-            while !is_so(self) {
+            while !condition(self) {
                 ticks.tick().await;
             }
         };
-        assert!(timeout(PATIENCE, waiting).await.is_ok(), "timed out waiting for {what}");
+        assert!(timeout(WAIT_TIMEOUT, waiting).await.is_ok(), "timed out waiting for {what}");
     }
 
     /// Creates a topic with one partition through the controller. Returns its id.
@@ -146,7 +146,7 @@ impl TestCluster {
             configs: configs.iter().map(set).collect(),
         };
         let controller = &self.controller().unwrap().node().controller;
-        controller.create_topics(vec![topic], false, PATIENCE).await.remove(0).unwrap().id
+        controller.create_topics(vec![topic], false, WAIT_TIMEOUT).await.remove(0).unwrap().id
     }
 
     /// The leader and leader epoch of partition 0, as each broker knows them.

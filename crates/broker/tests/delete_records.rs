@@ -105,7 +105,7 @@ async fn log_32_delete_records_waits_for_all_live_replicas() {
     cluster.wait("a smaller ISR", |cluster| cluster.isr("t", 0).len() == 2).await.unwrap();
     assert_eq!(deleted_up_to(&mut client, "t", 4).await, 4);
     cluster.restart(leader).await.unwrap();
-    cluster.wait("a whole ISR", |cluster| cluster.isr("t", 0).len() == 3).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("t", 0).len() == 3).await.unwrap();
     assert_eq!(deleted_up_to(&mut client, "t", -1).await, 5);
     cluster.shutdown().await.unwrap();
 }

@@ -85,7 +85,7 @@ async fn broker_starts_without_its_address_file_when_no_space_is_left() {
     let disk = faults.wrap(Arc::new(inner.clone()));
     inner.on_operation(move |operation, path| {
         if operation == FsOperation::Open && path.to_string_lossy().contains("milena.json") {
-            // Past the wrapper, which would count the space as free.
+            // Bypass the wrapper, which would count the space as free.
             _ = memory.remove_file("data/.reserve".as_ref());
             faults.set_full(true);
         }

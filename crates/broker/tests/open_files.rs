@@ -15,7 +15,7 @@ use support::{Client, batch};
 const PARTITIONS: i32 = 150;
 
 /// A disk on which the broker may keep `max` log files open, and the process twice as many files.
-fn scarce(max: usize) -> (FaultyFileSystem, BrokerConfig) {
+fn disk_with_file_limit(max: usize) -> (FaultyFileSystem, BrokerConfig) {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
     disk.limit_open_files(Some(2 * max));
     let file_system = Arc::new(disk.clone());
@@ -32,7 +32,7 @@ async fn expect_records(client: &mut Client, values: &[&str]) {
 
 #[tokio::test]
 async fn more_partitions_than_open_files_survive_a_kill() {
-    let (disk, config) = scarce(12);
+    let (disk, config) = disk_with_file_limit(12);
     let broker = Broker::start(config.clone()).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", PARTITIONS, &[]).await;
@@ -57,7 +57,7 @@ async fn more_partitions_than_open_files_survive_a_kill() {
 
 #[tokio::test]
 async fn broker_recovers_after_a_lack_of_file_descriptors() {
-    let (disk, config) = scarce(12);
+    let (disk, config) = disk_with_file_limit(12);
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 20, &[]).await;
@@ -80,7 +80,11 @@ async fn broker_recovers_after_a_lack_of_file_descriptors() {
     disk.limit_open_files(None);
     assert_eq!(client.produce("t", 0, batch(&["two"])).await.base_offset, 1);
     let log_dirs = client.call(4, &DescribeLogDirsRequest::default()).await;
-    assert_eq!(log_dirs.results[0].error_code, ErrorCode::NONE, "a lack of descriptors is no disk failure");
+    assert_eq!(
+        log_dirs.results[0].error_code,
+        ErrorCode::NONE,
+        "a lack of descriptors is not a disk failure"
+    );
     assert_eq!(client.call(7, &create).await.topics[0].error_code, ErrorCode::NONE);
     assert_eq!(client.produce("new", 0, batch(&["three"])).await.error_code, ErrorCode::NONE);
 }

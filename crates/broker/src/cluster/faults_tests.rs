@@ -91,7 +91,7 @@ async fn black_hole_silences_a_broker_until_it_ends() {
     let (error, _) = request.await.unwrap();
     assert_ne!(error, ErrorCode::NONE, "the old leader acknowledged a record that the new one does not have");
     connect_to_it.await.unwrap().unwrap();
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
     cluster.wait("the same log", |cluster| end_offset(cluster, gone) == 2).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
@@ -129,7 +129,7 @@ async fn kill_in_a_black_hole_closes_no_connections() {
     assert_eq!(client.read(&mut [0; 1]).await.unwrap_or(0), 0);
     assert!(connect_to_it.await.unwrap().is_err());
     cluster.restart(2).await.unwrap();
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
 
@@ -163,7 +163,7 @@ async fn stopping_broker_notices_a_new_controller() {
         assert!(!at_once, "there is no new controller yet");
         hole = cluster.black_hole(controller).unwrap();
         assert!(
-            tokio::time::timeout(PATIENCE, replaced).await.is_ok(),
+            tokio::time::timeout(WAIT_TIMEOUT, replaced).await.is_ok(),
             "the broker still waits for the old controller"
         );
     }
@@ -197,7 +197,7 @@ async fn broker_on_a_full_disk_serves_after_space_is_freed() {
     assert!((0..3).all(|number| !cluster.isr("more", number).contains(&full)));
     drop(guard);
     let whole = |cluster: &EmbeddedCluster| cluster.isr("orders", 0).len() == 3;
-    cluster.wait("a whole ISR", whole).await.unwrap();
+    cluster.wait("a full ISR", whole).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
 
@@ -240,7 +240,7 @@ async fn partitioned_follower_leaves_the_isr_but_stays_alive() {
         assert_eq!(cluster.registry.watch().borrow().brokers.len(), 3, "a session timed out");
         assert_eq!(cluster.controller(), Some(controller));
         drop(guard);
-        cluster.wait("a whole ISR", |cluster| cluster.isr("orders", led).len() == 3).await.unwrap();
+        cluster.wait("a full ISR", |cluster| cluster.isr("orders", led).len() == 3).await.unwrap();
     }
     cluster.shutdown().await.unwrap();
 }
@@ -278,7 +278,7 @@ async fn pause_and_black_hole_can_be_combined() {
     cluster.create_topic("more", 1, 2).await.unwrap();
     assert!(!cluster.isr("orders", 0).contains(&gone));
     drop(hole);
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
 
@@ -336,7 +336,7 @@ async fn full_disk_moves_all_leaderships() {
     let mut other = connect(address(&cluster, cluster.leader("orders", 0).unwrap())).await;
     assert_eq!(produce(&mut other, &request).await, ErrorCode::NONE);
     drop(second);
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
     cluster.wait("the same log", |cluster| end_offset(cluster, full) == 2).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
@@ -358,7 +358,7 @@ async fn follower_with_a_full_disk_leaves_the_isr() {
     cluster.heal_all();
     for topic in ["orders", "more"] {
         let whole = |cluster: &EmbeddedCluster| (0..3).all(|number| cluster.isr(topic, number).len() == 3);
-        cluster.wait("a whole ISR", whole).await.unwrap();
+        cluster.wait("a full ISR", whole).await.unwrap();
     }
     cluster.shutdown().await.unwrap();
 }
@@ -468,6 +468,6 @@ async fn old_fault_guards_do_not_end_later_faults() {
             }
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, gone).await.is_ok(), "a port still accepts connections");
+    assert!(tokio::time::timeout(WAIT_TIMEOUT, gone).await.is_ok(), "a port still accepts connections");
     drop((second, late));
 }

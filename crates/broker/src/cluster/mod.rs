@@ -42,7 +42,7 @@ use crate::{Broker, BrokerConfig, BrokerError, ListenerConfig};
 const BROKER_DIR: &str = "broker-";
 
 /// Longest wait for an election or a metadata change: several session timeouts, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of partitions in an error message.
 const MAX_NAMED_PARTITIONS: usize = 10;
 /// Polling interval of the metadata caches, which have no notification. A check costs a few atomic loads.
@@ -284,12 +284,12 @@ impl EmbeddedCluster {
             assignments: Vec::new(),
             configs: configs.iter().map(own).collect(),
         };
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         loop {
-            let what = "a controller that knows who is down, paused or in a black hole";
+            let what = "a controller that knows which brokers are down, paused or in a black hole";
             self.wait(what, |cluster| cluster.up_to_date_controller().is_some()).await?;
             let Some(controller) = self.up_to_date_controller() else { continue };
-            match controller.create_topics(vec![topic.clone()], false, PATIENCE).await.pop() {
+            match controller.create_topics(vec![topic.clone()], false, WAIT_TIMEOUT).await.pop() {
                 // The controller resigned in the meantime. Wait for the next one.
                 Some(Err(error)) if error.code == ErrorCode::NOT_CONTROLLER && Instant::now() < until => {}
                 Some(Err(error)) => {
@@ -369,18 +369,18 @@ impl EmbeddedCluster {
         self.with_gate(id, TaskGate::open)
     }
 
-    /// Waits up to 30 s until `is_so` returns true. `what` names the expected state for the error, for example `wait("a full ISR",
+    /// Waits up to 30 s until `condition` returns true. `what` names the expected state for the error, for example `wait("a full ISR",
     /// |cluster| cluster.isr("orders", 0).len() == 3)`.
     ///
     /// # Errors
     /// [`ClusterError::TimedOut`] with `what`.
-    pub async fn wait(&self, what: &str, is_so: impl Fn(&Self) -> bool) -> Result<(), ClusterError> {
-        let until = Instant::now() + PATIENCE;
+    pub async fn wait(&self, what: &str, condition: impl Fn(&Self) -> bool) -> Result<(), ClusterError> {
+        let until = Instant::now() + WAIT_TIMEOUT;
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while !is_so(self) {
+        while !condition(self) {
             if Instant::now() >= until {
-                return Err(ClusterError::TimedOut { what: what.to_owned(), waited: PATIENCE });
+                return Err(ClusterError::TimedOut { what: what.to_owned(), waited: WAIT_TIMEOUT });
             }
             ticks.tick().await;
         }

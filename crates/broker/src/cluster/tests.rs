@@ -153,7 +153,7 @@ async fn paused_broker_is_replaced_and_returns_as_a_follower() {
     cluster.create_topic("more", 1, 2).await.unwrap();
     cluster.resume(paused).unwrap();
     cluster.wait("a follower", |cluster| !leads(cluster)).await.unwrap();
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
 
@@ -225,7 +225,7 @@ async fn infinite_intervals_are_allowed() {
     // Its session never times out, but the broker can still return.
     cluster.kill(2).unwrap();
     cluster.restart(2).await.unwrap();
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 2).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 2).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use serde::{Deserialize, Serialize};
 
-/// What a quota limits. Each broker counts for itself.
+/// What a quota limits. Each broker enforces the quota separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum QuotaType {
     Produce,
@@ -109,7 +109,7 @@ impl<T: Default + PartialEq> ByEntityName<T> {
         }
     }
 
-    /// Returns the entries for a name, the most specific one first. The name comes with each entry that counts names separately.
+    /// Returns the entries for a name, the most specific one first. An entry includes the name if each name has its own quota there.
     fn candidates<'n>(&self, name: &'n str) -> impl Iterator<Item = (&T, Option<&'n str>)> {
         let named = self.named.get(name).map(|value| (value, Some(name)));
         named.into_iter().chain([(&self.default, Some(name)), (&self.absent, None)])

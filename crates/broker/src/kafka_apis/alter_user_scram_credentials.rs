@@ -1,6 +1,6 @@
 //! AlterUserScramCredentials (key 51), version 0 (KIP-554).
 //!
-//! Each user succeeds or fails alone. A change counts on all brokers from the next login on; open connections stay.
+//! Each user succeeds or fails alone. A change applies on all brokers from the next login. Open connections stay open.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -1,6 +1,6 @@
 //! ConsumerGroupDescribe (key 69), versions 0 and 1.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};

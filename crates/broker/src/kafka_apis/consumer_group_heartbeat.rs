@@ -1,6 +1,6 @@
 //! ConsumerGroupHeartbeat (key 68), versions 0 and 1.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! DeleteGroups (key 42), versions 0 to 3.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use milena_protocol::messages::delete_groups_response::DeletableGroupResult;
 use milena_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};

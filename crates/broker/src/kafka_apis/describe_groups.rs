@@ -1,6 +1,6 @@
 //! DescribeGroups (key 15), versions 0 to 6.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use milena_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use milena_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};

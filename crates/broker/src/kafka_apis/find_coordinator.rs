@@ -1,7 +1,7 @@
 //! FindCoordinator (key 10), versions 0 to 6.
 //!
-//! Served: consumer groups. A group's coordinator is the leader of its partition of `__consumer_offsets`. The first request
-//! creates this topic. Not served: transactions and share groups. The answer is UNSUPPORTED_VERSION, because clients would
+//! Supported: consumer groups. A group's coordinator is the leader of its partition of `__consumer_offsets`. The first request
+//! creates this topic. Not supported: transactions and share groups. The answer is UNSUPPORTED_VERSION, because clients would
 //! repeat a retriable error without end.
 
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};

@@ -1,6 +1,6 @@
 //! Heartbeat (key 12), versions 0 to 4.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use milena_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 use milena_protocol::{ErrorCode, VersionRange};

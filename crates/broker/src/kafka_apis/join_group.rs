@@ -1,6 +1,6 @@
 //! JoinGroup (key 11), versions 0 to 9.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! LeaveGroup (key 13), versions 0 to 5.
 //!
-//! Served: everything; several members at once from version 3 on.
+//! Supported: everything; several members at once from version 3 on.
 
 use milena_protocol::messages::leave_group_response::MemberResponse;
 use milena_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};

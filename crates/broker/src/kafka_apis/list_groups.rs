@@ -1,6 +1,6 @@
 //! ListGroups (key 16), versions 0 to 5.
 //!
-//! Served: everything. Lists the groups that this broker coordinates.
+//! All fields are supported. Lists the groups that this broker coordinates.
 
 use milena_protocol::messages::list_groups_response::ListedGroup;
 use milena_protocol::messages::{ListGroupsRequest, ListGroupsResponse};

@@ -91,7 +91,7 @@ async fn auto_create(
     let mut answers = create(&context.node, names).await;
     answers.retain(|(name, code)| {
         if code.is_ok() {
-            tracing::info!(topic = name, "created, because a client requested for its metadata");
+            tracing::info!(topic = name, "created, because a client requested its metadata");
         }
         // Another request has created the topic in the meantime.
         !code.is_ok() && *code != ErrorCode::TOPIC_ALREADY_EXISTS

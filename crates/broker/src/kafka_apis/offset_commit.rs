@@ -1,7 +1,7 @@
 //! OffsetCommit (key 8), versions 2 to 10.
 //!
-//! Served: commits of group members and of consumers without a group; topics by name, and by id from version 10. The answer is
-//! sent when all in-sync replicas have the offsets. Not served: `retention_time_ms` of versions 2 to 4. Offsets always expire
+//! Supported: commits of group members and of consumers without a group; topics by name, and by id from version 10. The answer is
+//! sent when all in-sync replicas have the offsets. Not supported: `retention_time_ms` of versions 2 to 4. Offsets always expire
 //! after offsets.retention.minutes.
 
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! OffsetDelete (key 47), version 0.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! OffsetFetch (key 9), versions 1 to 10.
 //!
-//! Served: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
+//! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
 //! Ignored: `require_stable`, because there are no transactions.
 
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! SyncGroup (key 14), versions 0 to 5.
 //!
-//! Served: everything.
+//! All fields are supported.
 
 use milena_protocol::VersionRange;
 use milena_protocol::messages::{SyncGroupRequest, SyncGroupResponse};

@@ -141,12 +141,12 @@ impl Connections {
     /// Closes the connection that has been idle longest. Returns its address and idle time.
     fn evict_idle(&mut self) -> Option<(SocketAddr, Duration)> {
         loop {
-            // Strangers must not be able to close the connections of users, one after the other.
-            let is_stranger =
+            // Evict unauthenticated connections first, or they could displace all authenticated ones.
+            let is_unauthenticated =
                 |connection: &TrackedConnection| connection.activity.is_logging_in.load(Ordering::Relaxed);
-            let has_strangers = self.by_number.values().any(is_stranger);
+            let has_unauthenticated = self.by_number.values().any(is_unauthenticated);
             let candidates = self.by_number.iter().filter(|(_, connection)| {
-                connection.task.is_some() && is_stranger(connection) == has_strangers
+                connection.task.is_some() && is_unauthenticated(connection) == has_unauthenticated
             });
             let idle =
                 candidates.filter_map(|(number, connection)| Some((connection.activity.idle()?, *number)));

@@ -13,7 +13,7 @@ use super::broker_login::BrokerLogin;
 use crate::BrokerError;
 use crate::configs::{BrokerConfig, SharedConfigs};
 
-/// What a listener demands of new connections. The default is PLAINTEXT. Kafka: `ChannelBuilder`.
+/// The security that a listener requires of new connections. The default is PLAINTEXT. Kafka: `ChannelBuilder`.
 #[derive(Default)]
 pub(crate) struct ListenerSecurity {
     pub(super) tls: Option<ServerTls>,

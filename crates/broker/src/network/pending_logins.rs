@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn security_37_silent_strangers_make_room_after_a_second() {
+    async fn security_37_silent_logins_are_evicted_after_a_second() {
         let pending = Arc::new(PendingLogins::new(Duration::from_secs(10)));
         let started_at = Instant::now();
         for number in 0..3 * MAX_PENDING_LOGINS {

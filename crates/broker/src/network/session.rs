@@ -1,4 +1,4 @@
-//! [`ConnectionSession`]: who is at the other end of a connection.
+//! [`ConnectionSession`]: the identity of a connection's client.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ use super::connection_quotas::MIN_IDLE;
 use super::{CloseReason, ConnectionSession, Reply, RequestHandler, SocketServer};
 use crate::configs::{ListenerConfig, SocketConfig};
 use crate::faults::Host;
-use crate::tasks::client_memory::{RESERVATION_PATIENCE, STALL_TIMEOUT};
+use crate::tasks::client_memory::{RESERVATION_GRACE_PERIOD, STALL_TIMEOUT};
 use crate::tasks::{BoxFuture, ClientMemory, TaskGate};
 
 /// Responds with the correlation id: to odd ones at once, to even ones after `release` is notified. −1 closes the connection.
@@ -409,7 +409,7 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
     let (answer, waited) = ask().await;
     assert_eq!(answer, Some(1));
     assert!(
-        (RESERVATION_PATIENCE..=RESERVATION_PATIENCE + 7 * STALL_TIMEOUT).contains(&waited),
+        (RESERVATION_GRACE_PERIOD..=RESERVATION_GRACE_PERIOD + 7 * STALL_TIMEOUT).contains(&waited),
         "{waited:?}"
     );
     // Closing this one would not help: small requests cannot use its memory.
@@ -485,7 +485,7 @@ async fn bad_input_34_unread_responses_give_way_to_other_clients() {
     assert_eq!(answer(&mut honest).await, Some(6));
     let waited = started.elapsed();
     assert!(
-        (RESERVATION_PATIENCE..=RESERVATION_PATIENCE + 5 * STALL_TIMEOUT).contains(&waited),
+        (RESERVATION_GRACE_PERIOD..=RESERVATION_GRACE_PERIOD + 5 * STALL_TIMEOUT).contains(&waited),
         "{waited:?}"
     );
     assert_eq!(answer(&mut honest).await, Some(8));

@@ -11,7 +11,7 @@ use milena_storage::FsyncPolicy;
 use milena_storage::fs::{DiskFaults, MemoryFileSystem};
 use tokio::time::{interval, timeout};
 
-use crate::test_cluster::{PATIENCE, TestCluster, connect, produce_request, record};
+use crate::test_cluster::{TestCluster, WAIT_TIMEOUT, connect, produce_request, record};
 
 /// A cluster, and the records that it has acknowledged.
 struct Produced {
@@ -43,7 +43,7 @@ impl Produced {
                 ticks.tick().await;
             }
         };
-        let offset = timeout(PATIENCE, trying).await.expect("no leader acknowledges the record");
+        let offset = timeout(WAIT_TIMEOUT, trying).await.expect("no leader acknowledges the record");
         assert_eq!(self.acknowledged.insert(offset, value), None, "offset {offset} was acknowledged before");
     }
 
@@ -97,7 +97,7 @@ async fn replication_24_no_acked_record_is_lost_when_leaders_die() {
         }
         assert_ne!(produced.leader(), leader);
         produced.cluster.start_broker(leader).await;
-        produced.cluster.wait("a whole ISR", |cluster| cluster.state("t").isr.len() == 3).await;
+        produced.cluster.wait("a full ISR", |cluster| cluster.state("t").isr.len() == 3).await;
     }
     produced.check(120).await;
 }
@@ -118,7 +118,7 @@ async fn log_31_no_acked_record_is_lost_when_leader_disks_fail() {
         }
         assert_ne!(produced.leader(), leader);
         fail(&disk, false);
-        produced.cluster.wait("a whole ISR", |cluster| cluster.state("t").isr.len() == 3).await;
+        produced.cluster.wait("a full ISR", |cluster| cluster.state("t").isr.len() == 3).await;
     }
     produced.check(60).await;
 }

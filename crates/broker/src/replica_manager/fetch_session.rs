@@ -22,7 +22,7 @@ use crate::principal::Principal;
 const MAX_SESSIONS: usize = 1_000;
 /// Memory limit for all sessions together. Kafka limits only their number, but one request of 10 MB creates a session of 130 MB.
 const MAX_BYTES: usize = 64 << 20;
-/// Memory limit for one session, some 40,000 partitions, so that a few large sessions cannot take all the memory.
+/// Memory limit for one session, about 40,000 partitions, so that a few large sessions cannot take all the memory.
 const MAX_SESSION_BYTES: usize = MAX_BYTES / 4;
 /// A session that was idle for this long may be evicted (`min.incremental.fetch.session.eviction.ms`).
 const MIN_EVICTION: Duration = Duration::from_mins(2);

@@ -32,7 +32,7 @@ const FETCH_VERSION: i16 = 18;
 const LIST_OFFSETS_VERSION: i16 = 8;
 const ALTER_PARTITION_VERSION: i16 = 3;
 
-/// What the tasks use.
+/// The dependencies of the replication tasks.
 #[derive(Debug, Clone)]
 pub(crate) struct ReplicationDeps {
     pub(crate) replica_manager: Arc<ReplicaManager>,

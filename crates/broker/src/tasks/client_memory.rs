@@ -2,7 +2,7 @@
 //!
 //! A request reserves all of its memory at once, or waits without holding any. Otherwise two requests that each hold a half could wait for
 //! each other forever. If the client of a request makes no progress, its connection is closed as soon as other requests have waited for
-//! [`RESERVATION_PATIENCE`].
+//! [`RESERVATION_GRACE_PERIOD`].
 //!
 //! A part of the memory is reserved for small requests. Otherwise a few clients could start large requests, stop, and block all others.
 
@@ -13,10 +13,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// How long a request waits for memory before the broker closes connections that use memory and make no progress.
-pub(crate) const RESERVATION_PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const RESERVATION_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// How long a client that uses memory may then read or send nothing. Longer than a good network needs to retransmit a packet.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_millis(250);
-/// Minimum average transfer rate, in bytes per second, of a client that uses memory, after [`RESERVATION_PATIENCE`].
+/// Minimum average transfer rate, in bytes per second, of a client that uses memory, after [`RESERVATION_GRACE_PERIOD`].
 const MIN_CLIENT_RATE: usize = 8 << 20;
 /// A quarter of the memory is reserved for small requests.
 const SMALL_REQUESTS_SHARE: usize = 4;
@@ -33,7 +33,7 @@ pub(crate) struct ClientMemory {
     long_waits: watch::Sender<LongWaits>,
 }
 
-/// Number of requests that have waited for longer than [`RESERVATION_PATIENCE`].
+/// Number of requests that have waited for longer than [`RESERVATION_GRACE_PERIOD`].
 #[derive(Debug, Default)]
 struct LongWaits {
     small: usize,
@@ -75,7 +75,7 @@ impl ClientMemory {
         let is_small = bytes <= self.small_limit;
         let part = if is_small { &self.small } else { &self.large };
         let mut permit = Box::pin(part.free.clone().acquire_many_owned(part.permits(bytes)));
-        let permit = match timeout(RESERVATION_PATIENCE, &mut permit).await {
+        let permit = match timeout(RESERVATION_GRACE_PERIOD, &mut permit).await {
             Ok(permit) => permit,
             Err(_) => {
                 let _waits = LongWait::new(&self.long_waits, is_small);
@@ -168,7 +168,7 @@ impl MemoryReservation {
     /// `progress`, or too little in total.
     pub(crate) async fn wait_until_overdue(&self, progress: Instant) {
         let needed = Duration::from_millis((self.bytes as u64).saturating_mul(1000) / MIN_CLIENT_RATE as u64);
-        sleep_until((progress + STALL_TIMEOUT).min(self.since + RESERVATION_PATIENCE + needed)).await;
+        sleep_until((progress + STALL_TIMEOUT).min(self.since + RESERVATION_GRACE_PERIOD + needed)).await;
         let mut long_waits = self.memory.long_waits.subscribe();
         let wanted = |wait: &LongWaits| {
             wait.small > 0 && is_some(self.small.as_ref()) || wait.large > 0 && is_some(self.large.as_ref())
@@ -226,22 +226,22 @@ mod tests {
     async fn memory_is_reserved_in_order_of_the_requests() {
         let memory = memory();
         let all = memory.reserve(5_000).await;
-        assert!(!is_overdue_within(&all, 10 * RESERVATION_PATIENCE).await, "no request is waiting");
+        assert!(!is_overdue_within(&all, 10 * RESERVATION_GRACE_PERIOD).await, "no request is waiting");
         let started = Instant::now();
         let first = tokio::spawn({
             let memory = memory.clone();
             async move { memory.reserve(1_000).await }
         });
         all.wait_until_overdue(Instant::now()).await;
-        assert_eq!(started.elapsed(), RESERVATION_PATIENCE);
+        assert_eq!(started.elapsed(), RESERVATION_GRACE_PERIOD);
         let mut second = Box::pin(memory.reserve(300));
-        assert!(timeout(RESERVATION_PATIENCE, &mut second).await.is_err());
+        assert!(timeout(RESERVATION_GRACE_PERIOD, &mut second).await.is_err());
         drop(all);
         let first = first.await.unwrap();
-        assert!(timeout(2 * RESERVATION_PATIENCE, &mut second).await.is_err(), "only 200 bytes are free");
+        assert!(timeout(2 * RESERVATION_GRACE_PERIOD, &mut second).await.is_err(), "only 200 bytes are free");
         assert!(is_overdue_within(&first, STALL_TIMEOUT).await);
         drop(first);
-        assert!(!is_overdue_within(&second.await, 10 * RESERVATION_PATIENCE).await);
+        assert!(!is_overdue_within(&second.await, 10 * RESERVATION_GRACE_PERIOD).await);
     }
 
     #[tokio::test(start_paused = true)]
@@ -253,12 +253,12 @@ mod tests {
         }
         assert!(memory.try_reserve(1).is_none());
         let mut large = Box::pin(memory.reserve(1_000));
-        assert!(timeout(2 * RESERVATION_PATIENCE, &mut large).await.is_err());
+        assert!(timeout(2 * RESERVATION_GRACE_PERIOD, &mut large).await.is_err());
         assert!(
-            !is_overdue_within(&small[0], RESERVATION_PATIENCE).await,
+            !is_overdue_within(&small[0], RESERVATION_GRACE_PERIOD).await,
             "a large request could not use this memory"
         );
-        assert!(is_overdue_within(&small[15], RESERVATION_PATIENCE).await);
+        assert!(is_overdue_within(&small[15], RESERVATION_GRACE_PERIOD).await);
         drop(small.pop());
         assert!(memory.try_reserve(100).is_none(), "the large request comes first");
         drop(small.swap_remove(0));
@@ -280,7 +280,7 @@ mod tests {
             _ = waits => panic!("there is not enough memory"),
             () = goes_on => {}
         }
-        assert_eq!(started.elapsed(), RESERVATION_PATIENCE + Duration::from_secs(12));
+        assert_eq!(started.elapsed(), RESERVATION_GRACE_PERIOD + Duration::from_secs(12));
     }
 
     #[tokio::test]

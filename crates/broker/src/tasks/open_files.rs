@@ -41,12 +41,12 @@ fn log_files_within(limit: Option<u64>) -> usize {
 fn raised_limit() -> Option<u64> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     // macOS rejects a higher value, although it reports a higher hard limit (`OPEN_MAX`).
-    const MOST_ON_APPLE: u64 = 10_240;
+    const APPLE_OPEN_MAX: u64 = 10_240;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = match maximum {
         _ if !cfg!(target_vendor = "apple") => maximum,
-        Some(maximum) => Some(maximum.min(MOST_ON_APPLE)),
-        None => Some(MOST_ON_APPLE),
+        Some(maximum) => Some(maximum.min(APPLE_OPEN_MAX)),
+        None => Some(APPLE_OPEN_MAX),
     };
     let is_raised = current.is_some_and(|current| wanted.is_none_or(|wanted| wanted > current));
     if is_raised && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {

@@ -123,7 +123,7 @@ async fn security_37_delayed_failure_holds_up_no_other_login() {
 }
 
 #[tokio::test]
-async fn security_37_silent_stranger_is_closed() {
+async fn security_37_silent_connection_without_login_is_closed() {
     let mut config = config(&[]).unwrap();
     config.socket.login_timeout = Duration::from_millis(50);
     let broker = Broker::start(config).await.unwrap();
@@ -139,7 +139,7 @@ async fn security_37_large_frame_is_refused_at_its_length() {
 }
 
 #[tokio::test]
-async fn security_37_strangers_cannot_keep_users_out() {
+async fn security_37_pending_logins_cannot_block_users() {
     let broker = start(&[ADA]).await.unwrap();
     let mut early = Client::to(&broker).await;
     early.plain("ada", "right").await;
@@ -148,12 +148,15 @@ async fn security_37_strangers_cannot_keep_users_out() {
         strangers.push(Client::to(&broker).await);
     }
     assert_eq!(Client::to(&broker).await.plain("ada", "right").await, ErrorCode::NONE);
-    assert!(started_at.elapsed() >= Duration::from_secs(1), "it has waited for a stranger's place");
+    assert!(
+        started_at.elapsed() >= Duration::from_secs(1),
+        "it has waited until an unauthenticated connection was closed"
+    );
     assert_eq!(early.metadata(&[]).await.brokers.len(), 1);
 }
 
 #[tokio::test]
-async fn security_37_full_listener_closes_strangers_before_users() {
+async fn security_37_full_listener_closes_pending_logins_first() {
     let broker = start(&[ADA, ("max.connections", "2")]).await.unwrap();
     let mut user = Client::to(&broker).await;
     user.plain("ada", "right").await;
@@ -173,7 +176,7 @@ async fn security_40_connection_logs_in_again_or_is_closed() {
     };
     for _ in 0..2 {
         assert_eq!(client.begin_login("PLAIN", "\0ada\0right").await.session_lifetime_ms, 3_600_000);
-        // In steps that are shorter than connections.max.idle.ms.
+        // Advance the time in steps that are shorter than connections.max.idle.ms.
         for _ in 0..7 {
             pass_minutes(8).await;
             client.metadata(&[]).await;

@@ -82,7 +82,7 @@ async fn security_42_each_user_succeeds_or_fails_alone() {
 }
 
 #[tokio::test]
-async fn security_42_change_counts_from_the_next_login() {
+async fn security_42_change_applies_from_the_next_login() {
     let broker = start(&[]).await.unwrap();
     let log_in = async |password| {
         [
@@ -116,7 +116,7 @@ async fn security_38_restart_keeps_users_and_decoy_salts() {
         alter(broker, vec![upsertion("ada", "right")], &[]).await;
     }
     let salt = salt_of_eve(&broker).await;
-    assert_ne!(salt_of_eve(&other).await, salt, "a stranger cannot compute it");
+    assert_ne!(salt_of_eve(&other).await, salt, "the decoy salt must differ between clusters");
     broker.shutdown().await.unwrap();
     let broker = Broker::start(second).await.unwrap();
     assert_eq!(salt_of_eve(&broker).await, salt);

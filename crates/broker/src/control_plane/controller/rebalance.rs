@@ -19,7 +19,7 @@ impl ControllerEngine {
     /// Runs a rebalance that is due. `now` is the time since any fixed moment. The first call only schedules the first check.
     pub fn handle_time(&mut self, now: Duration) {
         let Some(rebalance) = self.config.leader_rebalance else { return };
-        // The first check is early, because often the old controller has died with leaderships of its own.
+        // The first check is early, because the old controller often led partitions when it died.
         let first = FIRST_LOOK.min(rebalance.check_interval);
         let due = *self.next_rebalance.get_or_insert(now.saturating_add(first));
         if now < due {

@@ -126,7 +126,7 @@ pub enum RegistryError {
 pub struct RegistryEngine {
     config: RegistryConfig,
     state: RegistryState,
-    /// The epoch of the next registration. Those from here to `state.next_broker_epoch` are reserved.
+    /// The epoch of the next registration. The epochs from this one to `state.next_broker_epoch` are reserved.
     next_broker_epoch: i64,
     sessions: BTreeMap<i32, Session>,
     /// The controller. Its broker always has a session.

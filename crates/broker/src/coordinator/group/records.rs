@@ -160,12 +160,12 @@ fn encode<K: RecordKey>(
     version: i16,
 ) -> Result<EncodedRecord, EncodeError> {
     Ok(EncodedRecord {
-        key: encode_behind(K::RECORD_TYPE, key, KEY_VERSION)?,
-        value: value.map(|value| encode_behind(version, value, version)).transpose()?,
+        key: encode_with_prefix(K::RECORD_TYPE, key, KEY_VERSION)?,
+        value: value.map(|value| encode_with_prefix(version, value, version)).transpose()?,
     })
 }
 
-fn encode_behind<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Vec<u8>, EncodeError> {
+fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Vec<u8>, EncodeError> {
     let mut encoder = Encoder::new();
     encoder.i16(prefix);
     message.encode(&mut encoder, version)?;

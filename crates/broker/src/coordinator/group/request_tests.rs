@@ -35,7 +35,7 @@ use crate::node::{DataDir, RegistryOwner, create_context};
 use crate::replica_manager::LeaderAppend;
 use crate::simulation::{Stream, World, enter};
 use crate::tasks::{BoxFuture, TaskGate};
-use crate::test_cluster::{PATIENCE, TestCluster};
+use crate::test_cluster::{TestCluster, WAIT_TIMEOUT};
 
 /// A simulated machine whose disk can be delayed.
 #[derive(Debug, Default)]
@@ -236,5 +236,5 @@ async fn offset_at_coordinator(cluster: &TestCluster) -> i64 {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, asking).await.expect("broker 2 never coordinated the group")
+    tokio::time::timeout(WAIT_TIMEOUT, asking).await.expect("broker 2 never coordinated the group")
 }

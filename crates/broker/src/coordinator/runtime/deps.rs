@@ -14,7 +14,7 @@ use crate::tasks::{Clock, TaskGate};
 pub(crate) struct RuntimeDeps<S: CoordinatorShard> {
     pub(crate) replica_manager: Arc<ReplicaManager>,
     pub(crate) metadata_cache: Arc<MetadataCache>,
-    /// Knows which topics exist.
+    /// Used to check which topics exist.
     pub(crate) registry: Arc<ClusterRegistry>,
     pub(crate) clock: Clock,
     pub(crate) gate: TaskGate,

@@ -304,7 +304,7 @@ impl Partition {
         self.apply_changes(&state, changes);
     }
 
-    /// Handles that a replica's broker is no longer alive.
+    /// Called when a replica's broker is no longer alive.
     pub(super) fn handle_follower_failure(&self, replica: i32, now: Duration) {
         let mut state = self.state.lock();
         let changes = state.handle_follower_failure(replica, now);

@@ -209,7 +209,7 @@ pub struct ReplicaFetcher {
 /// What the leader's fetch session contains.
 #[derive(Debug, Default)]
 struct FetcherSession {
-    /// FetcherSession id; zero without a session.
+    /// The session id; zero without a session.
     id: i32,
     /// The session epoch of the next request.
     epoch: i32,
@@ -399,9 +399,9 @@ impl ReplicaFetcher {
             return;
         };
         match state.process_partition_data(requested_offset, data, logs) {
-            Ok(holds) => {
+            Ok(stays_in_session) => {
                 state.failures = 0;
-                if !holds {
+                if !stays_in_session {
                     self.session.forget(state);
                 }
                 self.changed.insert(name);
@@ -442,13 +442,13 @@ impl ReplicaFetcher {
         self.changed.extend(asked.into_keys());
     }
 
-    /// Handles that the request in flight gets no response: the connection was lost or the request timed out.
+    /// Called when the request in flight gets no response: the connection was lost or the request timed out.
     pub fn handle_disconnect(&mut self, now: Duration) {
         let in_flight = self.in_flight.take();
         self.back_off_all(in_flight, now);
     }
 
-    /// Handles that the driver cancelled the request in flight, to send another one.
+    /// Called when the driver cancelled the request in flight, to send another one.
     pub fn handle_cancelled(&mut self) {
         match self.in_flight.take() {
             Some(InFlightFetch::ListOffsets(asked)) => self.changed.extend(asked.into_keys()),

@@ -270,7 +270,7 @@ impl ReplicationState {
         }
     }
 
-    /// Handles that a follower's session no longer contains the partition.
+    /// Called when a follower's session no longer contains the partition.
     pub fn end_follower_session(&mut self, replica: i32) {
         if let Some(follower) = self.followers.get_mut(&replica) {
             follower.end_idleness();
@@ -280,9 +280,9 @@ impl ReplicationState {
     /// Records the log start offset of a follower. Returns whether it has changed.
     pub fn update_follower_log_start(&mut self, replica: i32, log_start_offset: i64) -> bool {
         let Some(follower) = self.followers.get_mut(&replica) else { return false };
-        let is_news = follower.log_start_offset != log_start_offset;
+        let has_changed = follower.log_start_offset != log_start_offset;
         follower.log_start_offset = log_start_offset;
-        is_news
+        has_changed
     }
 
     /// The smallest log start offset of all live replicas. `own` is this leader's. Negative if a live follower has not sent its log start
@@ -293,7 +293,7 @@ impl ReplicationState {
         live.map(|(_, follower)| follower.log_start_offset).fold(own, i64::min)
     }
 
-    /// Handles that a follower's broker is not alive. The high watermark ignores it until its next fetch, unless it is in the ISR: the
+    /// Called when a follower's broker is not alive. The high watermark ignores it until its next fetch, unless it is in the ISR: the
     /// controller removes it from there (Kafka: `Partition.isReplicaIsrEligible`).
     pub fn handle_follower_failure(&mut self, replica: i32, now: Duration) -> Changes {
         if self.role != Role::Leader || self.in_maximal_isr(replica) {

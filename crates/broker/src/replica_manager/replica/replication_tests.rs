@@ -276,7 +276,7 @@ impl Cluster {
         let state = ClusterState::new("cluster".to_owned());
         let engine = ControllerEngine::elected(config, state.into());
         cluster.controller = Some(Controller { engine, queues: BTreeMap::new() });
-        cluster.notice();
+        cluster.report_live_brokers();
         let topic = CreateTopic {
             name: "t".to_owned(),
             id: TOPIC,
@@ -317,7 +317,7 @@ impl Cluster {
     }
 
     /// Passes the live brokers to the controller.
-    fn notice(&mut self) {
+    fn report_live_brokers(&mut self) {
         let registered = |broker: &Broker| {
             let info = BrokerInfo { id: broker.id, rack: None, endpoints: Vec::new() };
             (broker.id, RegisteredBroker { epoch: broker.broker_epoch, info, log_dir_failed: false })
@@ -598,8 +598,8 @@ impl Cluster {
         let id = self.some_broker();
         match self.rng.random_range(0..1000) {
             0..4 => self.kill(id),
-            // The controller gets registry changes with a delay, and of a quick restart only the new broker epoch.
-            _ if self.controller.is_some() && self.rng.random_bool(0.03) => self.notice(),
+            // The controller gets registry changes with a delay. After a quick restart it sees only the new broker epoch.
+            _ if self.controller.is_some() && self.rng.random_bool(0.03) => self.report_live_brokers(),
             4..20 => self.restart(id),
             20..28 => self.elect(Some(id)),
             28..32 => self.now += LAG,
@@ -624,7 +624,7 @@ impl Cluster {
             self.restart(id);
         }
         if self.controller.is_some() {
-            self.notice();
+            self.report_live_brokers();
         }
         self.elect(None);
         for round in 0..3_000 {

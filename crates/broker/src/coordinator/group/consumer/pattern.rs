@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn coordinator_24_what_re2_lacks_is_invalid() {
+    fn coordinator_24_syntax_outside_re2_is_invalid() {
         let huge = "((a{1000}){1000}){1000}";
         for pattern in ["(?=a)b", r"(a)\1", "a*+", "a{1001}", "a)(b", "[a", "[a-", "*", "\\", r"\pé", huge] {
             assert!(compile_pattern(pattern).is_err(), "{pattern}");

@@ -73,7 +73,7 @@ pub(crate) fn check_commit(
     if !committer.supports_member_epochs && !group.is_classic(id) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    // A commit can cross the heartbeat that raises the epoch. It is safe if no other member had the partition since (KIP-1251).
+    // A commit can race with the heartbeat that raises the epoch. It is safe if no other member had the partition since (KIP-1251).
     let current = group.current(id);
     let is_still_held = |partition| current.held_since(&partition).is_some_and(|since| since <= epoch);
     if epoch == current.epoch || (epoch < current.epoch && partitions.all(is_still_held)) {

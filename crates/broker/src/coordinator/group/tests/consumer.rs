@@ -70,7 +70,7 @@ fn coordinator_16_epoch_follows_members_and_topics() {
 }
 
 #[test]
-fn coordinator_17_one_assignment_serves_all_who_joined() {
+fn coordinator_17_one_assignment_covers_all_new_members() {
     let mut groups = Groups::new();
     groups.send(joining("a"));
     for id in ["b", "c", "d"] {

@@ -136,7 +136,7 @@ impl MixedClient {
     }
 }
 
-/// Assigns in turns, but no partition that another member still owns.
+/// Assigns round-robin, but skips each partition that another member still owns.
 fn assign_as_leader(joined: &JoinedGeneration) -> Vec<(String, Bytes)> {
     let owns = |metadata, partition| {
         let subscription: ConsumerProtocolSubscription = decode_embedded(metadata).unwrap();
