@@ -39,16 +39,16 @@ pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<
     .await
 }
 
-async fn show(admin: &Admin, args: &MetadataArgs, patience: Duration) -> anyhow::Result<()> {
+async fn show(admin: &Admin, args: &MetadataArgs, metadata_timeout: Duration) -> anyhow::Result<()> {
     let metadata = admin.metadata();
     metadata.refresh();
     if args.watch {
         return watch(&metadata, args).await;
     }
-    let view = tokio::time::timeout(patience, metadata.changed(0)).await.map_err(|_| {
+    let view = tokio::time::timeout(metadata_timeout, metadata.changed(0)).await.map_err(|_| {
         let failure = metadata.view().last_failure.clone();
         let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
-        anyhow!("no broker has returned metadata within {} ms{cause}", patience.as_millis())
+        anyhow!("no broker has returned metadata within {} ms{cause}", metadata_timeout.as_millis())
     })?;
     if let Some(missing) = args.topics.iter().find(|topic| view.cluster.topic(topic).is_none()) {
         return Err(anyhow!("there is no topic {missing}. `milena topics list` shows the existing ones"));

@@ -25,10 +25,10 @@ pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Res
         TopicsCommand::Describe(args) => &args.properties,
         TopicsCommand::Delete(args) => &args.properties,
     };
-    client::with_admin(global, properties, async |admin| carry_out(admin, command).await).await
+    client::with_admin(global, properties, async |admin| run_command(admin, command).await).await
 }
 
-async fn carry_out(admin: &Admin, command: &TopicsCommand) -> anyhow::Result<Outcome> {
+async fn run_command(admin: &Admin, command: &TopicsCommand) -> anyhow::Result<Outcome> {
     match command {
         TopicsCommand::List(args) => list(admin, args).await,
         TopicsCommand::Create(args) => create(admin, args).await,

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn creation() {
+    fn create_arguments_are_parsed_and_checked() {
         let Ok(TopicsCommand::Create(args)) = parse("create -t q -p 6 -r 1 -c a=1 -c b=2") else {
             panic!("create")
         };

@@ -22,7 +22,7 @@ pub(super) async fn consume(
     } else {
         starts.keys().map(|partition| (partition.clone(), i64::MAX)).collect()
     };
-    // A start after the end stays: reading will return an error, and the command must wait for it.
+    // Keep a partition that starts after its end: reading will return an error, and the command must wait for it.
     ends.retain(|partition, end| starts.get(partition) != Some(end));
     consumer.assign(starts.into_iter().map(|(partition, start)| (partition, StartAt::Offset(start))))?;
     let mut outcome = Outcome::Done;

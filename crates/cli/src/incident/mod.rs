@@ -42,7 +42,7 @@ use self::{
 use crate::{Outcome, args::Global, output::Sink, signals::Stop};
 
 /// How long to wait until the topic has leaders.
-const PATIENCE: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for results at the end of the run.
 const LAST_OUTCOMES: Duration = Duration::from_secs(3);
 /// The maximum number of events and of metadata views that wait to be printed.
@@ -107,8 +107,10 @@ async fn first_view(views: &mut mpsc::Receiver<Seen>, topic: &str) -> anyhow::Re
         }
         None
     };
-    let view = timeout(PATIENCE, led).await.ok().flatten();
-    view.ok_or_else(|| anyhow!("topic {topic} does not have a leader for every partition after {PATIENCE:?}"))
+    let view = timeout(LEADER_TIMEOUT, led).await.ok().flatten();
+    view.ok_or_else(|| {
+        anyhow!("topic {topic} does not have a leader for every partition after {LEADER_TIMEOUT:?}")
+    })
 }
 
 /// The state of a run.

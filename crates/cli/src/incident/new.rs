@@ -50,7 +50,7 @@ impl NewProducer {
     pub(super) async fn warm_up(producer: &Producer, topic: &str, partitions: i32) -> anyhow::Result<()> {
         for _ in 0..WARM_UP {
             for partition in 0..partitions {
-                deliver(producer, topic, partition).await.context("the new producer, before the play")?;
+                deliver(producer, topic, partition).await.context("the new producer, before the run")?;
             }
         }
         Ok(())

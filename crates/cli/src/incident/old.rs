@@ -70,7 +70,7 @@ impl OldProducer {
             }
             Ok::<_, milena_old_producer::SendError>(producer)
         });
-        sent.await?.context("the old producer, before the play")
+        sent.await?.context("the old producer, before the run")
     }
 
     /// Starts the thread.

@@ -24,7 +24,7 @@ const MAX_BROKERS: usize = 50;
 /// zookeeper.session.timeout.ms of Kafka 0.8. (Today's broker.session.timeout.ms is 9 s.)
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// The timeout for metadata and for creating the topic.
-const PATIENCE: Duration = Duration::from_secs(30);
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The cluster for the incident.
 #[derive(Debug)]
@@ -143,7 +143,7 @@ impl Embedded {
     async fn open(args: &IncidentArgs) -> anyhow::Result<Box<Self>> {
         let builder = EmbeddedCluster::builder().brokers(3).session_timeout(args.scaled(SESSION_TIMEOUT));
         let cluster = builder.start().await.context("the embedded cluster does not start")?;
-        let admin = Admin::builder(cluster.bootstrap()).timeout(PATIENCE).build()?;
+        let admin = Admin::builder(cluster.bootstrap()).timeout(ADMIN_TIMEOUT).build()?;
         make_topic(&admin, &cluster.broker_ids(), &args.topic).await?;
         Ok(Box::new(Self { cluster, admin, black_hole: None }))
     }
@@ -161,13 +161,14 @@ impl Embedded {
 
 impl Remote {
     async fn open(bootstrap: &str, fault: &str, args: &IncidentArgs) -> anyhow::Result<Box<Self>> {
-        let admin = Admin::builder(bootstrap).timeout(PATIENCE).all_topics().build();
+        let admin = Admin::builder(bootstrap).timeout(ADMIN_TIMEOUT).all_topics().build();
         let admin = admin.map_err(|error| usage_error(error.to_string()))?;
         let metadata = admin.metadata();
         metadata.refresh();
-        let view = timeout(PATIENCE, metadata.changed(0)).await;
-        let view =
-            view.map_err(|_| anyhow!("no broker of {bootstrap} has returned metadata within {PATIENCE:?}"))?;
+        let view = timeout(ADMIN_TIMEOUT, metadata.changed(0)).await;
+        let view = view.map_err(|_| {
+            anyhow!("no broker of {bootstrap} has returned metadata within {ADMIN_TIMEOUT:?}")
+        })?;
         let brokers: Vec<i32> = view.cluster.nodes().map(|node| node.id).take(MAX_BROKERS).collect();
         let made_topic = make_topic(&admin, &brokers, &args.topic).await?.then(|| args.topic.clone());
         let (bootstrap, fault, heal) = (bootstrap.to_owned(), fault.to_owned(), args.heal.clone());

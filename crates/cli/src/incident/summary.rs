@@ -71,7 +71,7 @@ impl Summary {
             ("MEDIAN BEFORE", Align::Right),
             ("LONGEST BEFORE", Align::Right),
             ("REPLICA ON THE DEAD HOST", Align::Right),
-            ("NONE THERE", Align::Right),
+            ("NO REPLICA THERE", Align::Right),
             ("LEADERS HAVE MOVED", Align::Right),
         ];
         let row = |name: &str, samples: &[Sample]| {
@@ -96,15 +96,15 @@ impl Summary {
     pub(super) fn findings(&self) -> String {
         format!(
             "Cluster: {}\nOld producer: {}\nNew producer: {}\n",
-            self.of_the_cluster(),
-            self.of_the_old(),
-            self.of_the_new()
+            self.cluster_findings(),
+            self.old_producer_findings(),
+            self.new_producer_findings()
         )
     }
 
-    fn of_the_cluster(&self) -> String {
+    fn cluster_findings(&self) -> String {
         let Some(moved) = self.moved else {
-            return "no partition has got another leader. Either the run was too short, or the dead host led no partition."
+            return "no partition has a new leader. Either the run was too short, or the dead host led no partition."
                 .to_owned();
         };
         let dead: Vec<String> = self.dead.iter().map(ToString::to_string).collect();
@@ -112,7 +112,7 @@ impl Summary {
         format!("the host of broker {} died. Its partitions had other leaders after {took}.", dead.join(", "))
     }
 
-    fn of_the_old(&self) -> String {
+    fn old_producer_findings(&self) -> String {
         let after = self.refreshes.iter().filter(|refresh| refresh.at > self.fault).count();
         let held_up: Vec<&Refresh> = self.held_up().collect();
         let longest_refresh = held_up.iter().map(|refresh| refresh.held_up()).max();
@@ -135,7 +135,7 @@ impl Summary {
         format!("{refreshes} The longest wait of a record was {}.", show(self.after(&self.old)))
     }
 
-    fn of_the_new(&self) -> String {
+    fn new_producer_findings(&self) -> String {
         let worst = self.after(&self.new);
         let took = self.moved.map(|moved| moved.saturating_sub(self.fault));
         let compared = match (worst, took) {
@@ -262,7 +262,7 @@ mod tests {
         play.new[3].wait = Duration::from_secs(30);
         assert_eq!(
             play.findings(),
-            "Cluster: no partition has got another leader. Either the run was too short, or the dead host led no partition.\n\
+            "Cluster: no partition has a new leader. Either the run was too short, or the dead host led no partition.\n\
              Old producer: it has refreshed its metadata once after the fault, and never asked the dead host first (another \
              --seed may change that). The longest wait of a record was 10.1 s.\n\
              New producer: the longest wait of a record was more than 30.0 s.\n"

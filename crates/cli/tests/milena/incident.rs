@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, test_kill_process};
 
 use crate::support::Place;
 
-const PLAY: [&str; 9] =
+const SHORT_RUN: [&str; 9] =
     ["incident", "--duration", "9s", "--request-timeout", "2s", "--interval", "500ms", "--rate", "40"];
 
 /// The lines of `text` that contain `part`.
@@ -29,7 +29,7 @@ fn plot(file: &Path) -> String {
 #[test]
 fn incident_prints_results_and_writes_a_plot() {
     let place = Place::new();
-    let output = place.ok(&PLAY);
+    let output = place.ok(&SHORT_RUN);
     let file = place.data().with_file_name("incident.svg");
 
     assert!(output.starts_with("On three embedded brokers"), "{output}");
@@ -54,7 +54,7 @@ fn incident_prints_results_and_writes_a_plot() {
 
     let rows = lines(&output, "old  ");
     assert!(rows.len() == 1 && rows[0].contains("360"), "9 s of 40 records a second: {output}");
-    assert!(!rows[0].contains(" - "), "the fault touches some partitions and some not: {output}");
+    assert!(!rows[0].contains(" - "), "the fault must affect only some partitions: {output}");
     for part in [
         "Cluster: the host of broker ",
         "Its partitions had other leaders after ",
@@ -95,7 +95,7 @@ fn external_cluster_runs_the_commands_and_deletes_the_topic() {
     let file = |name: &str| place.data().with_file_name(name);
     assert!(output.contains("FAULT: a host dies by `echo > struck`"), "{output}");
     // The only broker stays healthy.
-    assert!(output.contains("no partition has got another leader"), "{output}");
+    assert!(output.contains("no partition has a new leader"), "{output}");
     assert!(file("struck").exists() && file("healed").exists());
     assert!(plot(&file("play.svg")).contains("the host dies ("));
     let topics = place.ok(&["topics", "list", "-b", &bootstrap]);
@@ -123,11 +123,11 @@ fn interrupted_run_heals_the_fault() {
     assert!(lines.any(|line| line.contains("FAULT: ")));
     let striking = place.data().with_file_name("striking");
     let id = || std::fs::read_to_string(&striking).ok()?.trim().parse().ok();
-    let patience = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     let process = loop {
         match id().and_then(Pid::from_raw) {
             Some(process) => break process,
-            None => assert!(Instant::now() < patience, "the command has not begun"),
+            None => assert!(Instant::now() < deadline, "the command has not begun"),
         }
         std::thread::yield_now();
     };
@@ -136,7 +136,7 @@ fn interrupted_run_heals_the_fault() {
     assert!(place.data().with_file_name("healed").exists());
     // It may take a moment until the process is reaped.
     while test_kill_process(process).is_ok() && !is_zombie(process) {
-        assert!(Instant::now() < patience, "the command lives on");
+        assert!(Instant::now() < deadline, "the command is still running");
         std::thread::yield_now();
     }
 }

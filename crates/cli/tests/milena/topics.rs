@@ -82,8 +82,8 @@ fn reading_commands_create_no_data_directory() {
     let listed = place.run(&["topics", "list"]);
     assert!(listed.status.success(), "{}", listed.stderr);
     let error = place.run(&["consume", "-t", "t"]).error(1);
-    for (text, said) in [(listed.stderr, "there are no topics"), (error, "there is no topic t")] {
-        assert!(text.contains(said) && text.contains(data.to_str().unwrap()), "{text}");
+    for (text, expected) in [(listed.stderr, "there are no topics"), (error, "there is no topic t")] {
+        assert!(text.contains(expected) && text.contains(data.to_str().unwrap()), "{text}");
     }
     assert!(!data.exists());
 }
