@@ -172,7 +172,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             let now = self.clock.now();
             self.engine.poll(now);
             while let Some(command) = self.engine.poll_command() {
-                self.carry_out(command);
+                self.execute_command(command);
             }
             if self.engine.is_closed() {
                 return;
@@ -224,7 +224,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         }
     }
 
-    fn carry_out(&mut self, command: Command) {
+    fn execute_command(&mut self, command: Command) {
         match command {
             Command::Resolve { node, host, port } => self.resolve(node, host, port),
             Command::Connect { connection, host, address, .. } => {

@@ -62,7 +62,7 @@ async fn acknowledged_records_survive_their_leader() -> TestResult {
     assert_eq!(read(&cluster.bootstrap(), 1_500).await?, expected, "each once, in order");
 
     cluster.restart(killed).await?;
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
     // The acknowledged records are also on the broker that was killed first. Now it is the only one that
     // runs.
     for id in cluster.broker_ids().into_iter().filter(|id| *id != killed) {
@@ -93,7 +93,7 @@ async fn dead_controller_is_replaced_without_client_errors() -> TestResult {
         cluster.create_topic(&format!("of-round-{round}"), 2, 2).await?;
         assert_ne!(cluster.controller(), Some(controller));
         cluster.restart(controller).await?;
-        cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
+        cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
     }
     assert_eq!(controllers.len(), 2, "the office has moved");
     assert_eq!(read(&cluster.bootstrap(), 200).await?, (0..200).collect::<Vec<u32>>());
@@ -146,7 +146,7 @@ async fn records_for_a_paused_leader_are_written_once() -> TestResult {
     for delivery in deliveries {
         tokio::time::timeout(LIMIT, delivery).await??;
     }
-    cluster.wait("a whole ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
+    cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
     assert_ne!(cluster.leader("orders", 0), Some(paused));
     assert_eq!(read(&cluster.bootstrap(), 200).await?, (0..200).collect::<Vec<u32>>());
     producer.close(LIMIT).await?;

@@ -101,7 +101,7 @@ impl Round {
 
         for (partition, sent) in &sent {
             let whole = |cluster: &EmbeddedCluster| cluster.isr(&topic, *partition).len() == 3;
-            cluster.wait(&format!("a whole ISR of {topic}-{partition}"), whole).await?;
+            cluster.wait(&format!("a full ISR of {topic}-{partition}"), whole).await?;
             totals.read += records::check(&cluster.bootstrap(), &topic, *partition, sent).await?;
             compare_replicas(folder, &topic, *partition)?;
         }
@@ -143,7 +143,7 @@ impl Round {
     }
 }
 
-/// Byte for byte: the leader decides what a batch looks like, and the others keep it so.
+/// Compares the replicas byte for byte: followers must store the leader's batches unchanged.
 fn compare_replicas(folder: &Path, topic: &str, partition: i32) -> Result<(), Error> {
     let mut first: Option<Vec<u8>> = None;
     for id in 1..=BROKERS {

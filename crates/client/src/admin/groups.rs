@@ -69,7 +69,7 @@ pub struct MemberDescription {
     pub client_id: String,
     /// Its address, as the coordinator sees it.
     pub host: String,
-    /// The partitions that it owns. Empty if it is no consumer.
+    /// The partitions that it owns. Empty if the member is not a consumer.
     pub assignment: Vec<TopicPartition>,
     /// In a KIP-848 group, the partitions that it will own after the rebalance.
     pub target_assignment: Option<Vec<TopicPartition>>,

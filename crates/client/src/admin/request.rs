@@ -58,7 +58,7 @@ impl Call {
         }
     }
 
-    /// Starts a call whose items belong to different brokers at once, and returns the future of their results.
+    /// Starts a call immediately, and returns the future of its results. Its items may belong to different brokers.
     pub(super) fn send_items<H: AdminApiHandler<Key: fmt::Display>>(
         &self,
         handler: H,

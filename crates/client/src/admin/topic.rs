@@ -62,7 +62,7 @@ impl NewTopic {
     }
 }
 
-/// What the controller answers about a topic that it created.
+/// The controller's response for a created topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CreatedTopic {
@@ -100,9 +100,9 @@ pub struct PartitionDescription {
     pub leader_epoch: i32,
     /// The ids of the brokers that hold it.
     pub replicas: Vec<i32>,
-    /// Those in sync.
+    /// The ids of the in-sync replicas.
     pub isr: Vec<i32>,
-    /// Those offline.
+    /// The ids of the offline replicas.
     pub offline_replicas: Vec<i32>,
 }
 

@@ -1,4 +1,4 @@
-//! Makes a [`Sasl`] of sasl.mechanism, sasl.jaas.config and the settings that belong to them (security_28).
+//! Builds a [`Sasl`] from sasl.mechanism, sasl.jaas.config and the settings that belong to them (security_28).
 
 use milena_security::{SecurityError, jaas::LoginModule, sasl::Mechanism};
 
@@ -50,7 +50,7 @@ pub(super) fn sasl(values: &SettingValues) -> SecurityResult<Sasl> {
     let mechanism = mechanism(values)?.unwrap_or(Mechanism::Gssapi);
     let mut module = login_module(values, mechanism)?;
     let options = &mut module.options;
-    // Java takes it in all modules, and many files for PLAIN have it.
+    // Java accepts `serviceName` in all login modules, and many files for PLAIN have it.
     let service = take(options, "serviceName");
     let (sasl, known_options) = match mechanism {
         Mechanism::Plain => {
@@ -93,7 +93,7 @@ fn has_msk_mechanism(values: &SettingValues) -> bool {
 
 /// Returns the module of sasl.jaas.config, or one with the options of the short form.
 fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<LoginModule> {
-    let misfit = |credentials: &str| {
+    let mismatch_error = |credentials: &str| {
         let name = values.text("sasl.mechanism").unwrap_or("GSSAPI, the default");
         Err(SecurityError::new(format!(
             "{credentials} for sasl.mechanism={name}: set the right sasl.mechanism"
@@ -105,7 +105,7 @@ fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<
             return Err(SecurityError::new(format!("{JAAS_CONFIG} and {key} are both set: remove one")));
         }
         if !matches!(mechanism, Mechanism::Plain | Mechanism::Scram(_)) {
-            return misfit(&format!("{key} cannot be used"));
+            return mismatch_error(&format!("{key} cannot be used"));
         }
         module.options.insert(option.to_owned(), values.0[key].clone());
     }
@@ -113,7 +113,7 @@ fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<
         module = LoginModule::parse(text)?;
         let expected = if has_msk_mechanism(values) { "IAMLoginModule" } else { mechanism.login_module() };
         if module.name != expected {
-            return misfit(&format!("{JAAS_CONFIG} needs a {expected}"));
+            return mismatch_error(&format!("{JAAS_CONFIG} needs a {expected}"));
         }
     }
     Ok(module)

@@ -31,7 +31,7 @@ async fn unhealthy_36_new_leader_gets_records_without_a_timeout() -> TestResult 
     assert_ne!(cluster.leader(TOPIC, sick), Some(3), "a new leader must have acknowledged the records");
     // When the dead host is back, it must not write the requests that are still in its sockets.
     gone.heal();
-    cluster.wait("a whole ISR", |cluster| cluster.isr(TOPIC, sick).len() == 3).await?;
+    cluster.wait("a full ISR", |cluster| cluster.isr(TOPIC, sick).len() == 3).await?;
     for partition in 0..3 {
         acknowledged(send(&producer, partition, 600).await?).await?;
         assert_eq!(
@@ -63,7 +63,7 @@ async fn unhealthy_36_resumed_leader_writes_no_duplicates() -> TestResult {
         }
         assert_ne!(cluster.leader(TOPIC, partition), Some(leader));
         cluster.resume(leader)?;
-        cluster.wait("a whole ISR", |cluster| cluster.isr(TOPIC, partition).len() == 3).await?;
+        cluster.wait("a full ISR", |cluster| cluster.isr(TOPIC, partition).len() == 3).await?;
     }
     assert_eq!(read(&cluster, partition, sent - 1).await?, (0..sent).collect::<Vec<u32>>());
     producer.close(LIMIT).await?;

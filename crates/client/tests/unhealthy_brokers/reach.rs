@@ -333,7 +333,7 @@ async fn reach_5_faults_cause_no_loss_duplicate_or_reordering() -> TestResult {
         let is_whole = |cluster: &EmbeddedCluster| {
             PARTITIONS.into_iter().all(|partition| cluster.isr(TOPIC, partition).len() == 3)
         };
-        cluster.wait("whole ISRs", is_whole).await?;
+        cluster.wait("full ISRs", is_whole).await?;
     }
     assert_written(&cluster, PARTITIONS, sent).await?;
     producer.close(LIMIT).await?;
