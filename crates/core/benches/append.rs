@@ -91,7 +91,7 @@ impl Args {
                 "--threads" => {
                     args.threads = value().split(',').map(|n| n.parse().expect("a number")).collect();
                 }
-                // What cargo adds.
+                // `cargo bench` adds this argument.
                 "--bench" => {}
                 word => panic!("unknown argument {word}"),
             }

@@ -63,7 +63,7 @@ fn lingering(partitions: usize) -> Harness<ProducerEngine> {
     harness.run_until(secs(10), |_| shared.metadata().view().cluster.topic("t").is_some());
     harness.advance(secs(1));
     let topic = Arc::clone(shared.metadata().view().cluster.topic("t").expect("known"));
-    for partition in 0..i32::try_from(partitions).expect("few") {
+    for partition in 0..i32::try_from(partitions).expect("a small number") {
         let record = Record::to("t").partition(partition).value("lingers");
         let appended = shared.append(&topic, &record, 0, harness.now, None);
         assert!(matches!(appended, Ok(Append::Appended(_))), "{appended:?}");

@@ -112,7 +112,7 @@ fn not_controller_error_finds_the_new_controller() {
 }
 
 #[test]
-fn records_go_to_the_new_leader() {
+fn request_goes_to_the_new_leader() {
     let mut peer = peer();
     peer.script(ApiKey::DescribeCluster, |request, cluster| {
         let mut answer = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
@@ -216,7 +216,7 @@ fn many_long_polls_are_in_flight_to_one_broker() {
 #[test]
 fn dropped_future_cancels_the_request() {
     let mut peer = peer();
-    peer.broker(2).reach = Reach::Swallows;
+    peer.broker(2).reach = Reach::BlackHole;
     let mut client = Client::connected(peer, &config(1));
     drop(describe(&client, Target::Node(2), RetryPolicy::lost()));
     client.harness.advance(secs(1));

@@ -26,11 +26,11 @@ thread_local! {
     static HELD: Cell<i64> = const { Cell::new(0) };
 }
 
-fn held_more(bytes: usize) {
+fn count_allocated(bytes: usize) {
     HELD.with(|held| held.set(held.get() + bytes as i64));
 }
 
-fn held_less(bytes: usize) {
+fn count_freed(bytes: usize) {
     HELD.with(|held| held.set(held.get() - bytes as i64));
 }
 
@@ -39,21 +39,21 @@ fn held_less(bytes: usize) {
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         COUNT.with(|count| count.set(count.get() + 1));
-        held_more(layout.size());
+        count_allocated(layout.size());
         // SAFETY: the caller guarantees the requirements of the system's allocator.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        held_less(layout.size());
+        count_freed(layout.size());
         // SAFETY: `pointer` comes from `alloc` above, so from the system's allocator.
         unsafe { System.dealloc(pointer, layout) }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         COUNT.with(|count| count.set(count.get() + 1));
-        held_more(size);
-        held_less(layout.size());
+        count_allocated(size);
+        count_freed(layout.size());
         // SAFETY: as in `dealloc`. The caller guarantees a valid size.
         unsafe { System.realloc(pointer, layout, size) }
     }

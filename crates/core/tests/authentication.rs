@@ -201,7 +201,7 @@ fn security_30_refusal_ends_the_wait_and_is_retried_slowly() {
 fn security_30_dead_brokers_do_not_hide_a_refusal() {
     let mut test = producer(30, Duration::ZERO, |_| true);
     test.harness.peer.broker(2).reach = Reach::Refuses;
-    test.harness.peer.broker(3).reach = Reach::Swallows;
+    test.harness.peer.broker(3).reach = Reach::BlackHole;
     assert!(matches!(wait_for_topic(&mut test, secs(1)), Err(MetadataError::Authentication(_))));
 }
 

@@ -80,14 +80,14 @@ fn connections_15_setup_timeout_grows_after_failed_connects() {
     harness.engine.wanted = vec![1];
     harness.advance(secs(6));
     // The host dies after many failed handshakes. The setup timeout still has its initial value.
-    harness.peer.broker(1).reach = Reach::Swallows;
+    harness.peer.broker(1).reach = Reach::BlackHole;
     harness.peer.resolves.clear();
     harness.advance(secs(150));
     assert_gaps(&harness.peer.resolve_gaps(), &[11_000, 21_000, 31_000, 31_000]);
     // After a successful connect the timeout is short again.
     harness.peer.broker(1).reach = Reach::Accepts;
     harness.run_until(secs(60), |h| h.engine.network.state(1) == ConnectionState::CheckingApiVersions);
-    harness.peer.broker(1).reach = Reach::Swallows;
+    harness.peer.broker(1).reach = Reach::BlackHole;
     harness.advance(secs(2));
     harness.peer.resolves.clear();
     harness.advance(secs(40));
@@ -324,7 +324,7 @@ fn connections_21_connected_broker_is_preferred() {
         client.harness.run_until(secs(1), |h| h.engine.metadata().version() > 0);
         // The client is connected to broker 1. Connections to brokers 2 and 3 hang.
         for node in [2, 3] {
-            client.harness.peer.broker(node).reach = Reach::Swallows;
+            client.harness.peer.broker(node).reach = Reach::BlackHole;
         }
         let deadline = client.harness.now + secs(60);
         let ask = |node| {
@@ -373,7 +373,7 @@ fn connections_21_metadata_request_prefers_responsive_brokers() {
 #[test]
 fn connections_21_slow_connect_starts_a_parallel_one() {
     let mut harness = Bare::harness(2, &config(1));
-    harness.peer.broker(1).reach = Reach::Swallows;
+    harness.peer.broker(1).reach = Reach::BlackHole;
     let now = harness.now;
     assert!(!harness.engine.network.ready(1, now));
     harness.poll();
@@ -387,7 +387,7 @@ fn connections_21_slow_connect_starts_a_parallel_one() {
 }
 
 fn address_of(n: usize) -> SocketAddr {
-    address(u8::try_from(n).expect("few"))
+    address(u8::try_from(n).expect("a small number"))
 }
 
 /// Broker 1 with a host name that has several addresses. `reaches` says what happens at each one. The last one is its real address.
@@ -403,13 +403,13 @@ fn behind(reaches: &[Reach]) -> Harness<Bare> {
 
 #[test]
 fn unhealthy_39_addresses_of_a_host_are_tried_in_parallel() {
-    use Reach::{Accepts, Refuses, Swallows};
+    use Reach::{Accepts, BlackHole, Refuses};
     let races: [(&[Reach], u64); 5] = [
-        (&[Swallows, Accepts], 250),
-        (&[Swallows, Swallows, Accepts], 500),
+        (&[BlackHole, Accepts], 250),
+        (&[BlackHole, BlackHole, Accepts], 500),
         (&[Refuses, Accepts], 0),
-        (&[Swallows, Refuses, Accepts], 250),
-        (&[Swallows, Accepts, Accepts], 250),
+        (&[BlackHole, Refuses, Accepts], 250),
+        (&[BlackHole, Accepts, Accepts], 250),
     ];
     for (reaches, waits) in races {
         let mut harness = behind(reaches);
@@ -427,7 +427,7 @@ fn unhealthy_39_addresses_of_a_host_are_tried_in_parallel() {
 
 #[test]
 fn unhealthy_39_refused_address_does_not_stop_the_others() {
-    let mut harness = behind(&[Reach::Swallows, Reach::Refuses, Reach::Swallows]);
+    let mut harness = behind(&[Reach::BlackHole, Reach::Refuses, Reach::BlackHole]);
     assert!(!harness.engine.network.ready(1, harness.now));
     harness.advance(ms(300));
     assert_eq!(tried(&harness), [address_of(0), address_of(1), address_of(2)]);
@@ -440,7 +440,7 @@ fn unhealthy_39_refused_address_does_not_stop_the_others() {
 
 #[test]
 fn unhealthy_39_connect_race_ends_after_the_setup_timeout() {
-    let mut harness = behind(&[Reach::Swallows, Reach::Swallows]);
+    let mut harness = behind(&[Reach::BlackHole, Reach::BlackHole]);
     let began_at = harness.now;
     assert!(!harness.engine.network.ready(1, began_at));
     harness.run_until(secs(15), |h| h.engine.network.state(1) == ConnectionState::Disconnected);
@@ -457,7 +457,7 @@ fn unhealthy_39_connect_race_ends_after_the_setup_timeout() {
 
 #[test]
 fn unhealthy_39_returning_host_is_found_within_a_second() {
-    for reaches in [&[Reach::Swallows][..], &[Reach::Swallows; 3]] {
+    for reaches in [&[Reach::BlackHole][..], &[Reach::BlackHole; 3]] {
         let mut harness = behind(reaches);
         assert!(!harness.engine.network.ready(1, harness.now));
         harness.advance(ms(6_400));

@@ -15,10 +15,10 @@ use support::{Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs};
 
 /// The consumer reads topic `t` of one broker, which has no records.
 #[test]
-fn consumer_warns_once_when_nothing_can_come() {
+fn consumer_warns_once_when_it_cannot_read() {
     type Fault = fn(&mut Harness<ConsumerEngine>);
     let delete_topic: Fault = |harness| drop(harness.peer.cluster.topics.remove("t"));
-    // Its machine refuses connections, and so fast that no turn sees them being opened.
+    // The broker's host refuses connections immediately, so no turn sees a connection attempt in progress.
     let kill_broker: Fault = |harness| {
         harness.peer.latency = ms(0);
         harness.peer.broker(1).reach = Reach::Refuses;

@@ -115,7 +115,7 @@ fn field_05_dead_host_does_not_delay_refreshes() {
     let mut worst = Duration::ZERO;
     for seed in 0..50 {
         let mut peer = peer(3);
-        peer.broker(3).reach = Reach::Swallows;
+        peer.broker(3).reach = Reach::BlackHole;
         let mut client = Client::seeded(peer, &config(3), seed);
         client.harness.run_until(secs(5), |h| h.engine.metadata().version() > 0);
         worst = worst.max(client.harness.now - support::START);
@@ -227,7 +227,7 @@ fn field_13_rebootstrap_resolves_the_names_again() {
     let mut client = connected_to_all(peer(3), 3);
     // The whole cluster is replaced. The names in bootstrap.servers now lead to a new cluster with one broker.
     for broker in 1..=3 {
-        die(&mut client, broker, Reach::Swallows);
+        die(&mut client, broker, Reach::BlackHole);
     }
     client.harness.peer.add_broker(9);
     client.harness.peer.cluster.brokers = [(9, ("b9".to_owned(), 9092))].into();
@@ -253,7 +253,7 @@ fn field_13_rebootstrap_tries_the_learned_brokers_too() {
     }
     client.harness.advance(secs(10));
     assert!(client.cluster().is_bootstrap(), "{:?}", client.cluster());
-    // The configured broker and its DNS name are gone for good. One of the learned brokers comes back.
+    // The configured broker and its DNS name are gone permanently. One of the learned brokers comes back.
     client.harness.peer.dns.insert("b1".to_owned(), Err("no such host".to_owned()));
     client.harness.peer.broker(3).reach = Reach::Accepts;
     client.harness.run_until(secs(3), |h| !h.engine.metadata().cluster().is_bootstrap());
@@ -381,7 +381,7 @@ fn field_15_refresh_moves_to_another_broker_at_once() {
         let asked = client.harness.peer.asked(ApiKey::Metadata);
         assert_eq!(asked.len(), 1, "one under way, unanswered");
         let died_at = client.harness.now;
-        die(&mut client, asked[0].broker, Reach::Swallows);
+        die(&mut client, asked[0].broker, Reach::BlackHole);
         client.harness.run_until(ms(5), |h| h.engine.metadata().version() > before);
         let asked = client.harness.peer.asked(ApiKey::Metadata);
         assert_eq!(asked[1].at, died_at, "at once, not after a backoff");

@@ -33,7 +33,7 @@ fn assert_linear_with(config: &ProducerConfig, case: impl Fn(&mut Test, usize)) 
 /// Sends a record to each partition in one turn.
 fn send_to_all(test: &mut Test, partitions: usize) -> Vec<Delivery> {
     let topic = test.topic();
-    let ids = 0..i32::try_from(partitions).expect("few");
+    let ids = 0..i32::try_from(partitions).expect("a small number");
     let sent = ids.map(|partition| test.send_to(&topic, partition, "v")).collect();
     test.harness.poll();
     sent
@@ -58,7 +58,7 @@ fn assert_written(test: &mut Test, sent: Vec<Delivery>) {
 fn moving_batches_to_new_leaders_is_linear() {
     assert_linear(|test, partitions| {
         let broker = test.harness.peer.broker(1);
-        (broker.silent, broker.reach) = (true, Reach::Swallows);
+        (broker.silent, broker.reach) = (true, Reach::BlackHole);
         let sent = send_to_all(test, partitions);
         move_all(test, partitions);
         assert_written(test, sent);

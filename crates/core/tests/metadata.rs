@@ -600,7 +600,7 @@ fn same_seed_gives_the_same_history() {
     let story = |seed| {
         let mut peer = Peer::new(5);
         peer.cluster.create("t", &[1, 2, 3, 4, 5]);
-        peer.broker(2).reach = Reach::Swallows;
+        peer.broker(2).reach = Reach::BlackHole;
         peer.broker(3).reach = Reach::Refuses;
         let mut client = Client::seeded(peer, &config(5), seed);
         let _ = client.wait("t", None, secs(5));

@@ -11,7 +11,7 @@ use support::{Reach, Warnings, ms, secs};
 fn connections_42_unreachable_broker_is_logged_after_1_s() {
     let causes = [
         (Reach::Refuses, "cannot connect to b2:9092: connection refused"),
-        (Reach::Swallows, "cannot connect to b2:9092: no answer to the connection request for 1s"),
+        (Reach::BlackHole, "cannot connect to b2:9092: no answer to the connection request for 1s"),
     ];
     for (reach, cause) in causes {
         let warnings = Warnings::default();

@@ -125,7 +125,7 @@ fn every_version_of_produce_is_understood() {
             outcome.expect("written");
         }
         let hinted = test.harness.now - start < ms(20);
-        assert_eq!(hinted, version >= 10, "version {version}: leaders are hinted at from 10 on (KIP-951)");
+        assert_eq!(hinted, version >= 10, "version {version}: leader hints exist from version 10 (KIP-951)");
         assert!(test.produced().iter().all(|p| p.version == version));
         test.settle();
     }
@@ -186,7 +186,7 @@ fn unauthorized_topic_does_not_affect_other_topics() {
     test.logs.borrow_mut().refusals.entry(0).or_default().push_back(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     let sent = vec![test.send(0, "a"), test.send(1, "b")];
     let mut outcomes = test.outcomes(sent);
-    outcomes.pop().expect("two").expect("the other partition's is written");
+    outcomes.pop().expect("two").expect("the record of the other partition is written");
     let error = outcomes.pop().expect("two").expect_err("not authorized");
     assert_eq!((error.code(), error.fault()), (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), Blame::Caller));
     assert!(error.to_string().starts_with("t-0: "), "{error}");
@@ -234,7 +234,7 @@ fn close_sends_what_is_queued() {
 }
 
 #[test]
-fn close_fails_at_its_deadline_what_could_not_be_sent() {
+fn close_fails_unsent_records_at_its_deadline() {
     let mut test = Test::warm(config(), 1, &[1]);
     test.harness.peer.broker(1).silent = true;
     let mut in_flight = test.send_now(0, "a");
@@ -293,7 +293,7 @@ fn fatal_error_ends_all_retries() {
     }
     let sent: Vec<_> = [0, 1].iter().map(|partition| test.send(*partition, "v")).collect();
     for outcome in test.outcomes(sent) {
-        let error = outcome.expect_err("the producer may not go on");
+        let error = outcome.expect_err("the producer must stop");
         assert!(matches!(error, ProduceError::Fatal { .. }), "{error}");
     }
     assert_eq!(test.values(1), Vec::<String>::new());

@@ -92,7 +92,7 @@ fn something_happens(test: &mut Test, rng: &mut SmallRng) {
         }
         12 => {
             let code = ErrorCode::NOT_ENOUGH_REPLICAS;
-            let partition = i32::try_from(partition).expect("few");
+            let partition = i32::try_from(partition).expect("a small number");
             test.logs.borrow_mut().refusals.entry(partition).or_default().push_back(code);
         }
         _ => {}
@@ -160,7 +160,7 @@ fn check(test: &mut Test, sent: Vec<Sent>, seed: u64) {
     let logs: Vec<Vec<String>> = (0..4).map(|partition| test.values(partition)).collect();
     for (partition, log) in logs.iter().enumerate() {
         let unique: BTreeSet<&String> = log.iter().collect();
-        let story = || test.story(i32::try_from(partition).expect("few"));
+        let story = || test.story(i32::try_from(partition).expect("a small number"));
         assert_eq!(unique.len(), log.len(), "seed {seed}: twice in partition {partition}:\n{}", story());
         assert!(log.is_sorted(), "seed {seed}: out of order in partition {partition}:\n{}", story());
     }

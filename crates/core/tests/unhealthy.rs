@@ -26,7 +26,7 @@ use support::{Peer, Reach, Reply, ms, secs};
 /// Kills a broker's host: open connections get no responses, and new connections hang.
 fn host_down(test: &mut Test, broker: i32) {
     let broker = test.harness.peer.broker(broker);
-    (broker.silent, broker.reach) = (true, Reach::Swallows);
+    (broker.silent, broker.reach) = (true, Reach::BlackHole);
 }
 
 fn host_up(test: &mut Test, broker: i32) {
@@ -661,7 +661,7 @@ fn error_when(change: impl FnOnce(&mut Peer)) -> String {
 fn connections_42_errors_name_the_address_that_is_out_of_reach() {
     let errors = [
         (error_when(|peer| peer.broker(2).reach = Reach::Refuses), "connection refused"),
-        (error_when(|peer| peer.broker(2).reach = Reach::Swallows), "no answer to the connection request"),
+        (error_when(|peer| peer.broker(2).reach = Reach::BlackHole), "no answer to the connection request"),
         (error_when(|peer| drop(peer.dns.remove("b2"))), "cannot resolve `b2`: no such host"),
         (error_when(|peer| peer.dns_silent = true), "no answer from DNS"),
         (

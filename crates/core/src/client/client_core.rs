@@ -277,8 +277,8 @@ impl ClientCore {
     }
 
     /// Whether there are completions or state changes to poll.
-    pub(super) fn has_news(&self) -> bool {
-        self.network.has_news() || self.unsent.has_completions()
+    pub(super) fn has_pending_results(&self) -> bool {
+        self.network.has_pending_results() || self.unsent.has_completions()
     }
 
     pub(super) fn poll_command(&mut self) -> Option<Command> {

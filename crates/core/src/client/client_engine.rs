@@ -107,7 +107,7 @@ impl<S> ClientEngine<S> {
                     self.call(place, now, |polled, turn| polled.manager.handle_metadata(&change, turn));
                 }
             }
-            if !self.client.has_news() {
+            if !self.client.has_pending_results() {
                 return any;
             }
         }

@@ -25,9 +25,9 @@ use crate::{
 };
 
 /// The minimum time between two attempts to find a broker for a request that is due.
-const LOOK_AGAIN_MIN: Duration = Duration::from_millis(1);
+const ROUTE_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// The interval for looking up a coordinator that delays its response. JoinGroup may rightly wait for minutes, so a dead
+/// The interval for looking up a coordinator that delays its response. JoinGroup may normally wait for minutes, so a dead
 /// coordinator does not become suspected.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -304,7 +304,7 @@ impl UnsentRequests {
         }
         let node = match route(submitted, metadata, network, coordinators, now) {
             Route::To(node) => node,
-            Route::Wait(until) => return until.max(now + LOOK_AGAIN_MIN),
+            Route::Wait(until) => return until.max(now + ROUTE_RETRY_INTERVAL_MIN),
             Route::Unknown => {
                 demand_route(submitted, metadata, now);
                 return Instant::FAR_FUTURE;

@@ -41,7 +41,7 @@ pub enum ConfigError {
         /// Kafka's name.
         name: &'static str,
     },
-    /// librdkafka has it, and Kafka's clients do not.
+    /// librdkafka has this setting, and Kafka's clients do not.
     #[error("`{key}` is a setting of librdkafka only: leave it out")]
     OnlyLibrdkafka {
         /// The key as given.
@@ -53,7 +53,7 @@ pub enum ConfigError {
         /// The name in the configuration.
         key: String,
     },
-    /// Clients of another kind have it.
+    /// The setting belongs to another kind of client.
     #[error("`{key}` is a setting of {clients}")]
     OfOtherClients {
         /// The key as given.

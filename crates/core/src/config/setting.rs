@@ -76,7 +76,7 @@ fn is_serializer(name: &str) -> bool {
     ["key.serializer", "value.serializer", "key.deserializer", "value.deserializer"].contains(&name)
 }
 
-/// Java's clients have to be told how keys and values become bytes. Here they are bytes, or text.
+/// Java's clients need serializer classes for keys and values. Here keys and values are bytes or text.
 fn check_serializer(name: &str, class: &str) -> Result<(), ConfigError> {
     let kind = class.trim().strip_prefix("org.apache.kafka.common.serialization.").unwrap_or_default();
     let kind = kind.strip_suffix("Serializer").or_else(|| kind.strip_suffix("Deserializer"));

@@ -176,7 +176,7 @@ mod tests {
     fn wrong_value_names_what_is_expected() {
         let mut config = ConsumerConfig::default();
         config.set("isolation.level", "read_committed").expect("valid");
-        config.set("client.id", "c").expect("of every client");
+        config.set("client.id", "c").expect("a common client setting");
         assert_eq!(config.isolation_level, IsolationLevel::ReadCommitted);
         for (key, expected) in [
             ("fetch.min.bytes", "`fetch.min.bytes=x`: expected a whole number from 0 to 2147483647"),

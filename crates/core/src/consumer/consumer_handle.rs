@@ -162,7 +162,8 @@ impl ConsumerHandle {
         self.buffer.paused()
     }
 
-    /// Sets whether a stream reads. If so, a poll does not move the position: [`advance_stream`](Self::advance_stream) does.
+    /// Sets whether the application reads through a stream. If so, a poll does not move the position:
+    /// [`advance_stream`](Self::advance_stream) does.
     pub fn set_streaming(&self, is_streaming: bool) {
         self.buffer.set_streaming(is_streaming);
     }

@@ -40,7 +40,7 @@ pub struct FetchedBatches {
     pub bookmark: Bookmark,
 }
 
-/// Where the decoding of a batch has stopped. A batch that is returned by several polls is so decompressed and decoded once.
+/// Where the decoding of a batch has stopped. A batch that is returned by several polls is therefore decompressed and decoded only once.
 #[derive(Clone, Debug, Default)]
 pub struct Bookmark(Arc<Mutex<Option<(i64, AnyRecords)>>>);
 

@@ -19,7 +19,7 @@ use super::{
     consumer_handle::CLOSE_TIMEOUT,
     fetch_session_handler::{FetchSessionHandler, PartitionFetch},
     missing_topics::{MissingTopics, refused_topics},
-    offset_query::passes,
+    offset_query::is_retriable_failure,
 };
 use crate::{
     backoff::ExponentialBackoff,
@@ -393,7 +393,7 @@ impl RequestManager<ConsumerState> for Fetcher {
             }
         };
         let may_pass = match &error {
-            LeaderRequestError::Request(failure) => passes(failure),
+            LeaderRequestError::Request(failure) => is_retriable_failure(failure),
             LeaderRequestError::Refused(code) => code.is_retriable(),
             LeaderRequestError::Incomplete(_) | LeaderRequestError::NotAuthorized(_) => false,
         };

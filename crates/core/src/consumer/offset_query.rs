@@ -173,7 +173,7 @@ impl OffsetQuery {
         };
         let answers = decode(question, completion, client, now);
         if let Err(failure) = &answers
-            && passes(failure)
+            && is_retriable_failure(failure)
         {
             client.metadata.request_update(RefreshReason::Requested);
         }
@@ -205,7 +205,9 @@ impl OffsetQuery {
                     }
                     format!("{code}: {}", code.message())
                 }
-                Err(LeaderRequestError::Request(failure)) if passes(failure) => failure.to_string(),
+                Err(LeaderRequestError::Request(failure)) if is_retriable_failure(failure) => {
+                    failure.to_string()
+                }
                 _ => {
                     ended.push(QueriedOffset {
                         partition: partition.clone(),
@@ -264,7 +266,7 @@ fn leader_of(partition: &TopicPartition) -> Target {
 }
 
 /// Whether a retry may help after this error.
-pub(super) fn passes(failure: &RequestFailure) -> bool {
+pub(super) fn is_retriable_failure(failure: &RequestFailure) -> bool {
     matches!(failure, RequestFailure::Disconnected { .. } | RequestFailure::TimedOut { .. })
 }
 

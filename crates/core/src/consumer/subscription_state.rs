@@ -168,7 +168,7 @@ impl SubscriptionState {
         }
     }
 
-    /// Applies a change of the application. Returns true if the partition starts anew, after an assignment or a seek.
+    /// Applies a change of the application. Returns true if the partition starts again, after an assignment or a seek.
     pub(super) fn apply(&mut self, partition: &TopicPartition, wanted: WantedFetch) -> bool {
         let WantedFetch { id, start, is_paused } = wanted;
         if let Some(known) = self.partitions.get_mut(partition).filter(|known| known.id == id) {

@@ -148,8 +148,8 @@ impl Merge<'_> {
         }
     }
 
-    /// Removes the topics that the client no longer uses. If it wants all topics: those that are missing in the response. Does nothing after
-    /// a response for some topics only, so that it does not have to check all topics.
+    /// Removes the topics that the client no longer uses. If it wants all topics: those that are missing in the response. Does nothing
+    /// after a response for some topics only, so that it does not have to check all topics.
     fn drop_unwanted(&mut self, response: &MetadataResponse, merged: &mut Merged) {
         if self.partial {
             return;
@@ -233,7 +233,7 @@ impl Merge<'_> {
         self.keep_or_replace(cached, name, id, answer.is_internal, partitions, merged);
     }
 
-    /// Whether the answer says of a topic just what is known, and leaves nothing to be asked. Then nothing is copied.
+    /// Whether the response equals the known metadata of a topic, and no further refresh is needed. Then nothing is copied.
     fn is_known(&self, known: &TopicInfo, answer: &MetadataResponseTopic, cluster: &Cluster) -> bool {
         let is_known = |answer: &MetadataResponsePartition| {
             known.partition(answer.partition_index).is_some_and(|known| {

@@ -424,7 +424,7 @@ impl Metadata {
     /// Stores that a broker is silent, unless its failure is known. This is no failed connection: a login can take a while.
     fn note_silence(&mut self, address: &Arc<str>) {
         if !self.view.connection_failures.contains_key(address) {
-            // Without a time: this is read when a wait ends, which is much later and says how long it was.
+            // The text has no duration: it is read much later, when a wait ends, and that error has its own duration.
             self.view.last_failure = Some(format!("{address} does not answer").into());
             self.publish();
         }

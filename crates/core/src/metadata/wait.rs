@@ -63,9 +63,9 @@ pub enum MetadataError {
 
 /// What a metadata view has of the requested topic and partition.
 enum Known {
-    /// Both.
+    /// The view contains the topic and the partition.
     Yes,
-    /// Not the topic.
+    /// The view does not contain the topic.
     No,
     /// The topic, with this number of partitions, but not the requested partition.
     OutOfRange(usize),

@@ -49,7 +49,8 @@ pub enum StateChange {
     Connecting,
     /// Requests can be sent.
     Ready,
-    /// The node has not responded for longer than usual and than `milena.suspicion.floor.ms`, or the connection ended without a response.
+    /// The node has been silent for longer than both its usual response time and `milena.suspicion.floor.ms`, or the connection ended
+    /// without a response.
     Suspected {
         /// The duration without a response.
         silent: Duration,
@@ -186,8 +187,8 @@ impl NetworkClient {
 
     /// Updates the nodes from the metadata.
     ///
-    /// Closes the connections to nodes that have left or have another address (connections_17). But a connection to a bootstrap address stays
-    /// open until a broker from the metadata is ready.
+    /// Closes the connections to nodes that have left or have another address (connections_17). But a connection to a bootstrap address
+    /// stays open until a broker from the metadata is ready.
     pub fn set_nodes(&mut self, cluster: &Cluster, now: Instant) {
         self.was_bootstrapped |= !cluster.is_bootstrap();
         for id in self.nodes.ids() {
@@ -463,7 +464,7 @@ impl NetworkClient {
     }
 
     /// Whether [`poll_response`](Self::poll_response) or [`poll_state_change`](Self::poll_state_change) has a result.
-    pub(crate) fn has_news(&self) -> bool {
+    pub(crate) fn has_pending_results(&self) -> bool {
         !(self.changes.is_empty() && self.completed.is_empty() && self.aborted.is_empty())
     }
 

@@ -405,7 +405,7 @@ impl Completer {
         // deliveries are left. A flush also holds one, and returns the error.
         let deliveries = Arc::strong_count(&self.completion) - 1;
         let unseen = match self.completion.records() {
-            // A split batch holds its pieces for all its deliveries, and ends with the last one.
+            // A split batch references its pieces on behalf of its deliveries. It is dropped with the last delivery.
             _ if self.is_piece && deliveries > 0 => 0,
             records => records.saturating_sub(deliveries),
         };

@@ -154,7 +154,7 @@ impl PartitionState {
         if is_unresolved && !(first.sequence.is_some() && first.may_be_written) {
             return Some(Blocked::UntilEvent);
         }
-        if self.is_led_by_an_older_one() {
+        if self.has_stale_leader_epoch() {
             return Some(Blocked::UntilEvent);
         }
         // A new leader does not have to wait for the backoff after the old leader's failure (KIP-951).
@@ -164,7 +164,7 @@ impl PartitionState {
 
     /// Whether the known leader epoch is older than the one that the next batch was already sent to. Then the metadata is outdated: the
     /// former leader would only report a gap.
-    pub(crate) fn is_led_by_an_older_one(&self) -> bool {
+    pub(crate) fn has_stale_leader_epoch(&self) -> bool {
         self.waiting.front().is_some_and(|first| {
             let in_doubt = first.sequence.is_some() && first.may_be_written;
             in_doubt && self.leader_epoch.is_some() && self.leader_epoch < first.attempted_epoch

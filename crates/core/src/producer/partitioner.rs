@@ -52,11 +52,11 @@ impl PartitionLoad {
     pub fn new(queues: &[(i32, u64)]) -> Option<Self> {
         let longest = queues.iter().map(|(_, length)| *length).max()?;
         let shortest = queues.iter().map(|(_, length)| *length).min()?;
-        if longest == shortest { None } else { Self::of_some(queues) }
+        if longest == shortest { None } else { Self::for_subset(queues) }
     }
 
     /// Like [`new`](Self::new), but also for equally long queues. Used if some partitions of the topic must not be selected.
-    pub fn of_some(queues: &[(i32, u64)]) -> Option<Self> {
+    pub fn for_subset(queues: &[(i32, u64)]) -> Option<Self> {
         let longest = queues.iter().map(|(_, length)| *length).max()?;
         let mut sum = 0;
         let cumulative = queues.iter().map(|(_, length)| {
@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(picks, [0, 0, 0, 0, 2, 5, 5, 5]);
         assert_eq!(PartitionLoad::new(&[(0, 2), (1, 2)]), None);
         assert_eq!(PartitionLoad::new(&[]), None);
-        let some = PartitionLoad::of_some(&[(1, 2), (3, 2)]).expect("others are not to be chosen");
+        let some = PartitionLoad::for_subset(&[(1, 2), (3, 2)]).expect("a subset always has weights");
         assert_eq!([0, 1, 2, 3].map(|random| some.pick(random)), [Some(1), Some(3), Some(1), Some(3)]);
     }
 }

@@ -27,7 +27,7 @@ use super::{
     partition_queue::{Appended, OpenBatch, PartitionQueue, QueueState},
     partitioner::BuiltInPartitioner,
     placement::Placement,
-    rescue::Parted,
+    rescue::RescueSplit,
     topic_queues::{AllQueues, TopicQueues},
     unseen_failures::UnseenFailures,
 };
@@ -124,7 +124,7 @@ impl RecordAccumulator {
         self.append_to(&queues, topic, record, timestamp, now, size, memory)
     }
 
-    /// Queues a record if the partition has an open batch with room for it, which is nearly always so. Otherwise returns
+    /// Queues a record if the partition has an open batch with room for it, which is the usual case. Otherwise returns
     /// None without queuing the record: call [`append`](Self::append).
     ///
     /// This is the fast path. It needs no clock, and the compiler can inline it.
@@ -235,7 +235,7 @@ impl RecordAccumulator {
                 return moved;
             };
             let Some((place, batch)) = from.take_movable() else { return moved };
-            let Parted { stay, mut go } = match batch.part(&self.pool) {
+            let RescueSplit { stay, mut go } = match batch.part(&self.pool) {
                 Ok(parted) => parted,
                 Err(mut whole) => {
                     whole.placement = Placement::default();

@@ -17,9 +17,9 @@ impl OpenBatch {
     ///
     /// # Errors
     /// Returns the unchanged batch if it cannot be decoded. That would be a bug.
-    pub(crate) fn part(self, pool: &Arc<BufferPool>) -> Result<Parted, Box<Self>> {
+    pub(crate) fn part(self, pool: &Arc<BufferPool>) -> Result<RescueSplit, Box<Self>> {
         if self.placement.all_movable() {
-            return Ok(Parted { stay: None, go: self });
+            return Ok(RescueSplit { stay: None, go: self });
         }
         let Ok(([stay, go], runs)) = self.part_records() else { return Err(Box::new(self)) };
         let Self { mut memory, completer, created_at, .. } = self;
@@ -43,7 +43,7 @@ impl OpenBatch {
             Piece { first, base, completion: Arc::clone(batch.completer.completion()) }
         };
         completer.complete(Outcome::Split(runs.into_iter().map(piece).collect()));
-        Ok(Parted { stay: Some(stay), go })
+        Ok(RescueSplit { stay: Some(stay), go })
     }
 
     /// Builds the two parts, and the list of where each record went.
@@ -73,7 +73,7 @@ struct Run {
 
 /// The two parts of a batch.
 #[derive(Debug)]
-pub(crate) struct Parted {
+pub(crate) struct RescueSplit {
     /// `None` if all records may move.
     pub(crate) stay: Option<OpenBatch>,
     pub(crate) go: OpenBatch,

@@ -27,7 +27,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct UnseenFailures {
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
     /// Whether there are failures since the driver last checked.
-    has_news: AtomicBool,
+    has_new_failures: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -51,12 +51,12 @@ impl UnseenFailures {
             topics.insert(Arc::clone(topic), failures);
         }
         drop(topics);
-        self.has_news.store(true, Ordering::Release);
+        self.has_new_failures.store(true, Ordering::Release);
     }
 
     /// Warns about each topic with new failures, unless it did so less than a second ago. Returns when to call again.
     fn warn(&self, now: Instant) -> Instant {
-        if !self.has_news.load(Ordering::Acquire) {
+        if !self.has_new_failures.load(Ordering::Acquire) {
             return Instant::FAR_FUTURE;
         }
         let mut topics = self.topics.lock();
@@ -71,7 +71,7 @@ impl UnseenFailures {
             }
             is_new
         });
-        self.has_news.store(!topics.is_empty(), Ordering::Release);
+        self.has_new_failures.store(!topics.is_empty(), Ordering::Release);
         topics.values().map(|failures| failures.next_warning_at).min().unwrap_or(Instant::FAR_FUTURE)
     }
 }

@@ -1,4 +1,4 @@
-//! The consumer's managers against pretended brokers that hold logs and fetch sessions.
+//! Tests the consumer's managers against fake brokers that hold logs and fetch sessions.
 
 mod fetching;
 mod positions;
@@ -83,7 +83,7 @@ struct Logs {
     named: Vec<(usize, usize)>,
     /// Each answer has its partitions twice.
     repeats_partitions: bool,
-    /// The replica that leaders name to clients of any rack, and which answers fetches, too.
+    /// The preferred read replica for all clients with a rack. It also answers fetches.
     close_replica: Option<i32>,
     /// Answers for the next partitions of fetches, instead of those of the logs.
     answers: VecDeque<PartitionData>,
@@ -245,7 +245,7 @@ struct Consumer {
 }
 
 impl Consumer {
-    /// Of topic `t`, whose partitions have these leaders and no records.
+    /// Creates a consumer of topic `t`, whose partitions have these leaders and no records.
     fn new(leaders: &[i32], set: &[(&str, &str)]) -> Self {
         let mut peer = Peer::new(3);
         peer.cluster.create("t", leaders);
@@ -330,7 +330,7 @@ impl Consumer {
         }
     }
 
-    /// Lets time pass, and reads what comes.
+    /// Lets time pass, and reads the records that arrive.
     fn run(&mut self, time: Duration) {
         let end = self.harness.now + time;
         self.drain();
@@ -418,7 +418,7 @@ fn consumer_26_moved_leader_is_followed_from_the_same_position() {
     assert!(consumer.errors.is_empty());
 }
 
-/// The dead broker's request is owed for 30 s more.
+/// The request to the dead broker would time out only after 30 s.
 #[test]
 fn consumer_33_new_leader_replaces_a_silent_broker() {
     let mut consumer = Consumer::new(&[1, 2], &[]);
@@ -433,7 +433,7 @@ fn consumer_33_new_leader_replaces_a_silent_broker() {
     assert_eq!(consumer.read, BTreeMap::from([(0, all(0..7)), (1, all(0..7))]));
 }
 
-/// One partition is busy, the other idle. The client runs ahead by a quarter of what may be unread.
+/// One partition is busy, the other idle. The client prefetches a quarter of fetch.max.bytes.
 #[test]
 fn consumer_21_slow_application_stops_the_fetching() {
     let limit = (4 * 80 * batch(0, 0).len()).to_string();
@@ -514,7 +514,7 @@ fn consumer_36_silent_read_replica_is_left_for_the_leader() {
     assert!(consumer.errors.is_empty());
 }
 
-/// Its metadata may be older than the leader's, or the leader's may be.
+/// The consumer's metadata or the leader's may be outdated.
 #[test]
 fn replica_that_the_metadata_lacks_is_not_read() {
     let mut consumer = Consumer::new(&[1], &[("client.rack", "r")]);
@@ -597,7 +597,7 @@ fn consumer_20_topic_created_again_is_read_by_the_policy() {
     }
 }
 
-/// One answer without the topic, and then none for a long time: that says nothing of the time between.
+/// One response lacks the topic, then no response comes for a long time. This does not prove that the topic is still missing.
 #[test]
 fn silence_of_the_brokers_does_not_make_a_topic_missing() {
     let mut consumer = Consumer::new(&[1], &[("milena.missing.topic.timeout.ms", "3000")]);
@@ -656,7 +656,7 @@ fn consumer_16_truncated_position_moves_back_to_the_common_log() {
 }
 
 /// The first leader is cut off: it does not know that it was replaced, and it is the only one that answers for a while. In the end
-/// the cluster has the older state for good.
+/// the cluster keeps the older state permanently.
 #[test]
 fn consumer_26_leader_with_an_older_epoch_is_ignored_for_a_time() {
     let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", "earliest")]);
@@ -714,7 +714,7 @@ fn permanent_failure_of_a_fetch_ends_its_partitions() {
 }
 
 #[test]
-fn passing_failure_of_a_fetch_is_retried_with_the_backoff() {
+fn retriable_fetch_failure_is_retried_with_backoff() {
     let mut consumer = Consumer::new(&[1], &[]);
     consumer.harness.peer.script(ApiKey::Fetch, |request, _| {
         request.answer(&FetchResponse { error_code: ErrorCode::REQUEST_TIMED_OUT, ..Default::default() })
@@ -734,7 +734,7 @@ fn consumer_14_offsets_are_asked_of_each_leader_once() {
     let found = consumer.offsets(pending).expect("offsets");
     assert_eq!(found.into_values().map(|found| found.offset).collect::<Vec<_>>(), (0..5).collect::<Vec<_>>());
     assert_eq!(consumer.harness.peer.count(ApiKey::ListOffsets), 2);
-    // Of three partitions of a broker one has another leader now: only that one is asked about again.
+    // One of a broker's three partitions has a new leader. Only its offset is requested again.
     consumer.cluster().move_leader("t", 4, 3);
     let pending = consumer.find(StartAt::Beginning, 5, deadline);
     assert_eq!(consumer.offsets(pending).expect("offsets").len(), 5);

@@ -51,7 +51,7 @@ struct AssignedMember {
 
 /// A request whose answer comes later.
 #[derive(Clone, Debug)]
-pub struct Owed {
+pub struct DelayedRequest {
     /// The number of the consumer that has sent the request.
     pub client: usize,
     pub connection: ConnectionId,
@@ -63,8 +63,8 @@ pub struct FakeMember {
     pub instance_id: Option<String>,
     pub protocols: Vec<(String, Bytes)>,
     pub assignment: Bytes,
-    joining: Option<Owed>,
-    syncing: Option<Owed>,
+    joining: Option<DelayedRequest>,
+    syncing: Option<DelayedRequest>,
     session_timeout: Duration,
     rebalance_timeout: Duration,
     seen_at: Instant,
@@ -107,7 +107,7 @@ pub struct FakeGroup {
     /// The assignment in all answers to ConsumerGroupHeartbeat, instead of a computed one.
     pub forced: Option<Assignment>,
     /// Answers that are ready to be sent.
-    pub due: Vec<(Owed, Bytes)>,
+    pub due: Vec<(DelayedRequest, Bytes)>,
     members_ever: u32,
     /// Members that got an id but have not joined with it yet.
     pending: BTreeSet<String>,
@@ -156,11 +156,11 @@ impl FakeGroup {
         let of_group = !matches!(request.api, ApiKey::FindCoordinator | ApiKey::Fetch | ApiKey::ListOffsets);
         let refusal =
             refusal.or((of_group && request.broker != self.node).then_some(ErrorCode::NOT_COORDINATOR));
-        let owed = Owed { client, connection: request.connection, request: request.clone() };
+        let delayed = DelayedRequest { client, connection: request.connection, request: request.clone() };
         match request.api {
             ApiKey::FindCoordinator => self.find(request, refusal.unwrap_or_default()),
-            ApiKey::JoinGroup => self.join(owed, refusal),
-            ApiKey::SyncGroup => self.sync(owed, refusal),
+            ApiKey::JoinGroup => self.join(delayed, refusal),
+            ApiKey::SyncGroup => self.sync(delayed, refusal),
             ApiKey::Heartbeat => self.heartbeat(request, refusal),
             ApiKey::ConsumerGroupHeartbeat => self.assign(request, refusal, cluster),
             ApiKey::LeaveGroup => self.leave(request, refusal),
@@ -186,16 +186,16 @@ impl FakeGroup {
         request.answer(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
     }
 
-    fn join(&mut self, owed: Owed, refusal: Option<ErrorCode>) -> Reply {
-        let asked: JoinGroupRequest = owed.request.decode();
+    fn join(&mut self, delayed: DelayedRequest, refusal: Option<ErrorCode>) -> Reply {
+        let asked: JoinGroupRequest = delayed.request.decode();
         let refuse = |error_code, member_id: &str| {
             let member_id = member_id.to_owned();
-            owed.request.answer(&JoinGroupResponse { error_code, member_id, ..Default::default() })
+            delayed.request.answer(&JoinGroupResponse { error_code, member_id, ..Default::default() })
         };
         if let Some(code) = refusal {
             return refuse(code, &asked.member_id);
         }
-        let now = owed.request.at;
+        let now = delayed.request.at;
         let mut id = asked.member_id.clone();
         if id.is_empty() {
             self.members_ever += 1;
@@ -225,7 +225,7 @@ impl FakeGroup {
                     ..Default::default()
                 };
                 self.members.insert(id, member);
-                return owed.request.answer(&response);
+                return delayed.request.answer(&response);
             }
         } else if !self.pending.remove(&id) && !self.members.contains_key(&id) {
             return refuse(ErrorCode::UNKNOWN_MEMBER_ID, "");
@@ -238,7 +238,7 @@ impl FakeGroup {
             instance_id: asked.group_instance_id,
             protocols,
             assignment,
-            joining: Some(owed),
+            joining: Some(delayed),
             syncing: None,
             session_timeout: millis(asked.session_timeout_ms),
             rebalance_timeout: millis(asked.rebalance_timeout_ms),
@@ -255,11 +255,11 @@ impl FakeGroup {
             return;
         }
         for member in self.members.values_mut() {
-            if let Some(owed) = member.syncing.take() {
+            if let Some(delayed) = member.syncing.take() {
                 let error_code = ErrorCode::REBALANCE_IN_PROGRESS;
                 let response = SyncGroupResponse { error_code, ..Default::default() };
-                let frame = frame(&owed.request, &response);
-                self.due.push((owed, frame));
+                let frame = frame(&delayed.request, &response);
+                self.due.push((delayed, frame));
             }
         }
         let timeout = self.members.values().map(|member| member.rebalance_timeout).max();
@@ -308,7 +308,7 @@ impl FakeGroup {
             })
             .collect();
         for (id, member) in &mut self.members {
-            let Some(owed) = member.joining.take() else { continue };
+            let Some(delayed) = member.joining.take() else { continue };
             let response = JoinGroupResponse {
                 generation_id: self.generation,
                 protocol_name: Some(self.protocol.clone()),
@@ -318,8 +318,8 @@ impl FakeGroup {
                 ..Default::default()
             };
             member.seen_at = now;
-            let frame = frame(&owed.request, &response);
-            self.due.push((owed, frame));
+            let frame = frame(&delayed.request, &response);
+            self.due.push((delayed, frame));
         }
     }
 
@@ -396,21 +396,21 @@ impl FakeGroup {
         }
     }
 
-    fn sync(&mut self, owed: Owed, refusal: Option<ErrorCode>) -> Reply {
-        let asked: SyncGroupRequest = owed.request.decode();
+    fn sync(&mut self, delayed: DelayedRequest, refusal: Option<ErrorCode>) -> Reply {
+        let asked: SyncGroupRequest = delayed.request.decode();
         let refusal = refusal.or_else(|| self.check(&asked.member_id, asked.generation_id));
         let is_preparing = matches!(self.phase, GroupPhase::Preparing { .. });
         let refusal = refusal.or(is_preparing.then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         if let Some(error_code) = refusal {
-            return owed.request.answer(&SyncGroupResponse { error_code, ..Default::default() });
+            return delayed.request.answer(&SyncGroupResponse { error_code, ..Default::default() });
         }
         assert_eq!(asked.protocol_name.as_ref(), Some(&self.protocol));
         if self.phase == GroupPhase::Stable {
             let assignment = self.members[&asked.member_id].assignment.clone();
-            return owed.request.answer(&SyncGroupResponse { assignment, ..Default::default() });
+            return delayed.request.answer(&SyncGroupResponse { assignment, ..Default::default() });
         }
         if let Some(member) = self.members.get_mut(&asked.member_id) {
-            member.syncing = Some(owed);
+            member.syncing = Some(delayed);
         }
         if asked.member_id != self.leader {
             return Reply::Nothing;
@@ -427,10 +427,10 @@ impl FakeGroup {
 
     fn answer_syncs(&mut self) {
         for member in self.members.values_mut() {
-            if let Some(owed) = member.syncing.take() {
+            if let Some(delayed) = member.syncing.take() {
                 let assignment = member.assignment.clone();
-                let frame = frame(&owed.request, &SyncGroupResponse { assignment, ..Default::default() });
-                self.due.push((owed, frame));
+                let frame = frame(&delayed.request, &SyncGroupResponse { assignment, ..Default::default() });
+                self.due.push((delayed, frame));
             }
         }
     }

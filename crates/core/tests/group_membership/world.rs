@@ -208,10 +208,10 @@ impl World {
     /// Delivers delayed answers of the coordinator.
     fn deliver(&mut self) {
         let due = std::mem::take(&mut self.group().due);
-        for (owed, frame) in due {
-            let harness = &mut self.members[owed.client].harness;
+        for (delayed, frame) in due {
+            let harness = &mut self.members[delayed.client].harness;
             let latency = harness.peer.latency;
-            harness.schedule(latency, Event::Received { connection: owed.connection, frame });
+            harness.schedule(latency, Event::Received { connection: delayed.connection, frame });
         }
     }
 

@@ -86,7 +86,7 @@ impl Caller {
             record.key = Some(&key);
         } else {
             let partition = self.sent % self.topic.partitions.len() as u64;
-            record = record.partition(i32::try_from(partition).expect("few"));
+            record = record.partition(i32::try_from(partition).expect("a small number"));
         }
         let timestamp = 1_000;
         if self.memory.is_some()
@@ -151,8 +151,8 @@ impl FullSpeed {
             harness.turn_at(woken);
             harness.peer.requests.clear();
             turns += 1;
-            let new_batches = u32::try_from(counted.get().1 - batches).expect("few");
-            let new_looks = u32::try_from(work::looked_at() - looked_at).expect("few");
+            let new_batches = u32::try_from(counted.get().1 - batches).expect("a small number");
+            let new_looks = u32::try_from(work::looked_at() - looked_at).expect("a small number");
             driver_free_at = harness.now + DRIVER_BATCH_TIME * new_batches + LOOK_TIME * new_looks;
             caller.look(driver_free_at);
         }
@@ -193,7 +193,7 @@ fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32) {
         let answer = |index| PartitionProduceResponse { index, ..Default::default() };
         let partition_responses: Vec<_> =
             topic.partition_data.iter().map(|data| answer(data.index)).collect();
-        batches += u32::try_from(partition_responses.len()).expect("few");
+        batches += u32::try_from(partition_responses.len()).expect("a small number");
         TopicProduceResponse { name: topic.name.clone(), topic_id: topic.topic_id, partition_responses }
     });
     (ProduceResponse { responses: topics.collect(), ..Default::default() }, batches)

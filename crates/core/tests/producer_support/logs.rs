@@ -162,7 +162,7 @@ impl Logs {
     /// Deletes the records, but keeps the producer state.
     pub fn forget_records(&mut self) {
         for log in self.logs.values_mut() {
-            log.first += i64::try_from(log.records.len()).expect("few");
+            log.first += i64::try_from(log.records.len()).expect("a small number");
             log.records.clear();
         }
     }
@@ -323,7 +323,7 @@ impl Log {
         let batch = RecordBatches::new(bytes.clone()).next().expect("one batch").expect("a valid batch");
         batch.check_crc().expect("a good checksum");
         let header = *batch.header();
-        let base_offset = self.first + i64::try_from(self.records.len()).expect("few");
+        let base_offset = self.first + i64::try_from(self.records.len()).expect("a small number");
         if header.has_producer_id() {
             let last_sequence = header.last_sequence();
             if let Some(producer) = self.producers.get(&header.producer_id) {

@@ -62,7 +62,7 @@ impl Test {
 
     pub fn warm_up(&mut self, partitions: usize) {
         for partition in 0..partitions {
-            let delivery = self.send(i32::try_from(partition).expect("few"), "warm");
+            let delivery = self.send(i32::try_from(partition).expect("a small number"), "warm");
             self.outcome(delivery).expect("nothing is wrong yet");
         }
         self.harness.advance(ms(1));

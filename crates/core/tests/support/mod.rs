@@ -82,7 +82,7 @@ impl<E: Engine> Harness<E> {
         assert!(self.turns_at_this_moment < TURNS_AT_ONE_MOMENT_MAX, "the engine loops at {:?}", self.now);
         self.engine.poll(self.now);
         while let Some(command) = self.engine.poll_command() {
-            self.carry_out(command);
+            self.execute_command(command);
         }
     }
 
@@ -182,7 +182,7 @@ impl<E: Engine> Harness<E> {
         self.engine.handle_event(event, self.now);
     }
 
-    fn carry_out(&mut self, command: Command) {
+    fn execute_command(&mut self, command: Command) {
         match command {
             Command::Resolve { node, host, port } => {
                 let (delay, result) = self.peer.resolve(&host, port, self.now);
@@ -241,7 +241,7 @@ impl<E: Engine> Harness<E> {
                 let reason = "connection refused".to_owned();
                 self.schedule(latency, Event::Disconnected { connection, reason });
             }
-            Reach::Swallows => {}
+            Reach::BlackHole => {}
         }
     }
 }

@@ -23,7 +23,7 @@ pub enum Reach {
     /// It is refused after the latency.
     Refuses,
     /// It gets no response, as from a dead host.
-    Swallows,
+    BlackHole,
 }
 
 /// A simulated broker at one address.
@@ -283,10 +283,10 @@ impl Peer {
 
     pub(super) fn connect(&mut self, connection: ConnectionId, address: SocketAddr, now: Instant) -> Reach {
         self.connects.push((now, address));
-        let reach = self.brokers.get(&address).map_or(Reach::Swallows, |broker| broker.reach);
+        let reach = self.brokers.get(&address).map_or(Reach::BlackHole, |broker| broker.reach);
         match reach {
             Reach::Accepts => drop(self.open.insert(connection, address)),
-            Reach::Swallows => drop(self.opening.insert(connection)),
+            Reach::BlackHole => drop(self.opening.insert(connection)),
             Reach::Refuses => {}
         }
         reach

@@ -105,7 +105,7 @@ impl FetchBuffer {
         })
     }
 
-    /// Whether a partition's own reader must read more before the next fetch. That is so with max.partition.fetch.bytes unread,
+    /// Whether a partition's own reader must read more before the next fetch. This is the case with max.partition.fetch.bytes unread,
     /// and with fetch.max.bytes unread from the broker, unless the reader waits.
     pub(in crate::consumer) fn is_behind(&self, partition: &TopicPartition, node: NodeId) -> bool {
         self.with(|state| self.note_behind(state, partition, node))

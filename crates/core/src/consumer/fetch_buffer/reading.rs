@@ -25,8 +25,8 @@ enum NextRead {
 }
 
 impl FetchBuffer {
-    /// Returns the next records, at most max.poll.records, or an error of a partition. `of` is the partition of a reader that has
-    /// its own. None if no partition is being read, or the client has ended. Wakes the driver if it waits for room.
+    /// Returns the next records, at most max.poll.records, or an error of a partition. `of` selects one partition, for a reader of only
+    /// that partition. Returns None if no partition is being read, or the client has ended. Wakes the driver if it waits for room.
     pub(in crate::consumer) fn poll_take(
         &self,
         of: Option<&TopicPartition>,
@@ -69,7 +69,7 @@ impl FetchBuffer {
         });
     }
 
-    /// Sets whether a stream reads. If so, only [`advance_stream`](Self::advance_stream) moves the position.
+    /// Sets whether the application reads through a stream. If so, only [`advance_stream`](Self::advance_stream) moves the position.
     pub(in crate::consumer) fn set_streaming(&self, is_open: bool) {
         self.with(|state| {
             state.end_lease();

@@ -88,7 +88,7 @@ impl ClassicMembership {
         }
     }
 
-    /// Takes the next step of a rebalance. Returns when to look again if there is none now.
+    /// Takes the next step of a rebalance. If no step is possible yet, returns when to try again.
     fn advance(&mut self, turn: &mut ConsumerTurn<'_>) -> Option<Instant> {
         match (&mut self.phase, self.rejoin) {
             (ClassicPhase::Stable, Some(reason)) => self.begin_join(reason, turn),
@@ -192,7 +192,7 @@ impl ClassicMembership {
         }
     }
 
-    /// Computes the assignment when the metadata of all topics is known. Until then, returns when to look again.
+    /// Computes the assignment when the metadata of all topics is known. Until then, returns when to try again.
     fn lead(&mut self, until: Instant, turn: &mut ConsumerTurn<'_>) -> Option<Instant> {
         let Some(leader) = &mut self.leader else { return Some(Instant::FAR_FUTURE) };
         if !leader.want_topics(&mut turn.client.metadata, turn.now) && turn.now < until {

@@ -9,7 +9,7 @@ use milena_protocol::{
 
 use super::GroupMetadata;
 use crate::{
-    consumer::offset_query::passes,
+    consumer::offset_query::is_retriable_failure,
     network::{OutboundRequest, RequestFailure},
 };
 
@@ -59,7 +59,7 @@ pub(super) fn to_millis(duration: Duration) -> i32 {
 
 /// Whether a new request may succeed after this failure.
 pub(super) fn is_temporary(failure: &RequestFailure) -> bool {
-    passes(failure) || matches!(failure, RequestFailure::DeadlinePassed { .. })
+    is_retriable_failure(failure) || matches!(failure, RequestFailure::DeadlinePassed { .. })
 }
 
 #[cfg(test)]

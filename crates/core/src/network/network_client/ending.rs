@@ -20,7 +20,7 @@ impl NetworkClient {
             return;
         }
         let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
-        // A broker that owes responses or fails the handshake counts as unresponsive.
+        // A broker that has unanswered requests or fails the handshake counts as unresponsive.
         let owed = state.oldest().map(|oldest| oldest.sent_at);
         let is_shut = matches!(
             cause,

@@ -57,7 +57,7 @@ impl Sender {
             let length = |id| lengths.get(id).copied().filter(|_| self.settings.adaptive).unwrap_or(0);
             let queues: Vec<(i32, u64)> = usable.map(|id| (*id, length(id))).collect();
             let all = queues.len() == topic.available.len();
-            let load = if all { PartitionLoad::new(&queues) } else { PartitionLoad::of_some(&queues) };
+            let load = if all { PartitionLoad::new(&queues) } else { PartitionLoad::for_subset(&queues) };
             if let Some(partitioner) = self.partitioner(name) {
                 if load.is_some() {
                     loaded.insert(Arc::clone(name));

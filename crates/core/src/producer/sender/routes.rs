@@ -122,7 +122,7 @@ impl Sender {
             if settings.idempotent {
                 partition.resolve(state);
             }
-            if partition.is_led_by_an_older_one() {
+            if partition.has_stale_leader_epoch() {
                 partition.leader = None;
             }
             match partition.leader {

@@ -65,14 +65,14 @@ fn match_racks_together(
         let fits = |place: &usize| {
             topics.iter().all(|topic| {
                 let has_replica = topic.members[*place].has_replica(topic.racks, id);
-                has_replica && topic.room_of(*place) > 0
+                has_replica && topic.remaining_quota(*place) > 0
             })
         };
         let Some(place) = places.iter().copied().find(fits) else { continue };
         for topic in topics.iter_mut() {
             topic.give(place, &[id], assigned);
         }
-        if topics.iter().all(|topic| topic.room_of(place) == 0) {
+        if topics.iter().all(|topic| topic.remaining_quota(place) == 0) {
             places.retain(|other| *other != place);
         }
     }
@@ -132,7 +132,7 @@ impl<'a> TopicShares<'a> {
     }
 
     /// How many more partitions the member can get.
-    fn room_of(&self, place: usize) -> usize {
+    fn remaining_quota(&self, place: usize) -> usize {
         (self.share + usize::from(self.larger_shares > 0)).saturating_sub(self.members[place].assigned)
     }
 
@@ -156,7 +156,7 @@ impl<'a> TopicShares<'a> {
     ) {
         for place in 0..self.members.len() {
             let fitting = self.unassigned.iter().copied().filter(|id| fits(&self.members[place], *id));
-            let ids: Vec<usize> = fitting.take(self.room_of(place)).collect();
+            let ids: Vec<usize> = fitting.take(self.remaining_quota(place)).collect();
             if !ids.is_empty() {
                 self.give(place, &ids, assigned);
             }
