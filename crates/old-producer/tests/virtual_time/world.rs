@@ -264,7 +264,7 @@ impl Connection {
                 let answer = encode_response(ApiKey::Produce, version, id, &response).unwrap();
                 if acks == 0 { Bytes::new() } else { answer.to_bytes() }
             }
-            other => panic!("{other:?} is not what 0.8 sends"),
+            other => panic!("{other:?} is not a request of the 0.8 producer"),
         }
     }
 
