@@ -203,7 +203,7 @@ impl Headers {
         self.bytes.len()
     }
 
-    /// These headers, and then those.
+    /// Returns these headers, followed by the given ones.
     #[must_use]
     pub fn with(&self, headers: &[Header<'_>]) -> Self {
         let mut bytes = self.bytes.to_vec();
