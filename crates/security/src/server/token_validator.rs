@@ -96,7 +96,7 @@ impl TokenValidator {
     /// Returns the user of a token, and its end in milliseconds since the Unix epoch. Errors contain no part of the token.
     pub(super) fn validate(&self, text: &Secret, now_ms: i64) -> Result<(String, i64), SecurityError> {
         let require =
-            |is_so: bool, reason: &str| if is_so { Ok(()) } else { Err(SecurityError::new(reason)) };
+            |is_valid: bool, reason: &str| if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) };
         let token = without_claims(text)?;
         match &self.endpoint {
             Some(endpoint) => endpoint.keys().verify(&token)?,

@@ -31,11 +31,11 @@ pub struct StoreSettings {
 pub struct SslSettings {
     /// The certificates to trust.
     pub truststore: StoreSettings,
-    /// The own certificate chain. A file contains the key too, unless there is a `key_location`.
+    /// This side's certificate chain. A file contains the key too, unless there is a `key_location`.
     pub keystore: StoreSettings,
-    /// The own key in PEM (ssl.keystore.key).
+    /// This side's private key in PEM (ssl.keystore.key).
     pub key: Option<SecretBytes>,
-    /// A PEM file with the own key.
+    /// A PEM file with this side's private key.
     pub key_location: Option<PathBuf>,
     /// ssl.key.password.
     pub key_password: Option<Secret>,
@@ -136,7 +136,7 @@ impl SslSettings {
         })
     }
 
-    /// Reads the own key and certificate chain. Returns `None` if no key store is set.
+    /// Reads this side's key and certificate chain. Returns `None` if no key store is set.
     ///
     /// # Errors
     /// The store cannot be read, or the key does not belong to the certificate.
