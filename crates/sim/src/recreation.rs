@@ -19,7 +19,7 @@ use crate::plan::TOPIC;
 use crate::sim::Sim;
 
 /// How long to wait for the controller before asking it again.
-const PATIENCE: Duration = Duration::from_secs(3);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum time that a healthy cluster needs to delete the topic and create it again.
 const IN_TIME: Duration = Duration::from_secs(40);
 
@@ -88,7 +88,7 @@ async fn delete(sim: &Arc<Sim>, until: Instant) -> bool {
         if Instant::now() >= until {
             return false;
         }
-        ask_controller(sim, |broker| broker.delete_topic(id, PATIENCE)).await;
+        ask_controller(sim, |broker| broker.delete_topic(id, CONTROLLER_TIMEOUT)).await;
     }
     sim.history().deleted.insert(id);
     note!(sim.trace, "the topic {id} is deleted");
@@ -105,7 +105,7 @@ async fn create(sim: &Arc<Sim>, chance: &mut Chance, partitions: i32, until: Ins
             continue;
         }
         let topic = topic(sim, id, partitions, &alive, chance);
-        ask_controller(sim, |broker| broker.create_topic(topic, PATIENCE)).await;
+        ask_controller(sim, |broker| broker.create_topic(topic, CONTROLLER_TIMEOUT)).await;
     }
     if sim.registry.cluster_state().topics.get(TOPIC).is_some_and(|topic| topic.id == id) {
         note!(sim.trace, "the topic {id} is created with {partitions} partitions");
@@ -135,7 +135,7 @@ fn topic(sim: &Sim, id: Uuid, partitions: i32, alive: &[i32], chance: &mut Chanc
     }
 }
 
-/// Calls the controller as a task of its broker. Waits for at most [`PATIENCE`], plus a short time.
+/// Calls the controller as a task of its broker. Waits for at most [`CONTROLLER_TIMEOUT`], plus a short time.
 async fn ask_controller<F>(sim: &Arc<Sim>, ask: impl FnOnce(&SimulatedBroker) -> F)
 where
     F: Future<Output = Result<(), ControllerError>> + Send + 'static,
@@ -153,7 +153,7 @@ where
         })
     });
     let Some(asked) = asked else { return sleep(ms(100)).await };
-    match timeout(PATIENCE + ms(100), answered).await {
+    match timeout(CONTROLLER_TIMEOUT + ms(100), answered).await {
         Ok(Ok(Ok(()))) => {}
         Ok(Ok(Err(error))) => {
             note!(sim.trace, "the controller refuses: {error}");

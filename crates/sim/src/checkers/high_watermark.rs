@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use crate::history::{History, Watermark};
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = falls("a leader", &history.watermarks);
+    let mut violations = find_decreases("a leader", &history.watermarks);
     for (consumer, seen) in &history.consumer_watermarks {
-        // A restarted follower may know an older one.
+        // Check only leaders: a restarted follower may report an older high watermark.
         let of_leaders =
             seen.iter().copied().filter(|Watermark { broker, topic_id, partition, leader_epoch, .. }| {
                 history.is_leader(*broker, *topic_id, *partition, *leader_epoch)
             });
-        violations.extend(falls(&format!("consumer {consumer}"), &of_leaders.collect::<Vec<_>>()));
+        violations.extend(find_decreases(&format!("consumer {consumer}"), &of_leaders.collect::<Vec<_>>()));
     }
     violations
 }
 
-fn falls(who: &str, seen: &[Watermark]) -> Vec<String> {
+fn find_decreases(observer: &str, seen: &[Watermark]) -> Vec<String> {
     let mut last: BTreeMap<_, Watermark> = BTreeMap::new();
     let mut violations = Vec::new();
     for watermark in seen {
@@ -25,8 +25,9 @@ fn falls(who: &str, seen: &[Watermark]) -> Vec<String> {
         let key = (broker, life, topic_id, partition, leader_epoch);
         let before = last.insert(key, *watermark);
         if let Some(before) = before.filter(|before| before.offset > watermark.offset) {
-            violations
-                .push(format!("the high watermark fell, seen by {who}: {before:?}, then {watermark:?}"));
+            violations.push(format!(
+                "the high watermark decreased, seen by {observer}: {before:?}, then {watermark:?}"
+            ));
         }
     }
     violations

@@ -121,7 +121,7 @@ impl Consumer {
         self.positions.insert(partition, next);
     }
 
-    /// A position that is lost, is so in all partitions: the topic is another one.
+    /// A lost position affects all partitions, because the topic was recreated.
     fn handle_error(&mut self, partition: &TopicPartition, error: &PartitionError) {
         note!(self.sim.trace, "c{} cannot read {partition}: {error}", self.id);
         self.sim.history().abandoned.push(Abandoned {

@@ -16,7 +16,7 @@ use crate::sim::{Sim, client_clock_ms};
 /// The maximum number of turns at the same virtual time. More mean that the driver is in an endless loop.
 const TURNS_AT_ONCE: u32 = 10_000;
 /// The maximum time that a driver sleeps if its engine has no timeout.
-const FOR_EVER: Duration = Duration::from_secs(3_600);
+const MAX_SLEEP: Duration = Duration::from_secs(3_600);
 
 /// The current time of all clients.
 pub(crate) fn now(sim: &Sim) -> Instant {
@@ -40,14 +40,14 @@ pub(crate) async fn run_client(sim: Arc<Sim>, id: u32, mut engine: impl Engine, 
         }
         engine.poll(now(&sim));
         while let Some(command) = engine.poll_command() {
-            wire.carry_out(command);
+            wire.execute_command(command);
         }
         if engine.is_closed() {
             return;
         }
         // Let the application run between events.
         yield_now().await;
-        let pause = engine.next_timeout().map_or(FOR_EVER, |due| due.saturating_since(now(&sim)));
+        let pause = engine.next_timeout().map_or(MAX_SLEEP, |due| due.saturating_since(now(&sim)));
         let first = tokio::select! {
             biased;
             event = events.recv() => event,

@@ -50,7 +50,7 @@ impl Wire {
         &mut self.witness
     }
 
-    pub(super) fn carry_out(&mut self, command: Command) {
+    pub(super) fn execute_command(&mut self, command: Command) {
         match command {
             Command::Resolve { node, host, port } => {
                 let found = broker_named(&host).and_then(|id| u8::try_from(id).ok());
@@ -70,7 +70,7 @@ impl Wire {
                 let to = broker_named(&address.ip().to_string()).unwrap_or(-1);
                 self.witness.connect(connection, to);
                 let (network, from) = (self.sim.network.clone(), self.place);
-                let line = talk(network, from, Place::Broker(to), address.port(), queue);
+                let line = connection_task(network, from, Place::Broker(to), address.port(), queue);
                 let events = self.events.clone();
                 let task = tokio::spawn(async move {
                     let reason = line.run(connection, &events).await;
@@ -97,7 +97,7 @@ impl Wire {
     }
 }
 
-struct Talk {
+struct ConnectionTask {
     network: Network,
     from: Place,
     to: Place,
@@ -105,17 +105,17 @@ struct Talk {
     queue: UnboundedReceiver<(Bytes, bool)>,
 }
 
-fn talk(
+fn connection_task(
     network: Network,
     from: Place,
     to: Place,
     port: u16,
     queue: UnboundedReceiver<(Bytes, bool)>,
-) -> Talk {
-    Talk { network, from, to, port, queue }
+) -> ConnectionTask {
+    ConnectionTask { network, from, to, port, queue }
 }
 
-impl Talk {
+impl ConnectionTask {
     /// Connects, then sends and receives frames. Returns the reason of the end.
     async fn run(mut self, connection: ConnectionId, events: &UnboundedSender<Event>) -> String {
         let mut stream = match self.network.connect(self.from, self.to, self.port).await {
