@@ -31,7 +31,7 @@ impl DetachedSegment {
         let Self { fs, dir, base_offset } = self;
         remove_files(&*fs, &dir, base_offset, "")?;
         remove_snapshot(&*fs, &dir, base_offset)?;
-        // Sync after each segment: recovery takes a gap between segments for lost data.
+        // Sync after each segment: recovery treats a gap between segments as lost data.
         fs.sync_dir(&dir).at(&dir)
     }
 }

@@ -304,8 +304,8 @@ impl LogSegment {
         let position = self.lookup(indexed.max(start_offset))?;
         let mut scanner = BatchScanner::new(&*self.file, &self.path, position, self.size());
         while let Some(batch) = scanner.next()? {
-            let has_it = has_timestamp(&batch.header) && batch.header.max_timestamp >= timestamp;
-            if has_it && batch.header.last_offset() >= start_offset {
+            let reaches_timestamp = has_timestamp(&batch.header) && batch.header.max_timestamp >= timestamp;
+            if reaches_timestamp && batch.header.last_offset() >= start_offset {
                 return Ok(Some((scanner, batch)));
             }
         }
