@@ -132,7 +132,7 @@ impl Documented {
         faults: &mut BTreeSet<String>,
     ) {
         let Some(item) = self.item(id) else { return };
-        // A trait that is implemented shows only what is its own.
+        // A trait implementation shows only its own items.
         if let Some(of_trait) = item["inner"].get("impl").and_then(|item| item["trait"].get("id"))
             && id_of(of_trait).and_then(|id| self.path(&id)).is_none_or(|path| !exported.contains(&path))
         {
