@@ -14,7 +14,7 @@ use crate::{cluster::touch, time::Instant};
 
 /// A topic that needs a metadata response.
 #[derive(Clone, Copy, Debug)]
-struct Owed {
+struct PendingTopicRefresh {
     /// Whether no request has contained the topic yet. Its first request does not wait for the backoff.
     fresh: bool,
     /// Whether a request with the topic is in flight.
@@ -30,7 +30,7 @@ pub(super) struct WantedTopics {
     /// When each topic was last used, in nanoseconds. The snapshots share this value.
     topics: BTreeMap<Arc<str>, Arc<AtomicU64>>,
     /// The topics that need a response, a subset of `topics`. Usually empty, and checked at every poll.
-    owed: BTreeMap<Arc<str>, Owed>,
+    owed: BTreeMap<Arc<str>, PendingTopicRefresh>,
 }
 
 impl WantedTopics {
@@ -54,7 +54,12 @@ impl WantedTopics {
             return false;
         }
         self.topics.insert(Arc::clone(topic), Arc::new(AtomicU64::new(now.as_nanos())));
-        let owed = Owed { fresh: true, asked: false, request_version, reason: RefreshReason::NewTopic };
+        let owed = PendingTopicRefresh {
+            fresh: true,
+            asked: false,
+            request_version,
+            reason: RefreshReason::NewTopic,
+        };
         self.owed.insert(Arc::clone(topic), owed);
         true
     }
@@ -65,9 +70,9 @@ impl WantedTopics {
         match self.owed.get_mut(topic) {
             // It has not been sent yet. Keep the first reason.
             Some(owed) if !owed.asked => owed.request_version = request_version,
-            Some(owed) => *owed = Owed { fresh: false, asked: false, request_version, reason },
+            Some(owed) => *owed = PendingTopicRefresh { fresh: false, asked: false, request_version, reason },
             None => {
-                let owed = Owed { fresh: false, asked: false, request_version, reason };
+                let owed = PendingTopicRefresh { fresh: false, asked: false, request_version, reason };
                 self.owed.insert(Arc::clone(name), owed);
             }
         }
