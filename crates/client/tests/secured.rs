@@ -56,7 +56,7 @@ async fn security_42_admin_adds_describes_and_deletes_a_user() -> TestResult {
         .await?
         .all()?;
     for login in &logins {
-        assert_eq!(login.check().await.unwrap_err().kind(), ErrorKind::Authentication);
+        assert_eq!(login.check().await.unwrap_err().kind(), ErrorKind::NotAuthenticated);
     }
     let users = admin.list_user_scram_credentials().await?;
     assert_eq!(users.iter().map(|(user, _)| user).collect::<Vec<_>>(), ["admin", "client"]);
@@ -200,7 +200,7 @@ async fn security_41_certificate_gives_the_principal() -> TestResult {
 async fn security_41_certificate_of_another_ca_is_refused() -> TestResult {
     let other = CertificateAuthority::new()?;
     let settings = [("ssl.client.auth", "required"), ("ssl.truststore.certificates", other.certificate())];
-    assert_eq!(denial("SSL", &settings, Some("CN=admin")).await?.kind(), ErrorKind::Authentication);
+    assert_eq!(denial("SSL", &settings, Some("CN=admin")).await?.kind(), ErrorKind::NotAuthenticated);
     Ok(())
 }
 

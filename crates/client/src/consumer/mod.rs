@@ -108,7 +108,7 @@ impl Consumer {
     /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other partitions, and
     /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues
     /// by itself when it is allowed. It is also an error if there is no partition to read.
-    /// If no broker accepts the login, the error is [`ErrorKind::Authentication`].
+    /// If no broker accepts the login, the error is [`ErrorKind::NotAuthenticated`].
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         poll_fn(|cx| self.poll_records(cx)).await
     }

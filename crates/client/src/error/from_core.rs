@@ -279,7 +279,10 @@ fn no_offset(partition: &TopicPartition, offset: i64, range: Option<(i64, i64)>)
 }
 
 fn of_authentication(failure: &AuthenticationFailure) -> Details {
-    Details { code: failure.code, ..Details::new(ErrorKind::Authentication, Fault::Caller, failure.clone()) }
+    Details {
+        code: failure.code,
+        ..Details::new(ErrorKind::NotAuthenticated, Fault::Caller, failure.clone())
+    }
 }
 
 fn of_produce(error: &ProduceError) -> Details {
@@ -292,7 +295,7 @@ fn of_produce(error: &ProduceError) -> Details {
         ProduceError::Disconnected { .. } => ErrorKind::Unreachable,
         ProduceError::Encoding { fault: Fault::Caller, .. } => ErrorKind::Config,
         ProduceError::Encoding { .. } | ProduceError::DriverLost => ErrorKind::Bug,
-        ProduceError::Authentication { .. } => ErrorKind::Authentication,
+        ProduceError::Authentication { .. } => ErrorKind::NotAuthenticated,
         ProduceError::Closed => ErrorKind::Closed,
         // The broker and the client have no common version, or the broker does not support idempotence.
         _ => ErrorKind::Unsupported,

@@ -55,7 +55,7 @@ pub enum ErrorKind {
     UnknownPartition,
     /// TLS or the login has failed: a certificate, the credentials or security.protocol are wrong. The client stays usable, and the
     /// next call waits for a new attempt.
-    Authentication,
+    NotAuthenticated,
     /// The client has no permission for this operation.
     NotAuthorized,
     /// The client or a broker has refused the call, and a retry would not help. If it was a broker, [`Error::code`] is the

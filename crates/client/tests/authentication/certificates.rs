@@ -46,7 +46,7 @@ async fn security_11_changed_files_reach_new_connections() {
     for _ in 0..3 {
         assert_error(
             &send(&producer).await.unwrap_err(),
-            ErrorKind::Authentication,
+            ErrorKind::NotAuthenticated,
             "certificate that it trusts",
         );
     }

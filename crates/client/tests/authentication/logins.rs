@@ -61,7 +61,7 @@ async fn security_19_wrong_password_has_no_hint_about_ascii() {
     let broker = TestBroker::start(&[]).await;
     let error =
         broker.at("SASL_PLAINTEXT").sasl(Sasl::scram_sha_512("žofie", "MARKER")).check().await.unwrap_err();
-    assert_error(&error, ErrorKind::Authentication, "invalid credentials");
+    assert_error(&error, ErrorKind::NotAuthenticated, "invalid credentials");
     assert!(!error.to_string().contains("ASCII"), "{error}");
 }
 
@@ -128,7 +128,7 @@ async fn security_30_each_waiting_call_gets_the_refusal() {
         partitions.next()
     );
     for error in errors.iter().chain([&producer.try_send(Record::to("t")).unwrap_err()]) {
-        assert_error(error, ErrorKind::Authentication, "cannot connect to 127.0.0.1:");
+        assert_error(error, ErrorKind::NotAuthenticated, "cannot connect to 127.0.0.1:");
         assert_eq!(
             (error.code(), error.is_retriable(), error.is_fatal()),
             (Some(ErrorCode::SASL_AUTHENTICATION_FAILED), false, false)

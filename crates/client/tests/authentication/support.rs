@@ -64,7 +64,7 @@ pub(crate) fn assert_error(error: &Error, kind: ErrorKind, expected: &str) {
 
 pub(crate) async fn assert_refused(config: &ClientConfig, expected: &str) {
     assert_no_secret(&format!("{config:?}"));
-    assert_error(&config.check().await.expect_err(expected), ErrorKind::Authentication, expected);
+    assert_error(&config.check().await.expect_err(expected), ErrorKind::NotAuthenticated, expected);
 }
 
 pub(crate) async fn send(producer: &Producer) -> milena::Result<Option<i64>> {

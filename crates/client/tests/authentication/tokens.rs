@@ -135,7 +135,7 @@ async fn security_23_token_file_is_read_again() {
     let config =
         by_settings(&broker).set(URL, &format!("file:{path}")).set("sasl.login.retry.backoff.max.ms", "1");
     let producer = Producer::builder(config).build().unwrap();
-    assert_error(&send(&producer).await.unwrap_err(), ErrorKind::Authentication, "invalid_token");
+    assert_error(&send(&producer).await.unwrap_err(), ErrorKind::NotAuthenticated, "invalid_token");
     std::fs::write(&path, BearerToken::unsecured("ada", HOUR).value).unwrap();
     send_until_accepted(&producer).await;
 }

@@ -178,7 +178,7 @@ async fn expect_refusal(config: &ClientConfig, expected: &str) -> Result<String>
     for error in [checked.err(), listed.err(), sent.err(), polled.err()] {
         let error = error.context("a call has succeeded")?;
         text = error.to_string();
-        ensure!(error.kind() == ErrorKind::Authentication && text.contains(expected), "{error:?}");
+        ensure!(error.kind() == ErrorKind::NotAuthenticated && text.contains(expected), "{error:?}");
     }
     Ok(format!("{} ms: {text}", started.elapsed().as_millis()))
 }
