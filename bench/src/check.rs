@@ -90,7 +90,7 @@ impl Found {
 impl Verdict {
     /// `lost / twice / out of order`.
     #[must_use]
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let disordered = self.disordered.map_or_else(|| "-".to_owned(), |count| count.to_string());
         format!("{} / {} / {disordered}", self.lost, self.twice)
     }

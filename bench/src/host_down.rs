@@ -30,11 +30,11 @@ impl PortDown {
     /// # Errors
     /// Describes what is missing.
     pub fn check() -> Result<()> {
-        ensure!(nix::unistd::geteuid().is_root(), "a dead host is made with iptables, which needs root");
+        ensure!(nix::unistd::geteuid().is_root(), "a dead host is simulated with iptables, which needs root");
         let found = Command::new("iptables").arg("--version").output();
         ensure!(
             found.is_ok_and(|output| output.status.success()),
-            "a dead host is made with iptables, which is not installed (Debian: apt-get install iptables)"
+            "a dead host is simulated with iptables, which is not installed (Debian: apt-get install iptables)"
         );
         Ok(())
     }

@@ -13,7 +13,7 @@ pub mod wire;
 
 pub use check::{Found, Verdict};
 pub use host_down::PortDown;
-pub use milena_bench_programs::{Fate, Figures, Pace, Process, Usage, Waits, monotonic};
+pub use milena_bench_programs::{RecordTiming, Figures, Pace, Process, Usage, Waits, monotonic};
 pub use program::{Client, Does, Ended, Program, Running};
 pub use report::{Report, TwoLoops};
 pub use stage::{HostDown, On, Stage};

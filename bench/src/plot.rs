@@ -56,7 +56,7 @@ pub fn svg(bars: &[Bar], [load, place]: &[String; 2]) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" width=\"{WIDTH}\" height=\"{height}\" role=\"img\">\n\
          <title>One of three hosts dies: the longest wait of a record for it</title>\n<desc>{}</desc>\n<style>\n{STYLE}</style>\n\
          <rect class=\"ground\" width=\"{WIDTH}\" height=\"{height}\"/>\n",
-        escape(&words(bars))
+        escape(&describe(bars))
     );
     text(&mut out, 20.0, 30.0, "title", "One of three hosts dies: the longest wait of a record for it");
     text(&mut out, 20.0, 50.0, "quiet", load);
@@ -96,7 +96,7 @@ pub fn svg(bars: &[Bar], [load, place]: &[String; 2]) -> String {
     out
 }
 
-fn words(bars: &[Bar]) -> String {
+fn describe(bars: &[Bar]) -> String {
     let one =
         |bar: &Bar| format!("{}: {:.1} s, leaders moved after {:.1} s", bar.client, bar.worst_s, bar.moved_s);
     bars.iter().map(one).collect::<Vec<_>>().join("; ")

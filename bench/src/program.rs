@@ -121,16 +121,16 @@ impl Program {
         let started = Instant::now();
         let name = first.to_string_lossy().into_owned();
         let mut child = command.spawn().with_context(|| format!("running {name}"))?;
-        let (said, complained) = (collect(child.stdout.take()), collect(child.stderr.take()));
-        Ok(Running { name, child, started, said, complained })
+        let (stdout, stderr) = (collect(child.stdout.take()), collect(child.stderr.take()));
+        Ok(Running { name, child, started, stdout, stderr })
     }
 
-    /// Runs the program until it ends, for at most `patience`.
+    /// Runs the program until it ends, for at most `timeout`.
     ///
     /// # Errors
     /// The program has failed or timed out. The error contains its output.
-    pub fn run(&self, arguments: &[&str], patience: Duration) -> Result<Ended> {
-        self.start(arguments)?.wait(patience)
+    pub fn run(&self, arguments: &[&str], timeout: Duration) -> Result<Ended> {
+        self.start(arguments)?.wait(timeout)
     }
 }
 
@@ -140,17 +140,17 @@ pub struct Running {
     name: String,
     child: Child,
     started: Instant,
-    said: JoinHandle<String>,
-    complained: JoinHandle<String>,
+    stdout: JoinHandle<String>,
+    stderr: JoinHandle<String>,
 }
 
 /// The output of a program that has ended.
 #[derive(Debug, Clone)]
 pub struct Ended {
     /// Its standard output.
-    pub said: String,
+    pub stdout: String,
     /// Its standard error.
-    pub complained: String,
+    pub stderr: String,
     /// The duration of the run.
     pub took: Duration,
 }
@@ -162,12 +162,12 @@ impl Running {
         Process(self.child.id())
     }
 
-    /// Waits for the end of the program, for at most `patience`.
+    /// Waits for the end of the program, for at most `timeout`.
     ///
     /// # Errors
     /// The program has failed or timed out. The error contains its output.
-    pub fn wait(mut self, patience: Duration) -> Result<Ended> {
-        let until = Instant::now() + patience;
+    pub fn wait(mut self, timeout: Duration) -> Result<Ended> {
+        let until = Instant::now() + timeout;
         let status = loop {
             if let Some(status) = self.child.try_wait()? {
                 break Some(status);
@@ -184,11 +184,11 @@ impl Running {
         let take = |reader: &mut JoinHandle<String>| {
             std::mem::replace(reader, thread::spawn(String::new)).join().unwrap_or_default()
         };
-        let (said, complained) = (take(&mut self.said), take(&mut self.complained));
+        let (stdout, stderr) = (take(&mut self.stdout), take(&mut self.stderr));
         let ended_well = status.is_some_and(|status: ExitStatus| status.success());
-        let how = status.map_or_else(|| format!("did not end in {patience:?}"), |status| status.to_string());
-        ensure!(ended_well, "{} {how}: {said}\n{complained}", self.name);
-        Ok(Ended { said, complained, took })
+        let how = status.map_or_else(|| format!("did not end in {timeout:?}"), |status| status.to_string());
+        ensure!(ended_well, "{} {how}: {stdout}\n{stderr}", self.name);
+        Ok(Ended { stdout, stderr, took })
     }
 }
 

@@ -64,7 +64,7 @@ fn named(line: &str, name: &str) -> Result<f64> {
     let mut words = line.split(' ').filter_map(|word| word.split_once('='));
     let (_, number) =
         words.find(|(found, _)| *found == name).with_context(|| format!("no {name} in `{line}`"))?;
-    number.parse().with_context(|| format!("`{number}` is no number"))
+    number.parse().with_context(|| format!("`{number}` is not a number"))
 }
 
 /// The acknowledgements in each second, for the program with two loops.
@@ -83,8 +83,8 @@ impl TwoLoops {
     /// The output has no such line.
     pub fn read(output: &str) -> Result<Self> {
         let line = output.lines().find(|line| line.contains("healthy/s:") && line.contains("sick/s:"));
-        let line = line.with_context(|| format!("no line of two loops in: {output}"))?;
-        let (healthy, sick) = line.split_once('|').context("one loop only")?;
+        let line = line.with_context(|| format!("no results of the two loops in: {output}"))?;
+        let (healthy, sick) = line.split_once('|').context("the output has only one loop")?;
         let numbers = |text: &str| -> Vec<u64> {
             let text = text.split_once("/s:").map_or("", |(_, numbers)| numbers);
             let text = text.split("err").next().unwrap_or("");

@@ -52,7 +52,7 @@ enum Packets {
 impl On {
     /// The name for the heading of a table.
     #[must_use]
-    pub fn words(self) -> &'static str {
+    pub fn describe(self) -> &'static str {
         match self {
             Self::Real => "a real Apache Kafka 4.4.0, three brokers",
             Self::Embedded => "the embedded cluster, three brokers, session timeout 9 s",
@@ -78,7 +78,7 @@ impl Stage {
                     .enable_all()
                     .build()
                     .context("a tokio runtime")?;
-                let data = tempfile::tempdir().context("making a folder for the cluster")?;
+                let data = tempfile::tempdir().context("cannot create a folder for the cluster")?;
                 let builder =
                     EmbeddedCluster::builder().data_dir(data.path()).session_timeout(SESSION_TIMEOUT);
                 let cluster = runtime.block_on(builder.start()).context("starting the embedded cluster")?;
@@ -129,7 +129,7 @@ impl Drop for HostDown<'_> {
         // Restore the network first, as if a cable was connected again.
         drop(self.packets.take());
         if let Err(error) = self.stage.resume(self.id) {
-            eprintln!("broker {} does not go on: {error:#}", self.id);
+            eprintln!("broker {} cannot be resumed: {error:#}", self.id);
         }
     }
 }

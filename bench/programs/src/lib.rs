@@ -1,10 +1,10 @@
 //! Shared code of the measured programs: observing records and printing results.
 
-mod fates;
+mod timings;
 mod observe;
 mod usage;
 
-pub use fates::{Fate, Pace, Waits};
+pub use timings::{RecordTiming, Pace, Waits};
 pub use observe::{Observer, Sink};
 pub use usage::{Process, Usage, monotonic};
 

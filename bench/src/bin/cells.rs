@@ -155,7 +155,7 @@ fn compare_consumers(args: &Args, rate: u64) -> Result<()> {
             arguments.extend(["--partitions", &count, "--rate", &rate]);
             producer.run(&arguments, RUN_TIMEOUT)?;
             let ended = consumer.wait(RUN_TIMEOUT)?;
-            let line = ended.said.lines().rev().find(|line| line.starts_with('{')).context("no figures")?;
+            let line = ended.stdout.lines().rev().find(|line| line.starts_with('{')).context("no figures")?;
             let read: Consumed = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
             ensure!(read.consumed == args.records, "{} read something else: {line}", contestant.name);
             Ok(Some(vec![read.rec_per_s, read.cpu_us_per_rec, read.rss_mb]))
@@ -239,9 +239,9 @@ impl Cell<'_> {
         let ended = contestant.program.run(&arguments, RUN_TIMEOUT)?;
         let broker_cpu_s = (broker.process.cpu()? - before).as_secs_f64();
 
-        let line = ended.said.lines().rev().find(|line| line.starts_with('{')).context("no figures")?;
+        let line = ended.stdout.lines().rev().find(|line| line.starts_with('{')).context("no figures")?;
         let figures: Figures = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
-        ensure!(figures.ok == self.args.records, "records were lost: {line}\n{}", ended.complained);
+        ensure!(figures.ok == self.args.records, "records were lost: {line}\n{}", ended.stderr);
         let step = usize::try_from(self.partitions)?.div_ceil(COUNTED_PARTITIONS);
         let counted: Vec<i32> = (0..self.partitions).step_by(step).collect();
         let (batches, in_them) = wire::count_batches(bootstrap, TOPIC, &counted)?;

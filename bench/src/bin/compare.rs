@@ -120,9 +120,9 @@ fn run(
     arguments.extend(["--linger", &linger, "--rate", &rate]);
     arguments.extend(contestant.program.extra.iter().map(String::as_str));
     let ended = contestant.program.program.run(&arguments, RUN_TIMEOUT)?;
-    let (said, errors) = (ended.said, ended.complained);
-    let line = said.lines().rev().find(|line| line.starts_with('{'));
-    let line = line.with_context(|| format!("{} printed no figures: {said}\n{errors}", contestant.name))?;
+    let (stdout, errors) = (ended.stdout, ended.stderr);
+    let line = stdout.lines().rev().find(|line| line.starts_with('{'));
+    let line = line.with_context(|| format!("{} printed no figures: {stdout}\n{errors}", contestant.name))?;
     let figures: Figures = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
     ensure!(figures.ok == records && figures.err == 0, "{} lost records: {line}\n{errors}", contestant.name);
     wire::delete_topic(bootstrap, topic)?;

@@ -41,7 +41,7 @@ struct Args {
 }
 
 /// The timeout of a run.
-const PATIENCE: Duration = Duration::from_secs(1_200);
+const RUN_TIMEOUT: Duration = Duration::from_secs(1_200);
 const TOPIC: &str = "compare-consumers";
 const COLUMNS: [Column; 3] = [("records/s", 0), ("CPU µs/record", 3), ("peak MB", 0)];
 
@@ -77,7 +77,7 @@ fn main() -> Result<()> {
     let partitions = args.topic_partitions.to_string();
     tools::create_topic(&bootstrap, TOPIC, args.topic_partitions, 1)?;
     let fill = ["--bootstrap", &bootstrap, "--topic", TOPIC, "--records", &records, "--size", &size];
-    Client::Milena.program(Does::Produce, &args.peers)?.run(&fill, PATIENCE)?;
+    Client::Milena.program(Does::Produce, &args.peers)?.run(&fill, RUN_TIMEOUT)?;
 
     in_turns(&mut contestants, args.rounds, |contestant, round, at| {
         let ((program, is_member), group) = (&contestant.program, format!("group-{round}-{at}"));
@@ -88,9 +88,9 @@ fn main() -> Result<()> {
         if *is_member {
             arguments.extend(["--group", &group]);
         }
-        let ended = program.run(&arguments, PATIENCE)?;
-        let line = ended.said.lines().rev().find(|line| line.starts_with('{'));
-        let line = line.with_context(|| format!("{} printed no figures: {}", contestant.name, ended.said))?;
+        let ended = program.run(&arguments, RUN_TIMEOUT)?;
+        let line = ended.stdout.lines().rev().find(|line| line.starts_with('{'));
+        let line = line.with_context(|| format!("{} printed no figures: {}", contestant.name, ended.stdout))?;
         let told: Consumed = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
         let expected = (args.records, args.records * args.size as u64);
         ensure!((told.consumed, told.bytes) == expected, "{} read something else: {line}", contestant.name);

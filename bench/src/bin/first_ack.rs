@@ -87,7 +87,7 @@ fn main() -> Result<()> {
     drop(down);
     println!(
         "First acknowledged record, milliseconds; {}; host {DEAD} of three bootstrap addresses dead, its place changing from start to start\n",
-        args.on.words()
+        args.on.describe()
     );
     println!("{}", report(&contestants));
     Ok(())
@@ -112,8 +112,8 @@ fn start(contestant: &Contestant, addresses: &[&str], topic: &str) -> Result<Dur
     let Some(program) = &contestant.program else { return start_here(&bootstrap, topic) };
     let arguments = ["--bootstrap", &bootstrap, "--topic", topic, "--records", "1", "--linger", "0"];
     let ended = program.run(&arguments, RUN_TIMEOUT)?;
-    let report = Report::read(&ended.said, 1)?;
-    ensure!(report.ok == 1, "{} did not deliver its record: {}", contestant.client.name(), ended.complained);
+    let report = Report::read(&ended.stdout, 1)?;
+    ensure!(report.ok == 1, "{} did not deliver its record: {}", contestant.client.name(), ended.stderr);
     Ok(Duration::from_secs_f64(report.wall_s))
 }
 
@@ -147,8 +147,8 @@ fn report(contestants: &[Contestant]) -> comfy_table::Table {
         [
             contestant.client.name().to_owned(),
             contestant.dead.len().to_string(),
-            healthy.words(),
-            dead.words(),
+            healthy.describe(),
+            dead.describe(),
             format!("{:.2} / {:.2}", dead.median / healthy.median, dead.p90 / healthy.p90),
             over.to_string(),
         ]
@@ -172,7 +172,7 @@ impl Spread {
         Self { median: median(millis), p90, worst: greatest(millis) }
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:.1} / {:.1} / {:.1}", self.median, self.p90, self.worst)
     }
 }

@@ -45,8 +45,8 @@ fn main() -> Result<()> {
     }
     let mut rows = Vec::new();
     for (path, records, program) in running {
-        let said = program.wait(Duration::from_secs(args.idle + 300))?.said;
-        let (now, peak) = said.trim().split_once(' ').with_context(|| format!("no figures: {said}"))?;
+        let stdout = program.wait(Duration::from_secs(args.idle + 300))?.stdout;
+        let (now, peak) = stdout.trim().split_once(' ').with_context(|| format!("no figures: {stdout}"))?;
         rows.push([path.display().to_string(), records.to_string(), now.to_owned(), peak.to_owned()]);
     }
     println!("{partitions} partitions, {} s after the last record\n", args.idle);

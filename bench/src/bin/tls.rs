@@ -70,7 +70,7 @@ fn cpu(runtime: &Runtime, args: &CpuArgs) -> Result<()> {
     let create =
         |topic: &str| runtime.block_on(admin.create_topic(NewTopic::new(topic).partitions(6)).into_future());
     let run = |(program, connection): &(Program, Vec<&str>), more: &[&str]| {
-        let output = program.run(&[&connection[..], &["--records", &records], more].concat(), TIMEOUT)?.said;
+        let output = program.run(&[&connection[..], &["--records", &records], more].concat(), TIMEOUT)?.stdout;
         let figures: Throughput = serde_json::from_str(output.lines().last().context("no output")?)?;
         ensure!(figures.ok == args.records, "records are missing: {output}");
         Ok(Some(vec![figures.rec_per_s, figures.cpu_us_per_rec]))
@@ -139,7 +139,7 @@ fn first_ack(runtime: &Runtime) -> Result<()> {
     let mut millis = Vec::new();
     for _ in 0..STARTS {
         let started_at = monotonic().as_secs_f64();
-        let acknowledged_at: f64 = program.run(&[&properties, "t"], TIMEOUT)?.said.trim().parse()?;
+        let acknowledged_at: f64 = program.run(&[&properties, "t"], TIMEOUT)?.stdout.trim().parse()?;
         millis.push((acknowledged_at - started_at) * 1e3);
     }
     millis.sort_by(f64::total_cmp);

@@ -48,9 +48,9 @@ fn main() -> Result<()> {
         // The first round is not measured. In it, the broker creates the log of each topic.
         in_turns(&mut contestants, args.rounds, |contestant, _, _| {
             let arguments = ["--bootstrap", &bootstrap, "--prefix", PREFIX, "--topics", &count];
-            let said = contestant.program.run(&arguments, RUN_TIMEOUT)?.said;
+            let stdout = contestant.program.run(&arguments, RUN_TIMEOUT)?.stdout;
             let (seconds, cpu) =
-                said.trim().split_once(' ').with_context(|| format!("no figures: {said}"))?;
+                stdout.trim().split_once(' ').with_context(|| format!("no figures: {stdout}"))?;
             let seconds: f64 = seconds.parse()?;
             Ok(Some(vec![f64::from(*topics) / seconds, cpu.parse()?, seconds]))
         })?;

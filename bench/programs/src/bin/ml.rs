@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
-use milena_bench_programs::{Fate, Figures, Observer, Sink, Usage, monotonic, property};
+use milena_bench_programs::{RecordTiming, Figures, Observer, Sink, Usage, monotonic, property};
 
 /// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
 /// microseconds.
@@ -56,7 +56,7 @@ struct Args {
     sick: Vec<String>,
     /// The file for the result of each record: when it was sent and acknowledged, its partition, and the number of attempts.
     #[arg(long)]
-    fates: Option<PathBuf>,
+    timings: Option<PathBuf>,
     /// Measures each record when it is acknowledged, in any order. Needed if a fault moves records without a
     /// key. Costs CPU time.
     #[arg(long)]
@@ -85,8 +85,8 @@ async fn run(args: &Args) -> Result<()> {
     let mut payload = vec![b'x'; args.size];
     let sick = args.sick.iter().filter_map(|partition| partition.parse().ok()).collect();
     let (start, before) = (Instant::now(), Usage::now());
-    let fates = args.fates.as_ref().map(|_| Fates::from(monotonic()));
-    let mut observer = Observer::new(start, Latencies::new(sick, fates)?);
+    let timings = args.timings.as_ref().map(|_| RecordTimings::from(monotonic()));
+    let mut observer = Observer::new(start, Latencies::new(sick, timings)?);
     if args.any_order {
         observer = observer.in_any_order();
     }
@@ -125,8 +125,8 @@ async fn run(args: &Args) -> Result<()> {
     let (_failure, ()) = tokio::join!(producer.flush(), observer.observe_all());
     let (wall_s, after) = (start.elapsed().as_secs_f64(), Usage::now());
     observer.sink.report(args, wall_s, after.cpu_s - before.cpu_s, after.rss_mb)?;
-    if let (Some(fates), Some(path)) = (&observer.sink.fates, &args.fates) {
-        Fate::write_all(&fates.all, path)?;
+    if let (Some(timings), Some(path)) = (&observer.sink.timings, &args.timings) {
+        RecordTiming::write_all(&timings.all, path)?;
     }
     producer.close(Duration::from_secs(10)).await?;
     Ok(())
@@ -137,17 +137,17 @@ struct Latencies {
     sick: Vec<i32>,
     healthy_ones: Histogram<u64>,
     sick_ones: Histogram<u64>,
-    fates: Option<Fates>,
+    timings: Option<RecordTimings>,
     errors: u64,
 }
 
 /// The result of each record, and the start time.
-struct Fates {
+struct RecordTimings {
     start: Duration,
-    all: Vec<Fate>,
+    all: Vec<RecordTiming>,
 }
 
-impl From<Duration> for Fates {
+impl From<Duration> for RecordTimings {
     fn from(start: Duration) -> Self {
         Self { start, all: Vec::new() }
     }
@@ -160,10 +160,10 @@ impl Sink for Latencies {
         let latencies = if is_sick { &mut self.sick_ones } else { &mut self.healthy_ones };
         // The histogram grows automatically.
         _ = latencies.record(micros);
-        if let Some(fates) = &mut self.fates {
-            let [sent, acknowledged] = [sent, now].map(|nanos| fates.start + Duration::from_nanos(nanos));
+        if let Some(timings) = &mut self.timings {
+            let [sent, acknowledged] = [sent, now].map(|nanos| timings.start + Duration::from_nanos(nanos));
             let partition = usize::try_from(delivery.partition()).unwrap_or(0);
-            fates.all.push(Fate { sent, acknowledged, partition, attempts: delivery.attempts() });
+            timings.all.push(RecordTiming { sent, acknowledged, partition, attempts: delivery.attempts() });
         }
     }
 
@@ -176,9 +176,9 @@ impl Sink for Latencies {
 }
 
 impl Latencies {
-    fn new(sick: Vec<i32>, fates: Option<Fates>) -> Result<Self> {
+    fn new(sick: Vec<i32>, timings: Option<RecordTimings>) -> Result<Self> {
         let histogram = || Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3).context("a histogram");
-        Ok(Self { sick, healthy_ones: histogram()?, sick_ones: histogram()?, fates, errors: 0 })
+        Ok(Self { sick, healthy_ones: histogram()?, sick_ones: histogram()?, timings, errors: 0 })
     }
 
     fn report(&self, args: &Args, wall_s: f64, cpu_s: f64, rss_mb: i64) -> Result<()> {

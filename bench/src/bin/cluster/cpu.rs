@@ -123,8 +123,8 @@ fn turn(
     let before = side.process.cpu_s()?;
     let ended = sender.run(&[&common[..], &["--size", &size]].concat(), RUN_TIMEOUT)?;
     let sent = side.process.cpu_s()?;
-    let report = Report::read(&ended.said, records)?;
-    ensure!(report.ok == records, "records failed: {}", ended.complained);
+    let report = Report::read(&ended.stdout, records)?;
+    ensure!(report.ok == records, "records failed: {}", ended.stderr);
     reader.run(&common, RUN_TIMEOUT)?;
     let read = side.process.cpu_s()?;
 

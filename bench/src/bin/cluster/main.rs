@@ -53,7 +53,7 @@ struct MilenaBroker {
 
 impl MilenaBroker {
     fn start(program: &Path, brokers: usize) -> Result<Self> {
-        let data = tempfile::tempdir().context("making a folder for the broker")?;
+        let data = tempfile::tempdir().context("cannot create a folder for the broker")?;
         let mut command = Command::new(program);
         command.args(["broker", "--port", "0", "--data"]).arg(data.path());
         if brokers > 1 {

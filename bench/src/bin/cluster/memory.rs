@@ -37,8 +37,8 @@ pub fn run(args: &Args) -> Result<()> {
         let records = args.records.to_string();
         let arguments = ["--bootstrap", &broker.bootstrap, "--topic", "many", "--records", &records];
         let ended = sender.run(&arguments, RUN_TIMEOUT)?;
-        let report = Report::read(&ended.said, args.records)?;
-        ensure!(report.ok == args.records, "records failed: {}", ended.complained);
+        let report = Report::read(&ended.stdout, args.records)?;
+        ensure!(report.ok == args.records, "records failed: {}", ended.stderr);
         let (now, peak) = broker.process().resident_mb()?;
         rows.push([
             format!("{brokers} × {replicas} replicas"),

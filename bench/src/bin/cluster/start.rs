@@ -9,7 +9,7 @@ use milena_broker::EmbeddedCluster;
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// How often, for each kind.
+    /// The number of rounds for each kind.
     #[arg(long, default_value_t = 20)]
     rounds: usize,
     /// How many brokers.
@@ -52,7 +52,7 @@ pub fn run(args: &Args) -> Result<()> {
 }
 
 fn round(args: &Args, on_disk: bool) -> Result<Steps> {
-    let data = tempfile::tempdir().context("making a folder for the cluster")?;
+    let data = tempfile::tempdir().context("cannot create a folder for the cluster")?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let replicas = i16::try_from(args.brokers.min(3))?;
     runtime.block_on(async {

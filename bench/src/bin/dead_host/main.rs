@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena_bench::plot::{self, Bar};
 use milena_bench::wire::{self, Placement, Wire};
-use milena_bench::{Client, Does, Fate, Found, On, Program, Report, Running, Stage, Verdict, monotonic};
+use milena_bench::{Client, Does, RecordTiming, Found, On, Program, Report, Running, Stage, Verdict, monotonic};
 use windows::{Mark, Marks};
 
 /// The broker whose host dies.
@@ -128,7 +128,7 @@ struct Healthy {
     report: Report,
     /// The times at which the host would have died.
     marks: Marks,
-    fates: Option<Vec<Fate>>,
+    timings: Option<Vec<RecordTiming>>,
     verdict: Verdict,
 }
 
@@ -139,7 +139,7 @@ struct Faulty {
     moved_s: f64,
     marks: Marks,
     /// The result of each record. `None` for other clients, whose programs do not provide it.
-    fates: Option<Vec<Fate>>,
+    timings: Option<Vec<RecordTiming>>,
     verdict: Verdict,
 }
 
@@ -159,7 +159,7 @@ fn one_loop(args: &Args, stage: &Stage, programs: &[(Client, Program)]) -> Resul
             client.name(),
             outcome.worst_s().map_or_else(|| "?".to_owned(), |worst| format!("{worst:.2}")),
             outcome.fault.moved_s,
-            outcome.fault.verdict.words()
+            outcome.fault.verdict.describe()
         );
         outcomes.push(outcome);
     }
@@ -168,8 +168,8 @@ fn one_loop(args: &Args, stage: &Stage, programs: &[(Client, Program)]) -> Resul
         let bars: Vec<Bar> = outcomes.iter().filter_map(Outcome::bar).collect();
         let load = format!("{} records/s over 6 partitions, 2 led by that host", args.rate());
         let place = match args.note.as_str() {
-            "" => args.on.words().to_owned(),
-            note => format!("{}; {note}", args.on.words()),
+            "" => args.on.describe().to_owned(),
+            note => format!("{}; {note}", args.on.describe()),
         };
         std::fs::write(path, plot::svg(&bars, &[load, place]))
             .with_context(|| format!("writing {}", path.display()))?;
@@ -220,9 +220,9 @@ struct Run<'a> {
 impl Run<'_> {
     fn healthy(&self) -> Result<Healthy> {
         let records = self.records();
-        let folder = tempfile::tempdir().context("making a folder")?;
-        let fates = (self.client == Client::Milena).then(|| folder.path().join("fates"));
-        let running = self.start(records, fates.as_deref())?;
+        let folder = tempfile::tempdir().context("cannot create a folder")?;
+        let timings = (self.client == Client::Milena).then(|| folder.path().join("timings"));
+        let running = self.start(records, timings.as_deref())?;
         let started = monotonic();
         let mark = |since_start: Duration| Mark::at(started + since_start);
         let fault = mark(Duration::from_secs(self.args.fault_after));
@@ -233,19 +233,19 @@ impl Run<'_> {
             end: mark(Duration::from_secs(self.args.seconds()) - BEFORE_THE_END),
         };
         let ended = running.wait(RECOVERY_TIMEOUT)?;
-        let report = Report::read(&ended.said, records)?;
-        let fates = fates.map(|path| Fate::read_all(&path)).transpose()?;
+        let report = Report::read(&ended.stdout, records)?;
+        let timings = timings.map(|path| RecordTiming::read_all(&path)).transpose()?;
         let verdict = self.check(records, &report)?;
-        Ok(Healthy { report, marks, fates, verdict })
+        Ok(Healthy { report, marks, timings, verdict })
     }
 
     fn with_fault(&self) -> Result<Faulty> {
         let records = self.records();
         let bootstrap = self.stage.bootstrap();
         let mut probe = Wire::connect(bootstrap.split(',').next().unwrap_or_default())?;
-        let folder = tempfile::tempdir().context("making a folder")?;
-        let fates = (self.client == Client::Milena).then(|| folder.path().join("fates"));
-        let running = self.start(records, fates.as_deref())?;
+        let folder = tempfile::tempdir().context("cannot create a folder")?;
+        let timings = (self.client == Client::Milena).then(|| folder.path().join("timings"));
+        let running = self.start(records, timings.as_deref())?;
         let (started, process) = (Instant::now(), running.process());
         let mark_at = |since_start: Duration| {
             thread::sleep(since_start.saturating_sub(started.elapsed()));
@@ -260,22 +260,22 @@ impl Run<'_> {
         let moved_s = (moved_at - down.since).as_secs_f64();
         let ended = running.wait(RECOVERY_TIMEOUT)?;
         drop(down);
-        if !ended.complained.is_empty() {
-            eprintln!("stderr of {}: {}", self.client.name(), ended.complained.trim());
+        if !ended.stderr.is_empty() {
+            eprintln!("stderr of {}: {}", self.client.name(), ended.stderr.trim());
         }
-        let report = Report::read(&ended.said, records)?;
-        let fates = fates.map(|path| Fate::read_all(&path)).transpose()?;
+        let report = Report::read(&ended.stdout, records)?;
+        let timings = timings.map(|path| RecordTiming::read_all(&path)).transpose()?;
         // Wait until the cluster is in its original state again, so that all clients have the same conditions.
         wire::wait_until_whole(&bootstrap, &self.topic.name, REPLICAS.len())?;
         let verdict = self.check(records, &report)?;
-        Ok(Faulty { report, moved_s, marks: Marks { settled, fault, moved, end }, fates, verdict })
+        Ok(Faulty { report, moved_s, marks: Marks { settled, fault, moved, end }, timings, verdict })
     }
 
     fn records(&self) -> u64 {
         self.args.rate() * self.args.seconds()
     }
 
-    fn start(&self, records: u64, fates: Option<&Path>) -> Result<Running> {
+    fn start(&self, records: u64, timings: Option<&Path>) -> Result<Running> {
         let bootstrap = self.stage.bootstrap();
         let (records, size, rate) =
             (records.to_string(), self.args.size().to_string(), self.args.rate().to_string());
@@ -285,8 +285,8 @@ impl Run<'_> {
         if !self.args.keyless {
             arguments.extend(["--partitions", "6", "--sick", "0,3"]);
         }
-        if let Some(fates) = fates {
-            arguments.extend(["--fates", fates.to_str().context("a path that is not UTF-8")?]);
+        if let Some(timings) = timings {
+            arguments.extend(["--timings", timings.to_str().context("a path that is not UTF-8")?]);
         }
         if self.client == Client::Milena {
             if self.args.keyless {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use milena_bench::{Fate, Report, Verdict, table};
+use milena_bench::{RecordTiming, Report, Verdict, table};
 
 use crate::windows::{Marks, is_healthy};
 use crate::{Args, Outcome};
@@ -12,7 +12,7 @@ pub fn all(args: &Args, outcomes: &[Outcome]) -> String {
     let (settle, fault_after, seconds) = (args.settle, args.fault_after, args.seconds());
     let mut text = format!(
         "One of three hosts dies: {}; {} records/s of {} B, {}; {seconds} s without a fault, then {seconds} s with it at {fault_after} s\n",
-        args.on.words(),
+        args.on.describe(),
         args.rate(),
         args.size(),
         if args.keyless { "no partition named" } else { "6 partitions in turn" },
@@ -21,22 +21,22 @@ pub fn all(args: &Args, outcomes: &[Outcome]) -> String {
     let whole = if args.keyless { keyless(outcomes) } else { sick(args, outcomes) };
     _ = writeln!(text, "\n{whole}");
     for outcome in outcomes {
-        let Some(fates) = &outcome.fault.fates else { continue };
+        let Some(timings) = &outcome.fault.timings else { continue };
         let (what, table) = if args.keyless {
             (
                 "records not in flight to the dead broker when it was suspected",
-                not_in_flight(&outcome.fault.marks, fates),
+                not_in_flight(&outcome.fault.marks, timings),
             )
         } else {
-            ("healthy partitions", windows(&outcome.fault.marks, fates, is_healthy))
+            ("healthy partitions", windows(&outcome.fault.marks, timings, is_healthy))
         };
         _ = writeln!(
             text,
             "\n{}, {what}, within the run with the fault ({from_to})\n\n{table}",
             outcome.client.name()
         );
-        if let Some(fates) = outcome.healthy.fates.as_ref().filter(|_| !args.keyless) {
-            let table = windows(&outcome.healthy.marks, fates, is_healthy);
+        if let Some(timings) = outcome.healthy.timings.as_ref().filter(|_| !args.keyless) {
+            let table = windows(&outcome.healthy.marks, timings, is_healthy);
             _ = writeln!(
                 text,
                 "\n{}, {what}, in the same times of the run without a fault\n\n{table}",
@@ -78,7 +78,7 @@ fn sick(args: &Args, outcomes: &[Outcome]) -> comfy_table::Table {
             dead,
             moved,
             (healthy.report.err + fault.report.err).to_string(),
-            words(healthy.verdict, fault.verdict),
+            describe(healthy.verdict, fault.verdict),
         ]
     };
     table(heads, &outcomes.iter().map(row).collect::<Vec<_>>())
@@ -101,9 +101,9 @@ fn keyless(outcomes: &[Outcome]) -> comfy_table::Table {
             |report: &Report| format!("{:.1} / {:.1} / {:.1}", report.p50_ms, report.p999_ms, report.max_ms);
         let (healthy, fault) = (&outcome.healthy, &outcome.fault);
         let [mut count, mut worst, mut others] = ["-"; 3].map(str::to_owned);
-        if let Some(fates) = &fault.fates {
-            let in_flight = fault.marks.in_flight(fates);
-            let waits = fault.marks.across(fates, |fate| !fault.marks.is_in_flight(fate)).waits;
+        if let Some(timings) = &fault.timings {
+            let in_flight = fault.marks.in_flight(timings);
+            let waits = fault.marks.across(timings, |timing| !fault.marks.is_in_flight(timing)).waits;
             count = in_flight.count.to_string();
             worst = format!("{:.2} s", in_flight.worst_s);
             others = format!("{:.1} / {:.1}", waits.p999, waits.max);
@@ -117,20 +117,20 @@ fn keyless(outcomes: &[Outcome]) -> comfy_table::Table {
             others,
             format!("{:.2} s", fault.moved_s),
             (healthy.report.err + fault.report.err).to_string(),
-            words(healthy.verdict, fault.verdict),
+            describe(healthy.verdict, fault.verdict),
         ]
     };
     table(heads, &outcomes.iter().map(row).collect::<Vec<_>>())
 }
 
-fn not_in_flight(marks: &Marks, fates: &[Fate]) -> comfy_table::Table {
-    windows(marks, fates, |fate| !marks.is_in_flight(fate))
+fn not_in_flight(marks: &Marks, timings: &[RecordTiming]) -> comfy_table::Table {
+    windows(marks, timings, |timing| !marks.is_in_flight(timing))
 }
 
 /// The time before the fault in comparison with the time across it, in the same run, for the records that `counts` selects.
-fn windows(marks: &Marks, fates: &[Fate], counts: impl Fn(&Fate) -> bool) -> comfy_table::Table {
+fn windows(marks: &Marks, timings: &[RecordTiming], counts: impl Fn(&RecordTiming) -> bool) -> comfy_table::Table {
     let heads = ["", "seconds", "records", "p50 ms", "p99.9 ms", "max ms", "acks/s", "in the worst second"];
-    let (before, across) = (marks.before(fates, &counts), marks.across(fates, &counts));
+    let (before, across) = (marks.before(timings, &counts), marks.across(timings, &counts));
     let row = |name: &str, window: &crate::windows::Window| {
         let (waits, pace) = (window.waits, window.pace);
         [
@@ -159,6 +159,6 @@ fn windows(marks: &Marks, fates: &[Fate], counts: impl Fn(&Fate) -> bool) -> com
 }
 
 /// The result of the check for both runs. Printed once if both are the same.
-fn words(before: Verdict, across: Verdict) -> String {
-    if before == across { across.words() } else { format!("{}, then {}", before.words(), across.words()) }
+fn describe(before: Verdict, across: Verdict) -> String {
+    if before == across { across.describe() } else { format!("{}, then {}", before.describe(), across.describe()) }
 }

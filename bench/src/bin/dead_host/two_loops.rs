@@ -30,17 +30,17 @@ pub fn run(args: &Args, stage: &Stage, programs: &[(Client, Program)]) -> Result
         let moved_s = (moved - down.since).as_secs_f64();
         let ended = running.wait(RECOVERY_TIMEOUT)?;
         drop(down);
-        let loops = TwoLoops::read(&ended.said)?;
+        let loops = TwoLoops::read(&ended.stdout)?;
         let row = LoopsRow::of(&loops, args.settle as usize, fault_s);
         // A program that starts late sends faster for a while. Limit the rate before the fault to the intended one.
         let base = row.before.mean.min((rate * 2 / 3) as f64);
-        lines.push_str(&format!("{}\n", ended.said.trim()));
-        eprintln!("{}, leaders moved after {moved_s:.2} s", ended.said.trim());
+        lines.push_str(&format!("{}\n", ended.stdout.trim()));
+        eprintln!("{}, leaders moved after {moved_s:.2} s", ended.stdout.trim());
         let back = row.back.map_or_else(|| "not at all".to_owned(), |second| format!("{second} s"));
         rows.push([
             client.name().to_owned(),
-            row.before.words(),
-            row.after.words(),
+            row.before.describe(),
+            row.after.describe(),
             format!("{:.1} %", 100.0 * row.after.mean / base),
             back,
             format!("{moved_s:.2} s"),
@@ -49,7 +49,7 @@ pub fn run(args: &Args, stage: &Stage, programs: &[(Client, Program)]) -> Result
     }
     println!(
         "Two loops on one producer: {}; {rate} records/s of {} B, two thirds to healthy partitions; the fault after {} s of {seconds}\n",
-        args.on.words(),
+        args.on.describe(),
         args.size(),
         args.fault_after
     );

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use milena_bench::{Fate, Pace, Process, Waits, monotonic};
+use milena_bench::{RecordTiming, Pace, Process, Waits, monotonic};
 
 use crate::SICK;
 
@@ -72,47 +72,47 @@ impl Marks {
     }
 
     /// The results before the fault, for the records that `counts` selects.
-    pub fn before(&self, fates: &[Fate], counts: impl Fn(&Fate) -> bool) -> Window {
+    pub fn before(&self, timings: &[RecordTiming], counts: impl Fn(&RecordTiming) -> bool) -> Window {
         let (from, to) = (self.settled.at, self.fault.at);
-        let inside = |fate: &&Fate| fate.sent >= from && fate.acknowledged < to && counts(fate);
-        Window::of(fates.iter().filter(inside), from, to)
+        let inside = |timing: &&RecordTiming| timing.sent >= from && timing.acknowledged < to && counts(timing);
+        Window::of(timings.iter().filter(inside), from, to)
     }
 
     /// The results after the fault, for the records that `counts` selects. They were sent before `end` and acknowledged after the fault.
-    pub fn across(&self, fates: &[Fate], counts: impl Fn(&Fate) -> bool) -> Window {
+    pub fn across(&self, timings: &[RecordTiming], counts: impl Fn(&RecordTiming) -> bool) -> Window {
         let (from, to) = (self.fault.at, self.end.at);
-        let inside = |fate: &&Fate| fate.acknowledged >= from && fate.sent < to && counts(fate);
-        Window::of(fates.iter().filter(inside), from, to)
+        let inside = |timing: &&RecordTiming| timing.acknowledged >= from && timing.sent < to && counts(timing);
+        Window::of(timings.iter().filter(inside), from, to)
     }
 
     /// Whether the record was in flight to the dead broker when that was suspected: it was sent before the suspicion, was sent again, and
     /// the dead broker was its leader. A record that waited in the client's queue was sent only once.
-    pub fn is_in_flight(&self, fate: &Fate) -> bool {
-        fate.acknowledged >= self.fault.at
-            && fate.sent < self.fault.at + SUSPECTED_AFTER
-            && fate.attempts > 1
-            && SICK.contains(&fate.partition)
+    pub fn is_in_flight(&self, timing: &RecordTiming) -> bool {
+        timing.acknowledged >= self.fault.at
+            && timing.sent < self.fault.at + SUSPECTED_AFTER
+            && timing.attempts > 1
+            && SICK.contains(&timing.partition)
     }
 
-    pub fn in_flight(&self, fates: &[Fate]) -> InFlight {
-        let waits = Waits::of(fates.iter().filter(|fate| self.is_in_flight(fate)));
+    pub fn in_flight(&self, timings: &[RecordTiming]) -> InFlight {
+        let waits = Waits::of(timings.iter().filter(|timing| self.is_in_flight(timing)));
         InFlight { count: waits.count, worst_s: waits.max / 1e3 }
     }
 }
 
 impl Window {
-    fn of<'a>(fates: impl Iterator<Item = &'a Fate> + Clone, from: Duration, to: Duration) -> Self {
+    fn of<'a>(timings: impl Iterator<Item = &'a RecordTiming> + Clone, from: Duration, to: Duration) -> Self {
         Self {
             seconds: (to - from).as_secs_f64(),
-            waits: Waits::of(fates.clone()),
-            pace: Pace::of(fates, from, to),
+            waits: Waits::of(timings.clone()),
+            pace: Pace::of(timings, from, to),
         }
     }
 }
 
 /// Whether the record's partition has no replica on the dead host.
-pub fn is_healthy(fate: &Fate) -> bool {
-    !SICK.contains(&fate.partition)
+pub fn is_healthy(timing: &RecordTiming) -> bool {
+    !SICK.contains(&timing.partition)
 }
 
 #[cfg(test)]
@@ -127,9 +127,9 @@ mod tests {
         Marks { settled: mark(5, 100), fault: mark(15, 300), moved: mark(25, 400), end: mark(35, 1_000) }
     }
 
-    fn fate(sent: u64, wait: u64, partition: usize, attempts: u32) -> Fate {
+    fn timing(sent: u64, wait: u64, partition: usize, attempts: u32) -> RecordTiming {
         let [sent, wait] = [sent, wait].map(Duration::from_millis);
-        Fate { sent, acknowledged: sent + wait, partition, attempts }
+        RecordTiming { sent, acknowledged: sent + wait, partition, attempts }
     }
 
     #[test]
@@ -139,27 +139,27 @@ mod tests {
 
     #[test]
     fn delayed_record_counts_as_across_the_fault() {
-        let fates =
-            [fate(4_999, 9, 1, 1), fate(5_000, 3, 1, 1), fate(14_999, 11, 1, 1), fate(20_000, 5, 2, 1)];
-        let before = marks().before(&fates, is_healthy);
+        let timings =
+            [timing(4_999, 9, 1, 1), timing(5_000, 3, 1, 1), timing(14_999, 11, 1, 1), timing(20_000, 5, 2, 1)];
+        let before = marks().before(&timings, is_healthy);
         assert_eq!((before.waits.count, before.waits.max, before.seconds), (1, 3.0, 10.0));
-        let across = marks().across(&fates, is_healthy);
+        let across = marks().across(&timings, is_healthy);
         assert_eq!((across.waits.count, across.waits.max, across.seconds), (2, 11.0, 20.0));
-        let late = [fate(35_000, 1, 1, 1), fate(20_000, 5, 0, 1)];
+        let late = [timing(35_000, 1, 1, 1), timing(20_000, 5, 0, 1)];
         assert_eq!(marks().across(&late, is_healthy).waits.count, 0);
     }
 
     #[test]
     fn record_is_in_flight_if_sent_before_the_suspicion() {
-        let in_flight = [fate(14_990, 9_000, 0, 2), fate(15_400, 8_000, 3, 3)];
+        let in_flight = [timing(14_990, 9_000, 0, 2), timing(15_400, 8_000, 3, 3)];
         let others = [
             // Acknowledged before the fault; queued until the leader change; on another partition; sent long after the suspicion.
-            fate(14_900, 20, 0, 2),
-            fate(15_400, 8_000, 3, 1),
-            fate(15_400, 8_000, 1, 2),
-            fate(16_000, 8_000, 0, 2),
+            timing(14_900, 20, 0, 2),
+            timing(15_400, 8_000, 3, 1),
+            timing(15_400, 8_000, 1, 2),
+            timing(16_000, 8_000, 0, 2),
         ];
-        let is = |fate: &Fate| marks().is_in_flight(fate);
+        let is = |timing: &RecordTiming| marks().is_in_flight(timing);
         assert!(in_flight.iter().all(is) && !others.iter().any(is));
         let found = marks().in_flight(&[in_flight, [others[0], others[1]]].concat());
         assert_eq!((found.count, found.worst_s), (2, 9.0));

@@ -44,7 +44,7 @@ pub fn run(runtime: &Runtime, bootstrap: &str) -> Result<()> {
         }
         let mut arguments = vec![bootstrap, &group, protocol, &count];
         arguments.extend(topics.iter().map(String::as_str));
-        let output = program.run(&arguments, TIMEOUT)?.said;
+        let output = program.run(&arguments, TIMEOUT)?.stdout;
         Ok(Some(output.split_whitespace().map(str::parse).collect::<Result<_, _>>()?))
     })?;
     println!(

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 
 /// An acknowledged record. Times are those of [`monotonic`](crate::monotonic).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fate {
+pub struct RecordTiming {
     /// When the record was given to the client.
     pub sent: Duration,
     /// When the program noticed the acknowledgement.
@@ -41,7 +41,7 @@ pub struct Pace {
     pub least: u64,
 }
 
-impl Fate {
+impl RecordTiming {
     /// The time from sending to the acknowledgement.
     #[must_use]
     pub fn wait(&self) -> Duration {
@@ -52,9 +52,9 @@ impl Fate {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write_all(fates: &[Self], path: &Path) -> Result<()> {
+    pub fn write_all(timings: &[Self], path: &Path) -> Result<()> {
         let mut text = String::new();
-        for Self { sent, acknowledged, partition, attempts } in fates {
+        for Self { sent, acknowledged, partition, attempts } in timings {
             _ = writeln!(text, "{} {} {partition} {attempts}", sent.as_nanos(), acknowledged.as_nanos());
         }
         std::fs::write(path, text).with_context(|| format!("writing {}", path.display()))
@@ -66,7 +66,7 @@ impl Fate {
     /// The file has another format.
     pub fn read_all(path: &Path) -> Result<Vec<Self>> {
         let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
-        text.lines().map(|line| Self::read(line).with_context(|| format!("`{line}` is no fate"))).collect()
+        text.lines().map(|line| Self::read(line).with_context(|| format!("`{line}` is not a record timing"))).collect()
     }
 
     fn read(line: &str) -> Option<Self> {
@@ -81,8 +81,8 @@ impl Fate {
 impl Waits {
     /// The waits of these records.
     #[must_use]
-    pub fn of<'a>(fates: impl Iterator<Item = &'a Fate>) -> Self {
-        let mut waits: Vec<Duration> = fates.map(Fate::wait).collect();
+    pub fn of<'a>(timings: impl Iterator<Item = &'a RecordTiming>) -> Self {
+        let mut waits: Vec<Duration> = timings.map(RecordTiming::wait).collect();
         waits.sort_unstable();
         let at = |quantile: f64| {
             let rank = (quantile * waits.len() as f64).ceil() as usize;
@@ -95,19 +95,19 @@ impl Waits {
 impl Pace {
     /// `mean / least`.
     #[must_use]
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         format!("{:.0} / {}", self.mean, self.least)
     }
 
     /// The rate of these records' acknowledgements between `from` and `to`.
     #[must_use]
-    pub fn of<'a>(fates: impl Iterator<Item = &'a Fate>, from: Duration, to: Duration) -> Self {
+    pub fn of<'a>(timings: impl Iterator<Item = &'a RecordTiming>, from: Duration, to: Duration) -> Self {
         let time = to.saturating_sub(from);
         let mut seconds = vec![0_u64; usize::try_from(time.as_secs()).unwrap_or(0)];
         let mut count = 0;
-        for fate in fates {
+        for timing in timings {
             count += 1;
-            let second = fate.acknowledged.saturating_sub(from).as_secs();
+            let second = timing.acknowledged.saturating_sub(from).as_secs();
             if let Some(second) = usize::try_from(second).ok().and_then(|second| seconds.get_mut(second)) {
                 *second += 1;
             }
@@ -120,39 +120,39 @@ impl Pace {
 mod tests {
     use super::*;
 
-    fn fate(sent: u64, acknowledged: u64) -> Fate {
+    fn timing(sent: u64, acknowledged: u64) -> RecordTiming {
         let [sent, acknowledged] = [sent, acknowledged].map(Duration::from_millis);
-        Fate { sent, acknowledged, partition: 4, attempts: 2 }
+        RecordTiming { sent, acknowledged, partition: 4, attempts: 2 }
     }
 
     #[test]
-    fn written_fates_are_read_back() -> Result<()> {
+    fn written_timings_are_read_back() -> Result<()> {
         let folder = tempfile::tempdir()?;
-        let path = folder.path().join("fates");
-        let fates = [fate(1, 2), fate(5_000_000_000, 5_000_000_001)];
-        Fate::write_all(&fates, &path)?;
-        assert_eq!(Fate::read_all(&path)?, fates);
+        let path = folder.path().join("timings");
+        let timings = [timing(1, 2), timing(5_000_000_000, 5_000_000_001)];
+        RecordTiming::write_all(&timings, &path)?;
+        assert_eq!(RecordTiming::read_all(&path)?, timings);
         std::fs::write(&path, "1 2 3")?;
-        assert!(Fate::read_all(&path).is_err());
+        assert!(RecordTiming::read_all(&path).is_err());
         Ok(())
     }
 
     #[test]
     fn quantile_excludes_only_the_slowest_of_a_thousand() {
-        let fates: Vec<Fate> = (1..=2_000).map(|wait| fate(10, 10 + wait)).collect();
-        let waits = Waits::of(fates.iter());
+        let timings: Vec<RecordTiming> = (1..=2_000).map(|wait| timing(10, 10 + wait)).collect();
+        let waits = Waits::of(timings.iter());
         assert_eq!(waits, Waits { count: 2_000, p50: 1_000.0, p999: 1_998.0, max: 2_000.0 });
         assert!(Waits::of([].iter()).max.is_nan());
     }
 
     #[test]
     fn seconds_without_acknowledgements_are_reported() {
-        let at = |millis: u64| fate(0, millis);
-        let fates = [at(1_000), at(1_500), at(2_100), at(4_000), at(4_999), at(5_100)];
+        let at = |millis: u64| timing(0, millis);
+        let timings = [at(1_000), at(1_500), at(2_100), at(4_000), at(4_999), at(5_100)];
         let [from, to] = [1_000, 5_250].map(Duration::from_millis);
-        assert_eq!(Pace::of(fates.iter(), from, to).least, 0);
-        assert_eq!(Pace::of(fates[..3].iter(), from, from + Duration::from_millis(2_500)).least, 1);
-        let mean = Pace::of(fates.iter(), from, from + Duration::from_secs(6)).mean;
+        assert_eq!(Pace::of(timings.iter(), from, to).least, 0);
+        assert_eq!(Pace::of(timings[..3].iter(), from, from + Duration::from_millis(2_500)).least, 1);
+        let mean = Pace::of(timings.iter(), from, from + Duration::from_secs(6)).mean;
         assert!((mean - 1.0).abs() < 1e-9, "{mean}");
     }
 }
