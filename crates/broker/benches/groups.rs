@@ -3,7 +3,7 @@
 //! `cargo bench -p milena-broker --bench groups`. One embedded broker on a real disk, one partition of `__consumer_offsets`, requests
 //! over a socket, 50 heartbeats at a time. The start with offsets is compared with one without; nothing is asserted.
 
-#![allow(clippy::print_stdout, reason = "a benchmark reports to people")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 #![allow(clippy::unwrap_used, reason = "a benchmark fails by panicking")]
 
 #[path = "../tests/support/mod.rs"]

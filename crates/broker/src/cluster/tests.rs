@@ -233,11 +233,11 @@ async fn infinite_intervals_are_allowed() {
 async fn start_waits_while_another_process_checks_the_directory() {
     let dir = tempfile::tempdir().unwrap();
     let fs = RealFileSystem::shared();
-    let looked_at = DataDir::lock(&fs, dir.path()).unwrap();
+    let held_lock = DataDir::lock(&fs, dir.path()).unwrap();
     let start = EmbeddedCluster::builder().brokers(1).data_dir(dir.path()).start();
     let end_of_look = async {
         tokio::task::yield_now().await;
-        drop(looked_at);
+        drop(held_lock);
     };
     let (started, ()) = tokio::join!(start, end_of_look);
     started.unwrap().shutdown().await.unwrap();

@@ -26,7 +26,7 @@ pub struct GroupConfig {
     /// `offsets.retention.minutes`: how long offsets are kept after the last member of their group has left, and those of a consumer
     /// without a group protocol after the commit.
     pub offsets_retention: Duration,
-    /// `offsets.retention.check.interval.ms`: how often offsets are looked for that are too old.
+    /// `offsets.retention.check.interval.ms`: the interval between checks for expired offsets.
     pub offsets_retention_check_interval: Duration,
     /// Groups of the consumer protocol (KIP-848).
     pub consumer: ConsumerGroupConfig,
@@ -61,7 +61,7 @@ pub struct ConsumerGroupConfig {
     pub max_size: usize,
     /// `group.consumer.assignors`: the assignors that members can choose. The first one is the default.
     pub assignors: Vec<ConsumerGroupAssignor>,
-    /// `group.consumer.regex.refresh.interval.ms`: how often the topics that match a pattern are looked for, even if no topic was
+    /// `group.consumer.regex.refresh.interval.ms`: how often patterns are matched against the topics, even if no topic was
     /// created.
     pub regex_refresh_interval: Duration,
     /// `group.consumer.migration.policy`.
@@ -278,7 +278,7 @@ pub(crate) struct GroupConfigs {
     pub(crate) overrides: SharedConfigs,
 }
 
-/// The times that hold for one group of the consumer protocol.
+/// The times that apply to one group of the consumer protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConsumerGroupTimes {
     pub(crate) session_timeout: Duration,

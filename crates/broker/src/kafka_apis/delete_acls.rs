@@ -1,4 +1,4 @@
-//! DeleteAcls (key 31), versions 1 to 3. Any broker handles it. No broker applies the ACLs when the response is sent.
+//! DeleteAcls (key 31), versions 1 to 3. Any broker handles it. The response is sent after all brokers have removed the ACLs.
 //!
 //! An ACL that several filters match is listed for the first one, so that the response is never larger than all ACLs.
 

@@ -232,7 +232,7 @@ impl ReplicaManager {
         self.topics.load().values().flat_map(|topic| topic.partitions.values()).filter_map(online).collect()
     }
 
-    /// The partitions of a topic that this broker leads, by number. With each comes the leader epoch since which it leads without a break.
+    /// The partitions of a topic that this broker leads, by number. Each has the leader epoch in which this broker became its leader.
     pub(crate) fn led_partitions(&self, topic: &str) -> impl Iterator<Item = (i32, (Arc<Partition>, i32))> {
         let hosted = self.topics.load().get(topic).cloned();
         let partitions = hosted.map(|hosted| hosted.partitions.clone()).unwrap_or_default();
@@ -333,7 +333,7 @@ impl ReplicaManager {
                     log.log().lock().set_config(config.clone());
                     let end = log.reader().log_end_offset();
                     let known = self.high_watermarks.lock().get(&topic_partition).copied().unwrap_or(0);
-                    // Records below the log's start offset were deleted, and only records below the high watermark are.
+                    // Records below the log's start offset were deleted, so they were below the high watermark.
                     let known = known.max(log.reader().log_start_offset());
                     let own = ReplicationState::new(self.node_id, self.lag_time_max, end, known);
                     let (queues, disk_writes) = (self.queues.clone(), self.disk_writes.clone());

@@ -150,7 +150,7 @@ fn append_decided_before_a_leader_change_is_rejected() {
         partition.append_and_wait(&append).map(|appended| appended.led_since).map_err(|refusal| refusal.code)
     };
     leads(2, OWN);
-    assert_eq!(append(partition.leads_since()), Ok(1), "the broker led without a break");
+    assert_eq!(append(partition.leads_since()), Ok(1), "the broker was the leader all the time");
     leads(3, OTHER);
     leads(4, OWN);
     assert_eq!(append(Some(1)), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));

@@ -113,7 +113,7 @@ impl Cluster {
     }
 
     /// Leader, leader epoch and ISR.
-    fn led(&self) -> (i32, i32, Vec<i32>) {
+    fn leader_and_isr(&self) -> (i32, i32, Vec<i32>) {
         let partition = self.partition();
         (partition.leader, partition.leader_epoch, partition.isr.clone())
     }
@@ -247,7 +247,11 @@ fn controller_15_quick_restart_counts_as_death_and_join() {
     let old_epoch = cluster.epoch(2);
     let requests = cluster.join([2]);
     assert!(cluster.epoch(2) > old_epoch);
-    assert_eq!(cluster.led(), (3, 1, vec![3, 1]), "the restarted broker may have lost unflushed records");
+    assert_eq!(
+        cluster.leader_and_isr(),
+        (3, 1, vec![3, 1]),
+        "the restarted broker may have lost unflushed records"
+    );
     assert_eq!(roles(&requests, 3)[0].topics[0].partitions[0].1.leader, 3);
     let to_it: Vec<_> = requests.iter().filter(|request| request.broker == 2).collect();
     assert!(to_it.iter().all(|request| request.stamp.broker_epoch == cluster.epoch(2)));
@@ -269,7 +273,7 @@ fn controller_16_new_controller_sends_everything_with_its_epoch() {
         assert_eq!(updates(&requests, broker)[0].topics[0].partitions.len(), 1);
         assert_eq!(roles(&requests, broker).len(), usize::from(broker != 1));
     }
-    assert_eq!(cluster.led(), (2, 0, vec![2, 3]), "no broker has restarted, so no leader changes");
+    assert_eq!(cluster.leader_and_isr(), (2, 0, vec![2, 3]), "no broker has restarted, so no leader changes");
 }
 
 #[test]
@@ -278,11 +282,15 @@ fn controller_16_first_in_sync_replica_leads_after_an_outage() {
     cluster.engine = elected(ClusterState::clone(cluster.engine.state()));
     cluster.brokers.clear();
     cluster.join([1]);
-    assert_eq!(cluster.led(), (NO_LEADER, 1, vec![2]), "the partition waits for the last in-sync replica");
+    assert_eq!(
+        cluster.leader_and_isr(),
+        (NO_LEADER, 1, vec![2]),
+        "the partition waits for the last in-sync replica"
+    );
     cluster.join([3]);
-    assert_eq!(cluster.led().0, NO_LEADER);
+    assert_eq!(cluster.leader_and_isr().0, NO_LEADER);
     cluster.join([2]);
-    assert_eq!(cluster.led(), (2, 2, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 2, vec![2]));
 
     // If all brokers return at once, all in-sync replicas are known, and the first one leads. Its leader epoch increases because it has
     // restarted.
@@ -290,7 +298,7 @@ fn controller_16_first_in_sync_replica_leads_after_an_outage() {
     cluster.engine = elected(ClusterState::clone(cluster.engine.state()));
     cluster.brokers.clear();
     cluster.join([1, 2, 3]);
-    assert_eq!(cluster.led(), (2, 1, vec![2, 3]));
+    assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2, 3]));
 }
 
 #[test]
@@ -298,7 +306,7 @@ fn leader_that_restarted_between_controllers_is_replaced() {
     let mut cluster = Cluster::with_partition([1, 2, 3], &[2, 3]);
     cluster.engine = elected(ClusterState::clone(cluster.engine.state()));
     cluster.join([2]);
-    assert_eq!(cluster.led(), (3, 1, vec![3]));
+    assert_eq!(cluster.leader_and_isr(), (3, 1, vec![3]));
 }
 
 #[test]
@@ -353,7 +361,7 @@ fn controller_18_broker_death_moves_its_leaderships() {
     cluster.create(TOPIC, vec![vec![2, 3], vec![1, 2], vec![1, 3]]);
     cluster.requests();
     let requests = cluster.fail(&[2]);
-    assert_eq!(cluster.led(), (3, 1, vec![3]));
+    assert_eq!(cluster.leader_and_isr(), (3, 1, vec![3]));
     let second = cluster.engine.state().partition(TOPIC, 1).unwrap();
     assert_eq!((second.leader, second.leader_epoch, &second.isr[..]), (1, 1, &[1][..]));
     let third = cluster.engine.state().partition(TOPIC, 2).unwrap();
@@ -375,17 +383,21 @@ fn elections_19_partition_waits_for_its_last_in_sync_replica() {
     let mut cluster = Cluster::with_partition([1, 2, 3, 4], &[1, 2, 3]);
     cluster.alter_partition(&[1, 2]).unwrap();
     cluster.fail(&[1]);
-    assert_eq!(cluster.led(), (2, 1, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2]));
     cluster.fail(&[2]);
-    assert_eq!(cluster.led(), (NO_LEADER, 2, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (NO_LEADER, 2, vec![2]));
     cluster.join([1]);
-    assert_eq!(cluster.led(), (NO_LEADER, 2, vec![2]), "alive, but not in sync");
+    assert_eq!(cluster.leader_and_isr(), (NO_LEADER, 2, vec![2]), "alive, but not in sync");
     cluster.join([2]);
-    assert_eq!(cluster.led(), (2, 3, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 3, vec![2]));
 
     let mut cluster = Cluster::with_partition([1, 2, 3, 4], &[1, 2, 3]);
     cluster.fail(&[1, 2, 3]);
-    assert_eq!(cluster.led(), (NO_LEADER, 1, vec![1]), "if all die at once, the leader stays in the ISR");
+    assert_eq!(
+        cluster.leader_and_isr(),
+        (NO_LEADER, 1, vec![1]),
+        "if all die at once, the leader stays in the ISR"
+    );
 }
 
 #[test]
@@ -393,16 +405,16 @@ fn elections_20_unclean_election_needs_the_topic_setting() {
     let mut cluster = Cluster::with_partition([1, 2, 3, 4], &[1, 2, 3]);
     cluster.alter_partition(&[1]).unwrap();
     cluster.fail(&[1]);
-    assert_eq!(cluster.led().0, NO_LEADER, "off by default");
+    assert_eq!(cluster.leader_and_isr().0, NO_LEADER, "off by default");
     cluster.allow_unclean_election();
-    assert_eq!(cluster.led(), (2, 2, vec![2]), "the setting triggers a pending election");
+    assert_eq!(cluster.leader_and_isr(), (2, 2, vec![2]), "the setting triggers a pending election");
 
     cluster.fail(&[2]);
-    assert_eq!(cluster.led(), (3, 3, vec![3]));
+    assert_eq!(cluster.leader_and_isr(), (3, 3, vec![3]));
     cluster.fail(&[3]);
-    assert_eq!(cluster.led(), (NO_LEADER, 4, vec![3]));
+    assert_eq!(cluster.leader_and_isr(), (NO_LEADER, 4, vec![3]));
     cluster.join([2]);
-    assert_eq!(cluster.led(), (2, 5, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 5, vec![2]));
 }
 
 #[test]
@@ -419,7 +431,7 @@ fn elections_20_elect_leaders_can_force_an_unclean_election() {
     assert_eq!(force(&mut cluster), [Err(ErrorCode::ELECTION_NOT_NEEDED), unknown]);
     cluster.fail(&[1]);
     assert_eq!(force(&mut cluster), [Ok(()), unknown]);
-    assert_eq!(cluster.led(), (2, 2, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 2, vec![2]));
     cluster.fail(&[2]);
     assert_eq!(force(&mut cluster), [Err(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE), unknown]);
 }
@@ -441,7 +453,7 @@ fn elections_21_preferred_election_needs_an_in_sync_replica() {
     cluster.alter_partition(&[2, 1]).unwrap();
     let (elected, requests) = elect(&mut cluster);
     assert_eq!(elected, [Ok(())]);
-    assert_eq!(cluster.led(), (1, 2, vec![2, 1]));
+    assert_eq!(cluster.leader_and_isr(), (1, 2, vec![2, 1]));
     assert_eq!(roles(&requests, 2).len(), 1, "the old leader gets its new role");
     let named = Some(vec![(TOPIC.to_owned(), 0)]);
     let again = cluster.engine.handle_elect_leaders(ElectionKind::Preferred, named).remove(0).1;
@@ -460,7 +472,7 @@ fn unbalanced(percentage: u32, others: usize) -> Cluster {
     cluster.requests();
     cluster.fail(&[1]);
     cluster.join([1]);
-    assert_eq!(cluster.led(), (2, 1, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2]));
     cluster
 }
 
@@ -480,7 +492,7 @@ fn elections_21_auto_rebalance_restores_preferred_leaders() {
     assert!(cluster.requests().is_empty());
     cluster.engine.handle_time(at(405));
     let requests = cluster.requests();
-    assert_eq!(cluster.led(), (1, 2, vec![2, 1]));
+    assert_eq!(cluster.leader_and_isr(), (1, 2, vec![2, 1]));
     assert_eq!((roles(&requests, 1).len(), roles(&requests, 2).len()), (1, 1));
     cluster.engine.handle_time(at(705));
     assert!(cluster.requests().is_empty(), "there is nothing to move");
@@ -516,7 +528,7 @@ fn elections_22_controlled_shutdown_moves_leaderships() {
     let epoch = cluster.epoch(2);
     assert_eq!(cluster.engine.handle_controlled_shutdown(2, epoch), Ok(Vec::new()));
     let requests = cluster.requests();
-    assert_eq!(cluster.led(), (3, 1, vec![3]));
+    assert_eq!(cluster.leader_and_isr(), (3, 1, vec![3]));
     let follower = cluster.engine.state().partition(TOPIC, 1).unwrap();
     assert_eq!((follower.leader, follower.leader_epoch, &follower.isr[..]), (3, 1, &[3][..]));
     let alone = cluster.engine.state().partition("alone", 0).unwrap();
@@ -530,12 +542,12 @@ fn elections_22_controlled_shutdown_moves_leaderships() {
     let epoch = cluster.epoch(3);
     let remaining = cluster.engine.handle_controlled_shutdown(3, epoch).unwrap();
     assert_eq!(remaining, [(TOPIC.to_owned(), 0), (TOPIC.to_owned(), 1)]);
-    assert_eq!(cluster.led(), (3, 1, vec![3]), "the last in-sync replica stays leader");
+    assert_eq!(cluster.leader_and_isr(), (3, 1, vec![3]), "the last in-sync replica stays leader");
     let stale = cluster.engine.handle_controlled_shutdown(3, epoch - 1).unwrap_err();
     assert_eq!(stale.code, ErrorCode::STALE_BROKER_EPOCH);
     cluster.fail(&[2, 3]);
     cluster.join([3]);
-    assert_eq!(cluster.led().0, 3, "a restarted broker can lead again");
+    assert_eq!(cluster.leader_and_isr().0, 3, "a restarted broker can lead again");
 }
 
 #[test]
@@ -628,7 +640,7 @@ fn reassignment_adds_replicas_before_it_removes_others() {
         (&partition.adding_replicas[..], &partition.removing_replicas[..]),
         (&[3, 4][..], &[1, 2][..])
     );
-    assert_eq!(cluster.led(), (1, 1, vec![1, 2]));
+    assert_eq!(cluster.leader_and_isr(), (1, 1, vec![1, 2]));
     let requests = cluster.requests();
     assert_eq!(roles(&requests, 4).len(), 1, "the new replicas get their roles");
 
@@ -643,7 +655,7 @@ fn reassignment_adds_replicas_before_it_removes_others() {
     cluster.alter_partition(&[1, 2, 3, 4]).unwrap();
     let partition = cluster.partition();
     assert_eq!((&partition.replicas[..], partition.is_reassigning()), (&[3, 4][..], false));
-    assert_eq!(cluster.led(), (3, 2, vec![3, 4]));
+    assert_eq!(cluster.leader_and_isr(), (3, 2, vec![3, 4]));
     let requests = cluster.requests();
     for gone in [1, 2] {
         assert!(stops(&requests, gone)[0].topics[0].partitions[0].delete);
@@ -669,7 +681,7 @@ fn replica_with_a_failed_log_leaves_the_isr() {
             if is_role && request.broker == 1 { &[(Arc::from(TOPIC), 0)] } else { &[] };
         cluster.engine.handle_response(request.id, failed);
     }
-    assert_eq!(cluster.led(), (2, 1, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2]));
     let requests = cluster.requests();
     assert_eq!(updates(&requests, 3)[0].topics[0].partitions[0].offline, [1]);
     assert_eq!(cluster.alter_partition(&[2, 1]), Err(ErrorCode::INELIGIBLE_REPLICA));
@@ -691,15 +703,19 @@ fn failed_log_does_not_affect_a_recreated_topic() {
     };
     fail(&mut cluster);
     cluster.requests();
-    assert_eq!(cluster.led(), (2, 1, vec![2]));
+    assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2]));
     cluster.engine.handle_delete_topic(&super::TopicSelector::Name(TOPIC.to_owned())).unwrap();
     cluster.requests();
     cluster.create(TOPIC, vec![vec![1, 2]]);
     let requests = cluster.requests();
-    assert_eq!(cluster.led(), (1, 0, vec![1, 2]));
+    assert_eq!(cluster.leader_and_isr(), (1, 0, vec![1, 2]));
     assert!(updates(&requests, 2)[0].topics[0].partitions[0].offline.is_empty());
     cluster.fail(&[2]);
-    assert_eq!(cluster.led(), (1, 1, vec![1]), "the new topic's log works, so the replica can lead");
+    assert_eq!(
+        cluster.leader_and_isr(),
+        (1, 1, vec![1]),
+        "the new topic's log works, so the replica can lead"
+    );
 }
 
 #[test]
@@ -710,7 +726,7 @@ fn failed_log_directory_moves_all_leaderships() {
     cluster.requests();
     cluster.brokers.get_mut(&1).unwrap().log_dir_failed = true;
     let requests = cluster.join([]);
-    assert_eq!(cluster.led(), (2, 1, vec![2, 3]));
+    assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2, 3]));
     let of = |cluster: &Cluster, topic: &str| {
         let partition = cluster.engine.state().partition(topic, 0).unwrap();
         (partition.leader, partition.isr.clone())

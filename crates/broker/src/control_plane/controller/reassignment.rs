@@ -57,7 +57,7 @@ impl ControllerEngine {
             partition.replicas.iter().copied().filter(|id| !replicas.contains(id)).collect();
         let next =
             PartitionRegistration { replicas, adding_replicas, removing_replicas, ..partition.clone() };
-        let Some(next) = self.led_within(topic, number, &next) else {
+        let Some(next) = self.limited_to_replicas(topic, number, &next) else {
             return refuse(
                 ErrorCode::INVALID_REPLICA_ASSIGNMENT,
                 "None of the remaining replicas is alive and in sync, so the partition would have no leader.",
@@ -89,7 +89,7 @@ impl ControllerEngine {
                     removing_replicas: Vec::new(),
                     ..partition.clone()
                 };
-                let next = in_sync.then(|| self.led_within(name, number, &next)).flatten()?;
+                let next = in_sync.then(|| self.limited_to_replicas(name, number, &next)).flatten()?;
                 Some((name.to_owned(), number, next))
             })
             .collect();
@@ -101,7 +101,7 @@ impl ControllerEngine {
 
     /// The partition in its next epoch, with leader and ISR limited to its replicas. `None` if no replica can lead, unless there was no
     /// leader before.
-    fn led_within(
+    fn limited_to_replicas(
         &self,
         topic: &str,
         number: i32,

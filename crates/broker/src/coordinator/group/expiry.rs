@@ -39,16 +39,16 @@ pub(super) fn look_for_expired_offsets(context: &mut GroupContext<'_>) {
 /// Cleans up the next groups after `after`, or the first ones if that is None.
 pub(super) fn clean_up(context: &mut GroupContext<'_>, cleanup: Cleanup, after: Option<String>) {
     let bound = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-    let (mut records, mut looked_at, mut last) = (Vec::new(), 0, None);
+    let (mut records, mut checked_groups, mut last) = (Vec::new(), 0, None);
     for group_id in context.state.sorted_ids.range::<str, _>((bound, Bound::Unbounded)) {
-        if looked_at == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
+        if checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
             break;
         }
         records.extend(lost_offsets(context, cleanup, group_id, &context.state.groups[group_id]));
-        looked_at += 1;
+        checked_groups += 1;
         last = Some(group_id);
     }
-    if looked_at == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
+    if checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
         context.set_timer(GroupTimer::Cleanup(cleanup, last.cloned()), context.now);
     } else if cleanup == Cleanup::Expiry {
         look_for_expired_offsets(context);

@@ -18,7 +18,7 @@ use crate::tasks::blocking;
 pub(crate) struct LeaderAppend {
     pub(crate) records: Bytes,
     pub(crate) origin: AppendOrigin,
-    /// The leader epoch since which this broker led without a break when it decided about these records ([`Partition::leads_since`]). The
+    /// The leader epoch since which this broker had been leader when it decided about these records ([`Partition::leads_since`]). The
     /// append is refused if that has changed. `None` for producers' records, which depend on no state of this broker.
     pub(crate) led_since: Option<i32>,
     /// Whether to refuse the records when there are fewer than `min.insync.replicas` in sync.

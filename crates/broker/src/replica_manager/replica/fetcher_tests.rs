@@ -59,7 +59,7 @@ impl FollowerLogs for Logs {
         partition: &FollowedPartition,
         offset: i64,
     ) -> Result<(), ErrorCode> {
-        self.done.push(format!("{} epoch {}: anew at {offset}", partition.name, partition.leader_epoch));
+        self.done.push(format!("{} epoch {}: restart at {offset}", partition.name, partition.leader_epoch));
         *self.ends.get_mut(&partition.name).unwrap() =
             LogEnd { start_offset: offset, end_offset: offset, ..LogEnd::default() };
         Ok(())
@@ -214,7 +214,7 @@ fn follower_behind_the_leaders_start_restarts_there() {
     let request = list_offsets(&mut fetcher, &mut logs, Duration::ZERO);
     assert_eq!(request.topics[0].partitions[0].timestamp, -2);
     fetcher.handle_list_offsets_response(offset(0, 60), &mut logs, Duration::ZERO);
-    assert_eq!(logs.done, ["t-0 epoch 3: anew at 60"]);
+    assert_eq!(logs.done, ["t-0 epoch 3: restart at 60"]);
     assert_eq!(fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset, 60);
 }
 

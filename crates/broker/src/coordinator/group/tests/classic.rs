@@ -140,10 +140,10 @@ fn coordinator_06_join_without_a_change_gets_the_generation() {
     assert_eq!(joined(&mut groups.join("m2")).generation, 2);
     assert_eq!(groups.state(), "Stable");
     let _leader = groups.join("m1");
-    assert_eq!(groups.state(), "PreparingRebalance", "the leader may see what others do not");
+    assert_eq!(groups.state(), "PreparingRebalance", "a join of the leader starts a rebalance");
     let mut follower = groups.join("m2");
     assert_eq!(joined(&mut follower).generation, 3);
-    assert_eq!(joined(&mut groups.join("m2")).generation, 3, "it has lost the answer");
+    assert_eq!(joined(&mut groups.join("m2")).generation, 3, "a retry after a lost response");
     let _changed = groups.join_as("m2", |join| join.protocols[0].1 = subscription(&["u"]));
     assert_eq!(groups.state(), "PreparingRebalance");
 }
@@ -158,7 +158,7 @@ fn coordinator_07_assignments_are_answered_when_replicated() {
     assert!(leader.try_receive().is_none() && follower.try_receive().is_none());
     groups.shard.replicate();
     assert_eq!(answer(leader).unwrap().assignment, "one");
-    assert_eq!(answer(follower).unwrap().assignment, "", "the leader left it out");
+    assert_eq!(answer(follower).unwrap().assignment, "", "the leader assigned nothing to this member");
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn coordinator_08_unknown_member_and_old_generation_are_refused() {
     };
     let synced = groups.shard.submit(key(), move |context, to| membership::sync(context, to, &sync));
     assert_eq!(answer(synced), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
-    assert_eq!(answer(groups.sync("m2", 2, &[])).unwrap().assignment, "two", "it has lost the answer");
+    assert_eq!(answer(groups.sync("m2", 2, &[])).unwrap().assignment, "two", "a retry after a lost response");
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn coordinator_09_heartbeat_in_a_rebalance_renews_the_session() {
         groups.shard.advance(SESSION / 2);
     }
     assert_eq!(groups.heartbeat("m1", 2), Err(ErrorCode::REBALANCE_IN_PROGRESS));
-    assert_eq!(groups.heartbeat("m2", 2), Err(ErrorCode::UNKNOWN_MEMBER_ID), "it was silent");
+    assert_eq!(groups.heartbeat("m2", 2), Err(ErrorCode::UNKNOWN_MEMBER_ID), "the member sent no heartbeat");
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn coordinator_13_unknown_instance_is_an_unknown_member() {
         known(join);
     });
     drop(joining);
-    assert_eq!(groups.state(), "PreparingRebalance", "a static newcomer joins at once");
+    assert_eq!(groups.state(), "PreparingRebalance", "a new static member joins at once");
 }
 
 #[test]
