@@ -28,13 +28,13 @@ pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<
         let admin =
             client::admin(cluster, overrides, if args.watch { Scope::Watched } else { Scope::Shown })?;
         let metadata = admin.metadata();
-        let shown = tokio::select! {
+        let show_result = tokio::select! {
             error = metadata.authentication_failed() => Err(error.into()),
-            shown = show(&admin, args, client::api_timeout(cluster, overrides)) => shown,
+            show_result = show(&admin, args, client::api_timeout(cluster, overrides)) => show_result,
             () = stop.asked(1) => Ok(()),
         };
         admin.close().await;
-        shown.map(|()| Outcome::Done)
+        show_result.map(|()| Outcome::Done)
     })
     .await
 }
@@ -69,7 +69,7 @@ async fn show(admin: &Admin, args: &MetadataArgs, metadata_timeout: Duration) ->
 async fn watch(metadata: &MetadataWatch, args: &MetadataArgs) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut out = Sink::stdout();
-    let mut shown = String::new();
+    let mut last_printed = String::new();
     let mut version = 0;
     loop {
         let _ = tokio::time::timeout(LOOK, metadata.changed(version)).await;
@@ -77,7 +77,7 @@ async fn watch(metadata: &MetadataWatch, args: &MetadataArgs) -> anyhow::Result<
         let view = metadata.view();
         version = view.version;
         let tables = tables(&view.cluster, args);
-        let changed = tables != shown && !view.cluster.is_bootstrap();
+        let changed = tables != last_printed && !view.cluster.is_bootstrap();
         let last = refreshes.len().saturating_sub(1);
         for (index, refresh) in refreshes.iter().enumerate() {
             let with_view = changed && index == last;
@@ -97,7 +97,7 @@ async fn watch(metadata: &MetadataWatch, args: &MetadataArgs) -> anyhow::Result<
         }
         if !refreshes.is_empty() {
             if changed {
-                shown = tables;
+                last_printed = tables;
             }
             if !out.flush().context("--watch")? {
                 return Ok(());

@@ -33,7 +33,7 @@ pub(crate) enum AclsCommand {
     #[command(group = required("principals", &["allow_principal", "deny_principal"]))]
     #[command(group = required("operations", &["operation", "producer", "consumer"]))]
     Add(AclArgs),
-    /// Remove ACLs of exactly these resources. Without a principal, a host or an operation: those with any
+    /// Remove ACLs of exactly these resources. An omitted principal, host or operation matches all
     Remove {
         #[command(flatten)]
         acls: AclArgs,

@@ -44,13 +44,13 @@ pub(super) struct Broker {
 /// The location of a cluster's control socket. It is in the data directory if the path is short enough. Otherwise it is in a new temporary
 /// directory, and a file in the data directory has its path. Dropping this removes all of them.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct SocketFiles {
     pub(super) socket: PathBuf,
     pointer: PathBuf,
     own_dir: Option<PathBuf>,
 }
 
-impl Place {
+impl SocketFiles {
     /// Creates the location for the cluster on `dir`. The caller must hold the directory's lock, so that existing files can only be old
     /// ones.
     ///
@@ -86,7 +86,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for SocketFiles {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.socket);
         let _ = fs::remove_file(&self.pointer);
@@ -130,26 +130,26 @@ mod tests {
     #[test]
     fn socket_path_is_short_for_any_data_directory() {
         let dir = tempfile::tempdir().unwrap();
-        let near = Place::make(dir.path()).unwrap();
+        let near = SocketFiles::make(dir.path()).unwrap();
         assert!(near.socket.starts_with(dir.path().canonicalize().unwrap()));
-        assert_eq!(Place::find(dir.path()), Some(near.socket.clone()));
+        assert_eq!(SocketFiles::find(dir.path()), Some(near.socket.clone()));
         drop(near);
-        assert_eq!(Place::find(dir.path()), None);
+        assert_eq!(SocketFiles::find(dir.path()), None);
         fs::write(dir.path().join(SOCKET), "").unwrap();
-        let again = Place::make(dir.path()).unwrap();
+        let again = SocketFiles::make(dir.path()).unwrap();
         assert!(!again.socket.exists(), "an old socket would block the new one");
         drop(again);
 
         let deep = dir.path().join("d".repeat(60)).join("e".repeat(60));
         fs::create_dir_all(&deep).unwrap();
-        let far = Place::make(&deep).unwrap();
+        let far = SocketFiles::make(&deep).unwrap();
         assert!(far.socket.as_os_str().len() <= MAX_PATH, "{far:?}");
-        assert_eq!(Place::find(&deep), Some(far.socket.clone()));
+        assert_eq!(SocketFiles::find(&deep), Some(far.socket.clone()));
         let far_dir = far.socket.parent().unwrap().to_owned();
         // As after a kill.
         fs::write(&far.socket, "").unwrap();
         std::mem::forget(far);
-        let next = Place::make(&deep).unwrap();
+        let next = SocketFiles::make(&deep).unwrap();
         assert!(!far_dir.exists());
         drop(next);
         assert!(deep.exists());

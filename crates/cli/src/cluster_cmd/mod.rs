@@ -15,7 +15,7 @@ use serde_json::json;
 
 pub(crate) use server::ControlServer;
 
-use self::control::{Answer, Broker, Place};
+use self::control::{Answer, Broker, SocketFiles};
 use crate::{
     Outcome,
     args::{ClusterArgs, ClusterCommand, Global},
@@ -53,7 +53,7 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
 /// Sends a command and waits for the response. Blocks: a clean shutdown of a broker may take long.
 fn ask(dir: &Path, command: &ClusterCommand) -> anyhow::Result<Answer> {
     let socket = match DataDirState::of(dir)? {
-        DataDirState::Running(_) => Place::find(dir),
+        DataDirState::Running(_) => SocketFiles::find(dir),
         DataDirState::Busy => {
             return Err(anyhow!("the brokers on {} are starting or stopping", dir.display()));
         }

@@ -5,13 +5,13 @@ use std::{path::Path, sync::Arc};
 use milena_broker::{EmbeddedCluster, FsyncPolicy};
 use tokio::task::JoinHandle;
 
-use super::control::Place;
+use super::control::SocketFiles;
 
 /// Executes the commands from the control socket until it is dropped.
 #[derive(Debug)]
 pub(crate) struct ControlServer {
     task: JoinHandle<()>,
-    _place: Place,
+    _files: SocketFiles,
 }
 
 impl Drop for ControlServer {
@@ -33,12 +33,12 @@ impl ControlServer {
     ) -> std::io::Result<Self> {
         use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
-        let place = Place::make(dir)?;
-        let listener = tokio::net::UnixListener::bind(&place.socket)?;
-        std::fs::set_permissions(&place.socket, std::fs::Permissions::from_mode(0o600))?;
-        let owner = std::fs::metadata(&place.socket)?.uid();
+        let socket_files = SocketFiles::make(dir)?;
+        let listener = tokio::net::UnixListener::bind(&socket_files.socket)?;
+        std::fs::set_permissions(&socket_files.socket, std::fs::Permissions::from_mode(0o600))?;
+        let owner = std::fs::metadata(&socket_files.socket)?.uid();
         let task = tokio::spawn(unix::serve(listener, owner, Arc::downgrade(cluster), fsync));
-        Ok(Self { task, _place: place })
+        Ok(Self { task, _files: socket_files })
     }
 }
 
@@ -96,10 +96,10 @@ mod unix {
                         tracing::warn!("the control socket has refused another user");
                     }
                     Ok((stream, _)) => {
-                        connections.spawn(converse(stream, cluster.clone(), fsync));
+                        connections.spawn(serve_connection(stream, cluster.clone(), fsync));
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "the control socket does not accept");
+                        tracing::warn!(%error, "cannot accept a connection on the control socket");
                         tokio::time::sleep(Duration::from_millis(100)).await;
                     }
                 },
@@ -108,7 +108,7 @@ mod unix {
         }
     }
 
-    async fn converse(
+    async fn serve_connection(
         stream: UnixStream,
         cluster: Weak<EmbeddedCluster>,
         fsync: FsyncPolicy,

@@ -67,15 +67,15 @@ async fn watch(
 ) -> anyhow::Result<Outcome> {
     let clear = if !is_json && io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
     let gap = if is_json { "" } else { "\n" };
-    let (mut out, mut shown) = (Sink::stdout(), None);
+    let (mut out, mut last_printed) = (Sink::stdout(), None);
     loop {
         let current = match GroupsSnapshot::collect(admin, names).await {
             Ok(snapshot) => (render(&snapshot, detail, is_json), snapshot.errors),
             Err(error) if error.is_retriable() => (String::new(), vec![error.to_string()]),
             Err(error) => return Err(error).context("cannot describe groups"),
         };
-        if shown.as_ref() != Some(&current) {
-            let (text, errors) = shown.insert(current);
+        if last_printed.as_ref() != Some(&current) {
+            let (text, errors) = last_printed.insert(current);
             if !(out.print(|out| write!(out, "{clear}{text}{gap}"))? && out.flush()?) {
                 return Ok(Outcome::Done);
             }

@@ -10,7 +10,7 @@ use super::schedule::Schedule;
 
 /// The state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum RecordStatus {
     Acknowledged,
     Failed,
     /// Not acknowledged at the end of the run. Its wait is a minimum.
@@ -23,7 +23,7 @@ pub(super) struct Sample {
     pub(super) due: Duration,
     pub(super) wait: Duration,
     pub(super) partition: i32,
-    pub(super) fate: Fate,
+    pub(super) status: RecordStatus,
 }
 
 /// The longest wait within a second.
@@ -65,12 +65,12 @@ impl Meter {
     }
 
     /// Sets the result of a record.
-    pub(super) fn end(&self, number: u64, fate: Fate) {
+    pub(super) fn end(&self, number: u64, status: RecordStatus) {
         let now = self.start.elapsed();
         let mut state = self.lock();
         let Some((due, partition)) = state.waiting.remove(&number) else { return };
         let wait = now.saturating_sub(due);
-        state.done.push(Sample { due, wait, partition, fate });
+        state.done.push(Sample { due, wait, partition, status });
         state.worst_since_look = state.worst_since_look.max(Some(wait));
     }
 
@@ -97,7 +97,7 @@ impl Meter {
             due,
             wait: now.saturating_sub(due),
             partition,
-            fate: Fate::Waiting,
+            status: RecordStatus::Waiting,
         });
         let mut samples: Vec<Sample> = state.done.iter().copied().chain(waiting).collect();
         samples.sort_by_key(|sample| sample.due);
@@ -127,12 +127,12 @@ mod tests {
         let schedule = Schedule::new("t", 2, 2, Instant::now(), SECOND * 10);
         let samples = meter.samples(Duration::from_millis(2_600), &schedule);
         assert_eq!(samples.len(), 6);
-        assert_eq!(samples.iter().filter(|sample| sample.fate == Fate::Waiting).count(), 6);
+        assert_eq!(samples.iter().filter(|sample| sample.status == RecordStatus::Waiting).count(), 6);
         let samples = meter.samples(SECOND * 5, &Schedule::new("t", 1, 1, Instant::now(), SECOND));
         assert_eq!(samples.len(), 2);
         assert_eq!(
             samples[1],
-            Sample { due: SECOND * 2, wait: SECOND * 3, partition: 1, fate: Fate::Waiting }
+            Sample { due: SECOND * 2, wait: SECOND * 3, partition: 1, status: RecordStatus::Waiting }
         );
     }
 
@@ -140,13 +140,13 @@ mod tests {
     fn finished_record_is_reported_once() {
         let meter = Meter::new(Instant::now());
         meter.begin(0, Duration::ZERO, 3);
-        meter.end(0, Fate::Failed);
-        meter.end(0, Fate::Acknowledged);
+        meter.end(0, RecordStatus::Failed);
+        meter.end(0, RecordStatus::Acknowledged);
         let seen = meter.look(SECOND).unwrap();
         assert!(!seen.waits_still);
         assert_eq!(meter.look(SECOND), None);
         let samples = meter.samples(SECOND, &Schedule::new("t", 1, 1, Instant::now(), SECOND));
-        assert_eq!((samples.len(), samples[0].fate, samples[0].partition), (1, Fate::Failed, 3));
+        assert_eq!((samples.len(), samples[0].status, samples[0].partition), (1, RecordStatus::Failed, 3));
         assert!(meter.is_idle());
     }
 }

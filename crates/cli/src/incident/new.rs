@@ -12,7 +12,7 @@ use tokio::{
 
 use super::{
     args::IncidentArgs,
-    meter::{Fate, Meter},
+    meter::{Meter, RecordStatus},
     schedule::{RECORD, Schedule, WARM_UP},
     time_line::Event,
 };
@@ -97,7 +97,10 @@ async fn send(
             // does not matter here.
             deliveries.spawn(async move {
                 let outcome = deliver(&producer, &topic, record.partition).await;
-                meter.end(record.number, if outcome.is_ok() { Fate::Acknowledged } else { Fate::Failed });
+                meter.end(
+                    record.number,
+                    if outcome.is_ok() { RecordStatus::Acknowledged } else { RecordStatus::Failed },
+                );
                 if let Err(error) = outcome {
                     let (at, who) = (schedule.now(), "new");
                     let _ = events.send(Event::Failed { at, who, error: error.to_string() }).await;

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::{
     args::IncidentArgs,
-    meter::{Fate, Meter},
+    meter::{Meter, RecordStatus},
     schedule::{RECORD, Schedule, WARM_UP},
     time_line::Event,
 };
@@ -117,9 +117,9 @@ fn send(
         }
         let messages = due.iter().map(|record| message(&schedule.topic, record.partition));
         let sent = producer.send(messages.collect());
-        let fate = if sent.is_ok() { Fate::Acknowledged } else { Fate::Failed };
+        let status = if sent.is_ok() { RecordStatus::Acknowledged } else { RecordStatus::Failed };
         for record in &due {
-            meter.end(record.number, fate);
+            meter.end(record.number, status);
         }
         if let Err(error) = sent {
             let (at, who) = (schedule.now(), "old");

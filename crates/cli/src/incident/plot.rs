@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 use super::{
-    meter::{Fate, Sample},
+    meter::{RecordStatus, Sample},
     summary::Summary,
 };
 
@@ -84,7 +84,7 @@ impl<'a> Points<'a> {
                 }
             };
             keep(&mut points.longest);
-            if sample.fate == Fate::Failed {
+            if sample.status == RecordStatus::Failed {
                 keep(&mut points.failed);
             }
         }
@@ -284,7 +284,7 @@ mod tests {
             due: Duration::from_millis(*due),
             wait: Duration::from_millis(*wait),
             partition: 0,
-            fate: Fate::Acknowledged,
+            status: RecordStatus::Acknowledged,
         };
         waits.iter().map(sample).collect()
     }
@@ -349,7 +349,7 @@ mod tests {
     #[test]
     fn failures_are_crosses() {
         let mut play = play();
-        play.old[1].fate = Fate::Failed;
+        play.old[1].status = RecordStatus::Failed;
         assert_eq!(svg(&play, Duration::from_secs(50), "").matches("class=\"failed old\"").count(), 1);
     }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use milena_old_producer::RefreshReport;
 
 use super::{
-    meter::{Fate, Sample},
+    meter::{RecordStatus, Sample},
     time_line::wait,
 };
 use crate::output::{Align, count, table};
@@ -75,7 +75,7 @@ impl Summary {
             ("LEADERS HAVE MOVED", Align::Right),
         ];
         let row = |name: &str, samples: &[Sample]| {
-            let failed = samples.iter().filter(|sample| sample.fate == Fate::Failed).count() as u64;
+            let failed = samples.iter().filter(|sample| sample.status == RecordStatus::Failed).count() as u64;
             let before = |sample: &Sample| sample.due + sample.wait < self.fault;
             let longest = |what: &dyn Fn(&Sample) -> bool| show(longest(samples, what));
             [
@@ -168,7 +168,7 @@ impl Summary {
 
 fn longest(samples: &[Sample], what: &dyn Fn(&Sample) -> bool) -> Option<Longest> {
     let longest = samples.iter().filter(|sample| what(sample)).max_by_key(|sample| sample.wait)?;
-    Some(Longest { wait: longest.wait, at_least: longest.fate == Fate::Waiting })
+    Some(Longest { wait: longest.wait, at_least: longest.status == RecordStatus::Waiting })
 }
 
 fn median<'a>(samples: impl Iterator<Item = &'a Sample>) -> Option<Duration> {
@@ -201,8 +201,8 @@ mod tests {
 
     use super::*;
 
-    fn sample(due: u64, wait: u64, partition: i32, fate: Fate) -> Sample {
-        Sample { due: Duration::from_millis(due), wait: Duration::from_millis(wait), partition, fate }
+    fn sample(due: u64, wait: u64, partition: i32, status: RecordStatus) -> Sample {
+        Sample { due: Duration::from_millis(due), wait: Duration::from_millis(wait), partition, status }
     }
 
     fn refresh(at: u64, silent: Option<u64>) -> Refresh {
@@ -222,7 +222,7 @@ mod tests {
 
     /// Broker 3, the leader of partition 2, dies after 5 s.
     fn play() -> Summary {
-        let ok = Fate::Acknowledged;
+        let ok = RecordStatus::Acknowledged;
         Summary {
             old: vec![sample(0, 2, 0, ok), sample(5_000, 10_100, 2, ok), sample(21_000, 10_002, 0, ok)],
             new: vec![
@@ -258,7 +258,7 @@ mod tests {
         play.moved = None;
         play.dead.clear();
         play.refreshes.truncate(2);
-        play.new[3].fate = Fate::Waiting;
+        play.new[3].status = RecordStatus::Waiting;
         play.new[3].wait = Duration::from_secs(30);
         assert_eq!(
             play.findings(),

@@ -14,7 +14,9 @@ use milena::{
     properties::ClientKind,
 };
 
-use super::{Side, checkpoint::MirrorCheckpoint, range_reader::RangeReader, target_topics::when_known};
+use super::{
+    Side, checkpoint::MirrorCheckpoint, range_reader::RangeReader, target_topics::retry_while_topic_unknown,
+};
 use crate::{
     args::Property,
     client,
@@ -80,7 +82,7 @@ async fn target_logs(
     ids: &[TopicPartition],
     is_resumed: bool,
 ) -> anyhow::Result<Vec<Range<i64>>> {
-    let mut logs = when_known(async || log_ranges(&target.admin, ids).await).await?;
+    let mut logs = retry_while_topic_unknown(async || log_ranges(&target.admin, ids).await).await?;
     if !is_resumed {
         return Ok(logs);
     }
@@ -266,6 +268,9 @@ impl TargetWriter<'_> {
             let offsets = checkpoints.iter().map(|(id, checkpoint)| (id.clone(), checkpoint.to_offset()));
             Ok(admin.alter_group_offsets(&args.checkpoint_group, offsets).await?.all()?)
         };
-        when_known(commit).await.context("cannot write the checkpoints (--checkpoint-group)").map(drop)
+        retry_while_topic_unknown(commit)
+            .await
+            .context("cannot write the checkpoints (--checkpoint-group)")
+            .map(drop)
     }
 }

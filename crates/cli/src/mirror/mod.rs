@@ -92,10 +92,8 @@ async fn mirror(source: &Side<'_>, target: &Side<'_>, args: &MirrorArgs) -> anyh
     let mut partitions = copy::resume(source, target, &topics).await?;
     let copied = copy::copy(source, target, &mut partitions, batch_size_max).await?;
     let total = partitions.values().map(|partition| partition.checkpoint.record_count()).sum();
+    let noun = if copied == 1 { "record" } else { "records" };
     let (copied, total, seconds) = (count(copied), count(total), started_at.elapsed().as_secs_f64());
-    print(&format!(
-        "copied {copied} records to {} in {seconds:.1} s; {total} in all runs\n",
-        target.cluster
-    ))?;
+    print(&format!("copied {copied} {noun} to {} in {seconds:.1} s; {total} in all runs\n", target.cluster))?;
     group_offsets::write(source, &target.admin, &partitions, groups).await
 }

@@ -58,8 +58,8 @@ pub(super) async fn prepare(
             }
             Err(error) => return Err(error).context("cannot read the target"),
         }
-        let settings = when_known(async || match target.describe_configs(&name).await {
-            // The copy works without this right.
+        let settings = retry_while_topic_unknown(async || match target.describe_configs(&name).await {
+            // The copy works without this permission.
             Err(error) if error.kind() == ErrorKind::NotAuthorized => Ok(Vec::new()),
             settings => Ok(settings?),
         });
@@ -93,7 +93,9 @@ async fn create(source: &Admin, target: &Admin, topic: &TopicDescription) -> any
 }
 
 /// Repeats a call while a broker does not know a new topic yet.
-pub(super) async fn when_known<T>(call: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub(super) async fn retry_while_topic_unknown<T>(
+    call: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let started_at = Instant::now();
     let is_unknown = |error: &anyhow::Error| {
         error.downcast_ref().map(milena::Error::kind) == Some(ErrorKind::UnknownTopic)

@@ -4,76 +4,76 @@ use std::net::TcpListener;
 
 use rustix::process::Signal;
 
-use crate::support::Place;
+use crate::support::Sandbox;
 
 #[test]
 fn files_that_cannot_be_read() {
-    let place = Place::new();
-    let error = place.run(&["produce", "-t", "t", "missing.txt"]).error(1);
+    let sandbox = Sandbox::new();
+    let error = sandbox.run(&["produce", "-t", "t", "missing.txt"]).error(1);
     assert!(error.starts_with("milena: cannot read missing.txt: No such file"), "{error}");
-    let error = place.run(&["produce", "-t", "t", "."]).error(1);
+    let error = sandbox.run(&["produce", "-t", "t", "."]).error(1);
     assert!(error.contains(". is a directory"), "{error}");
-    assert!(!place.data().exists(), "no broker is started for a file that is not there");
+    assert!(!sandbox.data().exists(), "no broker is started for a file that is not there");
 }
 
 #[test]
 fn separators_properties_and_formats() {
-    let place = Place::new();
-    let error = place.run(&["produce", "-t", "t", "-K", ""]).error(2);
+    let sandbox = Sandbox::new();
+    let error = sandbox.run(&["produce", "-t", "t", "-K", ""]).error(2);
     assert!(error.contains("the separator is empty"), "{error}");
-    let error = place.run(&["produce", "-t", "t", "-X", "linger.mss=5"]).error(2);
+    let error = sandbox.run(&["produce", "-t", "t", "-X", "linger.mss=5"]).error(2);
     assert_eq!(error, "milena: unknown setting `linger.mss`; did you mean `linger.ms`?");
-    let error = place.run(&["produce", "-t", "t", "-X", "linger.ms"]).error(2);
+    let error = sandbox.run(&["produce", "-t", "t", "-X", "linger.ms"]).error(2);
     assert!(error.contains("expected key=value"), "{error}");
-    let error = place.run(&["produce", "-t", "t", "-X", "acks=1"]).error(2);
+    let error = sandbox.run(&["produce", "-t", "t", "-X", "acks=1"]).error(2);
     assert!(error.contains("enable.idempotence"), "{error}");
-    let error = place.run(&["consume", "-t", "t", "-f", "%z"]).error(2);
+    let error = sandbox.run(&["consume", "-t", "t", "-f", "%z"]).error(2);
     assert!(error.contains("`%z` is not a valid token"), "{error}");
-    let error = place.run(&["consume", "-t", "t", "-o", "start"]).error(2);
+    let error = sandbox.run(&["consume", "-t", "t", "-o", "start"]).error(2);
     assert!(error.contains("expected beginning, end, an offset"), "{error}");
-    let error = place.run(&["consume", "-t", "t", "-X", "nonsense=1"]).error(2);
+    let error = sandbox.run(&["consume", "-t", "t", "-X", "nonsense=1"]).error(2);
     assert!(error.contains("unknown setting `nonsense`"), "{error}");
-    let error = place.run(&["broker", "-X", "nonsense=1"]).error(2);
+    let error = sandbox.run(&["broker", "-X", "nonsense=1"]).error(2);
     assert!(error.contains("unknown broker setting `nonsense`"), "{error}");
     for command in [&["produce", "-t", "t"][..], &["consume", "-t", "t"], &["topics", "list"], &["metadata"]]
     {
         let twice = ["-b", "a:9092", "-X", "bootstrap.servers=b:9092"];
-        let error = place.run(&[command, &twice].concat()).error(2);
+        let error = sandbox.run(&[command, &twice].concat()).error(2);
         assert!(error.contains("name the brokers with -b: `-b b:9092`"), "{error}");
     }
-    let error = place.run(&["produce", "-t", "t", "-b", "no-port"]).error(2);
+    let error = sandbox.run(&["produce", "-t", "t", "-b", "no-port"]).error(2);
     assert!(error.contains("no-port") && error.contains("host:port"), "{error}");
 }
 
 #[test]
 fn invalid_json_ends_the_run_after_the_earlier_records() {
-    let place = Place::new();
-    let file = place.file("in.jsonl", "{\"k\":1}\n{\"k\":2}\n{\"k\":\n{\"k\":4}\n");
-    let end = place.run(&["produce", "-t", "t", "--json-key", "k", file.to_str().unwrap()]);
+    let sandbox = Sandbox::new();
+    let file = sandbox.file("in.jsonl", "{\"k\":1}\n{\"k\":2}\n{\"k\":\n{\"k\":4}\n");
+    let end = sandbox.run(&["produce", "-t", "t", "--json-key", "k", file.to_str().unwrap()]);
     assert!(String::from_utf8_lossy(&end.stdout).starts_with("2 records acknowledged"), "{:?}", end.stdout);
     let error = end.error(1);
     assert!(error.contains("in.jsonl:3: not a JSON object"), "{error}");
-    assert_eq!(place.ok(&["consume", "-t", "t", "-e", "-f", r"%k\n"]), "1\n2\n");
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e", "-f", r"%k\n"]), "1\n2\n");
 
-    let error = place.run_with(&["produce", "-t", "u", "--json-key", "k"], "{\"j\":1}\n").error(1);
+    let error = sandbox.run_with(&["produce", "-t", "u", "--json-key", "k"], "{\"j\":1}\n").error(1);
     assert!(error.starts_with("milena: standard input:1: no field `k`"), "{error}");
 }
 
 #[test]
 fn missing_cluster_is_an_error() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     // A free port: connections are refused.
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let args = ["produce", "-t", "t", "-b", &address, "-X", "max.block.ms=500"];
-    let error = place.run_with(&args, "a\n").error(1);
+    let error = sandbox.run_with(&args, "a\n").error(1);
     assert!(error.contains(&address) && error.contains("refused"), "{error}");
     assert!(error.contains("standard input:1"), "{error}");
-    assert!(!place.data().exists(), "a cluster was named, so no broker is started");
+    assert!(!sandbox.data().exists(), "a cluster was named, so no broker is started");
 }
 
 #[test]
 fn silent_brokers_are_named_while_the_command_waits() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let silent_address = silent.local_addr().unwrap().to_string();
@@ -86,7 +86,7 @@ fn silent_brokers_are_named_while_the_command_waits() {
         (&["metadata"], "60000 ms have passed (default.api.timeout.ms)"),
         (&["metadata", "--watch"], "until Ctrl-C"),
     ] {
-        let mut running = place.start(&[command, &["-b", &list]].concat());
+        let mut running = sandbox.start(&[command, &["-b", &list]].concat());
         let output = running.first_error();
         assert!(output.starts_with("milena: no broker has answered yet ("), "{output}");
         assert!(output.contains(&refusing) && output.contains("refused"), "{output}");
@@ -98,35 +98,36 @@ fn silent_brokers_are_named_while_the_command_waits() {
 
 #[test]
 fn topics_and_partitions_that_are_not_there() {
-    let place = Place::new();
-    let error = place.run(&["consume", "-t", "nope", "-e"]).error(1);
+    let sandbox = Sandbox::new();
+    let error = sandbox.run(&["consume", "-t", "nope", "-e"]).error(1);
     assert!(error.contains("nope"), "{error}");
-    place.run_with(&["produce", "-t", "t"], "a\n").ok();
-    let error = place.run(&["consume", "-t", "t", "-p", "7", "-e"]).error(1);
+    sandbox.run_with(&["produce", "-t", "t"], "a\n").ok();
+    let error = sandbox.run(&["consume", "-t", "t", "-p", "7", "-e"]).error(1);
     assert!(error.contains('7') && error.contains('t'), "{error}");
-    let error = place.run_with(&["produce", "-t", "t", "-p", "7", "-X", "max.block.ms=500"], "a\n").error(1);
+    let error =
+        sandbox.run_with(&["produce", "-t", "t", "-p", "7", "-X", "max.block.ms=500"], "a\n").error(1);
     assert!(error.contains("7") && error.contains("[0, 1)"), "{error}");
-    let error = place.run_with(&["produce", "-t", "no good"], "a\n").error(1);
+    let error = sandbox.run_with(&["produce", "-t", "no good"], "a\n").error(1);
     assert!(error.contains("no good"), "{error}");
 }
 
 #[test]
 fn directory_or_port_in_use_is_an_error() {
-    let place = Place::new();
-    let (broker, bootstrap) = place.broker("0");
-    let error = place.run(&["broker", "--port", "0"]).error(1);
+    let sandbox = Sandbox::new();
+    let (broker, bootstrap) = sandbox.broker("0");
+    let error = sandbox.run(&["broker", "--port", "0"]).error(1);
     assert!(error.contains(&bootstrap) && error.contains(&broker.id()), "{error}");
-    let file = place.file("file", "");
-    let error = place.run(&["topics", "list", "--data", file.to_str().unwrap()]).error(1);
+    let file = sandbox.file("file", "");
+    let error = sandbox.run(&["topics", "list", "--data", file.to_str().unwrap()]).error(1);
     assert!(error.contains(file.to_str().unwrap()) && error.contains("--data"), "{error}");
     assert!(error.contains("is not a directory"), "{error}");
     let port = bootstrap.rsplit_once(':').unwrap().1;
-    let error = place.run(&["broker", "--port", port]).error(1);
+    let error = sandbox.run(&["broker", "--port", port]).error(1);
     assert!(error.contains(&broker.id()), "the error must say that the broker is already running: {error}");
     for brokers in [&[][..], &["--brokers", "1"], &["--brokers", "3"]] {
         let command = [&["broker", "--port", port, "--data", "elsewhere"], brokers].concat();
-        let error = place.run(&command).error(1);
+        let error = sandbox.run(&command).error(1);
         assert!(error.contains(&bootstrap) && error.contains("--port"), "{error}");
-        assert!(!place.data().with_file_name("elsewhere").exists(), "something is left behind");
+        assert!(!sandbox.data().with_file_name("elsewhere").exists(), "something is left behind");
     }
 }

@@ -4,7 +4,7 @@ use std::{fs, io::Write as _, net::TcpListener, process::Command, thread};
 
 use rustix::process::Signal;
 
-use crate::support::{Place, earthquake_lines};
+use crate::support::{Sandbox, earthquake_lines};
 
 /// The number at the start of the totals.
 fn acknowledged(totals: &str) -> usize {
@@ -14,15 +14,15 @@ fn acknowledged(totals: &str) -> usize {
 
 #[test]
 fn stopped_broker_releases_its_data_directory() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
-        let (broker, bootstrap) = place.broker("0");
-        place.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
+        let (broker, bootstrap) = sandbox.broker("0");
+        sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
         broker.signal(signal);
         assert!(broker.finish().status.success());
-        assert!(place.data().join("logs/.kafka_cleanshutdown").exists(), "nothing to recover");
+        assert!(sandbox.data().join("logs/.kafka_cleanshutdown").exists(), "nothing to recover");
     }
-    assert_eq!(place.ok(&["consume", "-t", "t", "-e"]), "a\na\na\n");
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\na\na\n");
 }
 
 #[test]
@@ -31,78 +31,78 @@ fn ipv6_address_is_printed_in_the_format_of_b() {
         return;
     }
     for host in ["::1", "[::1]"] {
-        let place = Place::new();
-        let mut broker = place.start(&["broker", "--host", host, "--port", "0"]);
+        let sandbox = Sandbox::new();
+        let mut broker = sandbox.start(&["broker", "--host", host, "--port", "0"]);
         let bootstrap = broker.first_line();
         assert!(bootstrap.starts_with("[::1]:"), "{bootstrap}");
-        place.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
-        assert_eq!(place.ok(&["consume", "-t", "t", "-e"]), "a\n", "joined by its data directory");
+        sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
+        assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\n", "joined by its data directory");
     }
 }
 
 /// The start is blocked, because a file that the broker reads is a pipe without a writer.
 #[test]
 fn broker_that_is_still_starting_ends_on_sigterm() {
-    let place = Place::new();
-    fs::create_dir_all(place.data()).unwrap();
-    assert!(Command::new("mkfifo").arg(place.data().join("controller.json")).status().unwrap().success());
-    let broker = place.start(&["broker", "--port", "0"]);
-    while !place.data().join(".lock").exists() {
+    let sandbox = Sandbox::new();
+    fs::create_dir_all(sandbox.data()).unwrap();
+    assert!(Command::new("mkfifo").arg(sandbox.data().join("controller.json")).status().unwrap().success());
+    let broker = sandbox.start(&["broker", "--port", "0"]);
+    while !sandbox.data().join(".lock").exists() {
         thread::yield_now();
     }
     broker.signal(Signal::TERM);
-    assert_eq!(broker.finish().status.code(), Some(0), "as when it serves");
+    assert_eq!(broker.finish().status.code(), Some(0), "the same exit as a running broker");
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn broker_started_with_nohup_ignores_sighup() {
-    let place = Place::new();
-    let mut broker = place.start_with_nohup(&["broker", "--port", "0"]);
+    let sandbox = Sandbox::new();
+    let mut broker = sandbox.start_with_nohup(&["broker", "--port", "0"]);
     let bootstrap = broker.first_line();
     broker.signal(Signal::HUP);
-    place.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
+    sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
     broker.signal(Signal::TERM);
     assert!(broker.finish().status.success());
-    assert_eq!(place.ok(&["consume", "-t", "t", "-e"]), "a\n");
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\n");
 }
 
 #[test]
 fn acknowledged_records_survive_a_killed_broker_process() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let lines = earthquake_lines();
-    let (broker, bootstrap) = place.broker("0");
-    place.ok(&["topics", "create", "-t", "quakes"]);
+    let (broker, bootstrap) = sandbox.broker("0");
+    sandbox.ok(&["topics", "create", "-t", "quakes"]);
     let port = bootstrap.rsplit_once(':').unwrap().1.to_owned();
-    let mut producer = place.start(&["produce", "-b", &bootstrap, "-t", "quakes", "--json-key", "net"]);
+    let mut producer = sandbox.start(&["produce", "-b", &bootstrap, "-t", "quakes", "--json-key", "net"]);
     let mut stdin = producer.stdin();
     let (before, after) = lines.split_at(900);
     for line in before {
         writeln!(stdin, "{line}").unwrap();
     }
     // Some records are written, the others are in flight.
-    place.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-c", "100"]);
+    sandbox.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-c", "100"]);
     broker.kill();
     for line in after {
         writeln!(stdin, "{line}").unwrap();
     }
     drop(stdin);
-    let (_broker, again) = place.broker(&port);
+    let (_broker, again) = sandbox.broker(&port);
     assert_eq!(again, bootstrap);
     let totals = producer.finish().ok();
     assert_eq!(acknowledged(&totals), lines.len(), "{totals}");
-    let back = place.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-e"]);
+    let back = sandbox.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-e"]);
     // With one partition and idempotence every record must exist once and in order.
     assert!(back.lines().eq(lines.iter()), "{} of {} lines", back.lines().count(), lines.len());
 }
 
 #[test]
 fn acknowledged_records_are_readable_after_a_broker_kill() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let lines = earthquake_lines();
-    let (broker, bootstrap) = place.broker("0");
-    place.ok(&["topics", "create", "-t", "quakes"]);
-    let mut producer = place.start(&[
+    let (broker, bootstrap) = sandbox.broker("0");
+    sandbox.ok(&["topics", "create", "-t", "quakes"]);
+    let mut producer = sandbox.start(&[
         "produce",
         "-b",
         &bootstrap,
@@ -122,7 +122,7 @@ fn acknowledged_records_are_readable_after_a_broker_kill() {
         writeln!(stdin, "{line}").unwrap();
     }
     drop(stdin);
-    place.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-c", "300"]);
+    sandbox.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-c", "300"]);
     broker.kill();
     let end = producer.finish();
     assert_eq!(end.status.code(), Some(1), "{}", end.stderr);
@@ -131,23 +131,26 @@ fn acknowledged_records_are_readable_after_a_broker_kill() {
     assert!((300..lines.len()).contains(&acknowledged), "{totals}");
     assert!(end.stderr.contains("records failed, the first in line "), "{}", end.stderr);
 
-    let back = place.ok(&["consume", "-t", "quakes", "-e"]);
+    let back = sandbox.ok(&["consume", "-t", "quakes", "-e"]);
     let back: Vec<&str> = back.lines().collect();
     assert!(back.len() >= acknowledged, "{} there, {acknowledged} acknowledged", back.len());
-    assert!(back[..acknowledged].iter().eq(lines[..acknowledged].iter()), "not what was acknowledged");
+    assert!(
+        back[..acknowledged].iter().eq(lines[..acknowledged].iter()),
+        "the records differ from the acknowledged ones"
+    );
 }
 
 #[test]
 fn truncation_during_recovery_is_logged() {
-    let place = Place::new();
-    place.run_with(&["produce", "-t", "t"], "a\nb\n").ok();
+    let sandbox = Sandbox::new();
+    sandbox.run_with(&["produce", "-t", "t"], "a\nb\n").ok();
     // Simulate a kill and a changed bit on the disk.
-    std::fs::remove_file(place.data().join("logs/.kafka_cleanshutdown")).unwrap();
-    let log = place.data().join("logs/t-0/00000000000000000000.log");
+    std::fs::remove_file(sandbox.data().join("logs/.kafka_cleanshutdown")).unwrap();
+    let log = sandbox.data().join("logs/t-0/00000000000000000000.log");
     let mut bytes = std::fs::read(&log).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     std::fs::write(&log, bytes).unwrap();
-    let found = place.run(&["consume", "-t", "t", "-e"]);
+    let found = sandbox.run(&["consume", "-t", "t", "-e"]);
     assert!(found.status.success() && found.stdout.is_empty(), "{found:?}");
     assert!(
         found.stderr.contains("00000000000000000000.log") && found.stderr.contains("checksum"),

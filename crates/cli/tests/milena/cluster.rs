@@ -11,16 +11,16 @@ use std::{
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::Place;
+use crate::support::Sandbox;
 
-fn status(place: &Place) -> Vec<Value> {
-    let text = place.ok(&["cluster", "status", "--json"]);
+fn status(sandbox: &Sandbox) -> Vec<Value> {
+    let text = sandbox.ok(&["cluster", "status", "--json"]);
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// The leader of a topic with one partition.
-fn leader(place: &Place, topic: &str) -> i64 {
-    let text = place.ok(&["metadata", "--json", "-t", topic]);
+fn leader(sandbox: &Sandbox, topic: &str) -> i64 {
+    let text = sandbox.ok(&["metadata", "--json", "-t", topic]);
     let view: Value = serde_json::from_str(&text).unwrap();
     view["topics"][0]["partitions"][0]["leader"].as_i64().unwrap()
 }
@@ -33,60 +33,60 @@ fn connect(broker: &Value) -> std::io::Result<TcpStream> {
 
 #[test]
 fn killed_leader_restarts_without_lost_records() {
-    let place = Place::new();
-    let (cluster, bootstrap) = place.cluster();
-    place.ok(&["topics", "create", "-t", "t", "-r", "3", "-c", "min.insync.replicas=2"]);
-    place.run_with(&["produce", "-t", "t"], "before\n").ok();
-    let killed = leader(&place, "t");
-    let mut watch = place.start(&["metadata", "--watch", "--json", "-t", "t"]);
+    let sandbox = Sandbox::new();
+    let (cluster, bootstrap) = sandbox.cluster();
+    sandbox.ok(&["topics", "create", "-t", "t", "-r", "3", "-c", "min.insync.replicas=2"]);
+    sandbox.run_with(&["produce", "-t", "t"], "before\n").ok();
+    let killed = leader(&sandbox, "t");
+    let mut watch = sandbox.start(&["metadata", "--watch", "--json", "-t", "t"]);
     let mut views = watch.lines().filter_map(|line| {
         let line: Value = serde_json::from_str(&line).unwrap();
         line["view"]["topics"][0]["partitions"][0]["leader"].as_i64()
     });
     assert_eq!(views.next(), Some(killed));
     let id = killed.to_string();
-    place.ok(&["cluster", "kill", &id]);
+    sandbox.ok(&["cluster", "kill", &id]);
     let moved = views.find(|leader| *leader != killed);
     assert!(moved.is_some(), "--watch shows no leader move");
     watch.signal(Signal::INT);
     watch.finish().ok();
 
-    let brokers = status(&place);
+    let brokers = status(&sandbox);
     let dead = brokers.iter().find(|broker| broker["broker"] == killed).unwrap();
     assert_eq!((&dead["state"], &dead["leads"]), (&Value::from("down"), &Value::from(0)));
     assert_eq!(connect(dead).unwrap_err().kind(), ErrorKind::ConnectionRefused);
-    place.run_with(&["produce", "-t", "t"], "without it\n").ok();
-    place.ok(&["cluster", "restart", &id]);
-    assert!(status(&place).iter().all(|broker| broker["state"] == "running"));
+    sandbox.run_with(&["produce", "-t", "t"], "without it\n").ok();
+    sandbox.ok(&["cluster", "restart", &id]);
+    assert!(status(&sandbox).iter().all(|broker| broker["state"] == "running"));
     // Clients reach it at the same address.
-    place.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "after\n").ok();
-    assert_eq!(place.ok(&["consume", "-t", "t", "-e"]), "before\nwithout it\nafter\n");
+    sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "after\n").ok();
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "before\nwithout it\nafter\n");
     cluster.signal(Signal::TERM);
     assert!(cluster.finish().status.success());
 }
 
 #[test]
 fn acknowledged_records_survive_a_killed_cluster_process() {
-    let place = Place::new();
-    let (cluster, _) = place.cluster();
-    place.ok(&["topics", "create", "-t", "t", "-r", "3"]);
-    place.run_with(&["produce", "-t", "t"], "a\nb\n").ok();
+    let sandbox = Sandbox::new();
+    let (cluster, _) = sandbox.cluster();
+    sandbox.ok(&["topics", "create", "-t", "t", "-r", "3"]);
+    sandbox.run_with(&["produce", "-t", "t"], "a\nb\n").ok();
     cluster.kill();
-    let gone = place.run(&["cluster", "status"]).error(1);
+    let gone = sandbox.run(&["cluster", "status"]).error(1);
     assert!(gone.contains("no cluster runs on") && !gone.contains("--brokers"), "{gone}");
-    let gone = place.run(&["consume", "-t", "t", "-e"]).error(1);
+    let gone = sandbox.run(&["consume", "-t", "t", "-e"]).error(1);
     assert!(gone.contains("the cluster of 3 brokers") && gone.contains("milena broker --data"), "{gone}");
     // The number of brokers is stored.
-    let mut cluster = place.start(&["broker", "--port", "0"]);
+    let mut cluster = sandbox.start(&["broker", "--port", "0"]);
     assert_eq!(cluster.first_line().split(',').count(), 3);
-    assert_eq!(place.ok(&["consume", "-t", "t", "-e"]), "a\nb\n");
-    assert_eq!(status(&place).len(), 3);
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\nb\n");
+    assert_eq!(status(&sandbox).len(), 3);
 }
 
 #[test]
 fn faults_are_created_listed_and_healed() {
-    let place = Place::new();
-    let (_cluster, _) = place.cluster();
+    let sandbox = Sandbox::new();
+    let (_cluster, _) = sandbox.cluster();
     for fault in [
         &["black-hole", "2"][..],
         &["partition", "1", "2"],
@@ -100,54 +100,54 @@ fn faults_are_created_listed_and_healed() {
         &["clock-skew", "2", "-5000"],
         &["intercept", "produce", "error=NOT_ENOUGH_REPLICAS", "--broker", "2", "--times", "1"],
     ] {
-        place.ok(&[&["cluster"], fault].concat());
+        sandbox.ok(&[&["cluster"], fault].concat());
     }
-    let brokers = status(&place);
+    let brokers = status(&sandbox);
     let faults = |broker: &Value| broker["faults"].as_array().unwrap().len();
     assert_eq!(brokers.iter().map(faults).collect::<Vec<_>>(), [2, 12, 1], "{brokers:?}");
     let intercept = "intercepts Produce: respond with NOT_ENOUGH_REPLICAS (19) (1 more)";
     assert!(brokers[1]["faults"].to_string().contains(intercept), "{brokers:?}");
     assert_eq!(connect(&brokers[1]).unwrap_err().kind(), ErrorKind::TimedOut);
-    let table = place.ok(&["cluster", "status"]);
+    let table = sandbox.ok(&["cluster", "status"]);
     assert!(table.contains("black hole") && table.contains("controller"), "{table}");
-    place.ok(&["cluster", "heal", "2"]);
-    assert!(status(&place).iter().all(|broker| faults(broker) == 0));
+    sandbox.ok(&["cluster", "heal", "2"]);
+    assert!(status(&sandbox).iter().all(|broker| faults(broker) == 0));
     connect(&brokers[1]).unwrap();
-    place.ok(&["cluster", "pause", "1"]);
-    assert_eq!(status(&place)[0]["state"], "paused");
-    place.ok(&["cluster", "resume", "1"]);
-    place.ok(&["cluster", "delay", "1", "3s"]);
-    place.ok(&["cluster", "heal"]);
-    assert!(status(&place).iter().all(|broker| faults(broker) == 0));
-    place.ok(&["cluster", "stop", "3"]);
-    assert_eq!(status(&place)[2]["state"], "down");
+    sandbox.ok(&["cluster", "pause", "1"]);
+    assert_eq!(status(&sandbox)[0]["state"], "paused");
+    sandbox.ok(&["cluster", "resume", "1"]);
+    sandbox.ok(&["cluster", "delay", "1", "3s"]);
+    sandbox.ok(&["cluster", "heal"]);
+    assert!(status(&sandbox).iter().all(|broker| faults(broker) == 0));
+    sandbox.ok(&["cluster", "stop", "3"]);
+    assert_eq!(status(&sandbox)[2]["state"], "down");
 }
 
 #[test]
 fn fsync_fault_without_fsync_prints_a_hint() {
-    let place = Place::new();
-    let (cluster, _) = place.cluster();
-    let done = place.run(&["cluster", "fsync-fails", "2"]);
+    let sandbox = Sandbox::new();
+    let (cluster, _) = sandbox.cluster();
+    let done = sandbox.run(&["cluster", "fsync-fails", "2"]);
     assert!(done.status.success(), "{done:?}");
     assert!(done.stderr.contains("--fsync os") && done.stderr.contains("--fsync every-batch"), "{done:?}");
     cluster.signal(Signal::TERM);
     cluster.finish();
-    let mut cluster = place.start(&["broker", "--port", "0", "--fsync", "every-batch"]);
+    let mut cluster = sandbox.start(&["broker", "--port", "0", "--fsync", "every-batch"]);
     cluster.first_line();
-    let done = place.run(&["cluster", "fsync-fails", "2"]);
+    let done = sandbox.run(&["cluster", "fsync-fails", "2"]);
     assert!(done.status.success() && done.stderr.is_empty(), "{done:?}");
-    place.ok(&["cluster", "heal"]);
+    sandbox.ok(&["cluster", "heal"]);
 }
 
 #[test]
 fn cluster_without_live_brokers_is_named_during_the_wait() {
-    let place = Place::new();
-    let (_cluster, bootstrap) = place.cluster();
+    let sandbox = Sandbox::new();
+    let (_cluster, bootstrap) = sandbox.cluster();
     for broker in ["1", "2", "3"] {
-        place.ok(&["cluster", "kill", broker]);
+        sandbox.ok(&["cluster", "kill", broker]);
     }
     for command in [&["topics", "list"][..], &["metadata"], &["consume", "-t", "t"]] {
-        let output = place.start(command).first_error();
+        let output = sandbox.start(command).first_error();
         assert!(output.starts_with("milena: no broker has answered yet ("), "{output}");
         assert!(bootstrap.split(',').all(|address| output.contains(address)), "{output}");
     }
@@ -155,53 +155,53 @@ fn cluster_without_live_brokers_is_named_during_the_wait() {
 
 #[test]
 fn silent_control_socket_ends_the_command() {
-    let place = Place::new();
-    let (_cluster, _) = place.cluster();
-    let pointer = place.data().join("milena.control");
+    let sandbox = Sandbox::new();
+    let (_cluster, _) = sandbox.cluster();
+    let pointer = sandbox.data().join("milena.control");
     let path = std::fs::read_to_string(&pointer).unwrap();
-    let silent_path = place.data().join("silent");
+    let silent_path = sandbox.data().join("silent");
     let _silent = UnixListener::bind(&silent_path).unwrap();
     std::fs::write(&pointer, silent_path.to_str().unwrap()).unwrap();
-    let error = place.run(&["cluster", "stop", "1", "--timeout", "300ms"]).error(1);
+    let error = sandbox.run(&["cluster", "stop", "1", "--timeout", "300ms"]).error(1);
     assert!(error.contains("has not answered for 300ms") && error.contains("--timeout"), "{error}");
     std::fs::write(&pointer, path).unwrap();
-    place.ok(&["cluster", "--timeout", "300s", "stop", "1"]);
+    sandbox.ok(&["cluster", "--timeout", "300s", "stop", "1"]);
 }
 
 #[test]
 fn impossible_cluster_commands_name_the_reason() {
-    let place = Place::new();
-    let error = place.run(&["cluster", "kill", "1"]).error(1);
+    let sandbox = Sandbox::new();
+    let error = sandbox.run(&["cluster", "kill", "1"]).error(1);
     assert!(error.contains("no cluster runs on") && error.contains("--brokers 3"), "{error}");
-    let (cluster, _) = place.cluster();
-    let error = |args: &[&str]| place.run(&[&["cluster"], args].concat()).error(1);
+    let (cluster, _) = sandbox.cluster();
+    let error = |args: &[&str]| sandbox.run(&[&["cluster"], args].concat()).error(1);
     assert!(error(&["kill", "9"]).contains("unknown broker 9"));
     assert!(error(&["restart", "1"]).contains("broker 1 is running"));
-    place.ok(&["cluster", "kill", "1"]);
+    sandbox.ok(&["cluster", "kill", "1"]);
     assert!(error(&["kill", "1"]).contains("broker 1 is not running"));
     assert!(error(&["pause", "1"]).contains("broker 1 is not running"));
     let not_served = error(&["intercept", "FetchSnapshot", "error=NOT_CONTROLLER"]);
     assert!(not_served.contains("FetchSnapshot requests cannot be intercepted"), "{not_served}");
-    place.run(&["cluster", "intercept", "Produce", "error=NONSENSE"]).error(2);
-    place.run(&["cluster", "intercept", "Produce", "disconnect", "--times", "0"]).error(2);
-    let elsewhere = place.run(&["cluster", "status", "-b", "127.0.0.1:9"]).error(2);
+    sandbox.run(&["cluster", "intercept", "Produce", "error=NONSENSE"]).error(2);
+    sandbox.run(&["cluster", "intercept", "Produce", "disconnect", "--times", "0"]).error(2);
+    let elsewhere = sandbox.run(&["cluster", "status", "-b", "127.0.0.1:9"]).error(2);
     assert!(elsewhere.contains("leave -b out") && elsewhere.contains("--data"), "{elsewhere}");
-    place.run(&["cluster", "delay", "1", "soon"]).error(2);
-    let second = place.run(&["broker", "--brokers", "3", "--port", "0"]);
+    sandbox.run(&["cluster", "delay", "1", "soon"]).error(2);
+    let second = sandbox.run(&["broker", "--brokers", "3", "--port", "0"]);
     assert_eq!(second.status.code(), Some(1));
     assert!(second.stderr.contains("in use"), "{}", second.stderr);
     // Simulate a program with embedded brokers.
-    let (pointer, elsewhere) = (place.data().join("milena.control"), place.data().join("elsewhere"));
+    let (pointer, elsewhere) = (sandbox.data().join("milena.control"), sandbox.data().join("elsewhere"));
     std::fs::rename(&pointer, &elsewhere).unwrap();
     assert!(error(&["status"]).contains("has no control socket"), "{}", error(&["status"]));
     std::fs::rename(&elsewhere, &pointer).unwrap();
     cluster.signal(Signal::INT);
     assert!(cluster.finish().status.success());
 
-    let fewer = place.run(&["broker", "--brokers", "2", "--port", "0"]);
+    let fewer = sandbox.run(&["broker", "--brokers", "2", "--port", "0"]);
     assert_eq!(fewer.status.code(), Some(2));
     assert!(fewer.stderr.contains("has the data of 3 brokers"), "{}", fewer.stderr);
-    let single = Place::new();
+    let single = Sandbox::new();
     let (_broker, _) = single.broker("0");
     let refused = single.run(&["cluster", "kill", "1"]).error(1);
     assert!(refused.contains("a single broker runs on"), "{refused}");
@@ -209,9 +209,9 @@ fn impossible_cluster_commands_name_the_reason() {
 
 #[test]
 fn control_socket_works_for_long_data_paths() {
-    let place = Place::with_data(Path::new(&"d".repeat(80)).join("e".repeat(80)));
-    let (cluster, _) = place.cluster();
-    let path = std::fs::read_to_string(place.data().join("milena.control")).unwrap();
+    let sandbox = Sandbox::with_data(Path::new(&"d".repeat(80)).join("e".repeat(80)));
+    let (cluster, _) = sandbox.cluster();
+    let path = std::fs::read_to_string(sandbox.data().join("milena.control")).unwrap();
     let mut socket = UnixStream::connect(&path).unwrap();
     socket.write_all(b"{\"command\":\"pause\",\"broker\":2}\nnonsense\n{\"command\":\"status\"}\n").unwrap();
     let mut answers = BufReader::new(socket).lines();

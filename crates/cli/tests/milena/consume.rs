@@ -4,20 +4,20 @@ use std::io::{Read as _, Write as _};
 
 use rustix::process::Signal;
 
-use crate::support::Place;
+use crate::support::Sandbox;
 
-fn numbers(place: &Place, range: std::ops::Range<u32>) {
+fn numbers(sandbox: &Sandbox, range: std::ops::Range<u32>) {
     let input: Vec<String> = range.map(|n| format!("{n}\n")).collect();
-    place.run_with(&["produce", "-t", "t"], input.concat()).ok();
+    sandbox.run_with(&["produce", "-t", "t"], input.concat()).ok();
 }
 
 #[test]
 fn start_offsets_and_end_conditions() {
-    let place = Place::new();
-    numbers(&place, 0..100);
+    let sandbox = Sandbox::new();
+    numbers(&sandbox, 0..100);
     let back = |options: &str| {
         let args: Vec<&str> = ["consume", "-t", "t"].into_iter().chain(options.split(' ')).collect();
-        place.ok(&args)
+        sandbox.ok(&args)
     };
     assert_eq!(back("-c 3"), "0\n1\n2\n");
     assert_eq!(back("-o 42 -c 2"), "42\n43\n");
@@ -33,25 +33,25 @@ fn start_offsets_and_end_conditions() {
 
 #[test]
 fn start_at_a_time() {
-    let place = Place::new();
-    numbers(&place, 0..3);
-    let stamps = place.ok(&["consume", "-t", "t", "-e", "-f", r"%T\n"]);
+    let sandbox = Sandbox::new();
+    numbers(&sandbox, 0..3);
+    let stamps = sandbox.ok(&["consume", "-t", "t", "-e", "-f", r"%T\n"]);
     let last: i64 = stamps.lines().last().unwrap().parse().unwrap();
-    numbers(&place, 3..4);
-    let after = place.ok(&["consume", "-t", "t", "-e", "-o", &format!("@{}", last + 1)]);
+    numbers(&sandbox, 3..4);
+    let after = sandbox.ok(&["consume", "-t", "t", "-e", "-o", &format!("@{}", last + 1)]);
     assert_eq!(after, "3\n");
 }
 
 #[test]
 fn consume_runs_until_ctrl_c() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
-    numbers(&place, 0..10);
-    let consumer = place.start(&["consume", "-b", &bootstrap, "-t", "t", "-o", "beginning"]);
-    let mut producer = place.start(&["produce", "-b", &bootstrap, "-t", "t"]);
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
+    numbers(&sandbox, 0..10);
+    let consumer = sandbox.start(&["consume", "-b", &bootstrap, "-t", "t", "-o", "beginning"]);
+    let mut producer = sandbox.start(&["produce", "-b", &bootstrap, "-t", "t"]);
     producer.stdin().write_all(b"10\n").unwrap();
     producer.finish().ok();
-    place.ok(&["consume", "-b", &bootstrap, "-t", "t", "-c", "11"]);
+    sandbox.ok(&["consume", "-b", &bootstrap, "-t", "t", "-c", "11"]);
     consumer.signal(Signal::INT);
     let end = consumer.finish();
     assert!(end.status.success(), "{}", end.stderr);
@@ -59,11 +59,11 @@ fn consume_runs_until_ctrl_c() {
 
 #[test]
 fn closed_output_is_no_error() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let line = "x".repeat(1_000);
     let input: Vec<String> = (0..3_000).map(|n| format!("{n} {line}\n")).collect();
-    place.run_with(&["produce", "-t", "t"], input.concat()).ok();
-    let mut consumer = place.start(&["consume", "-t", "t"]);
+    sandbox.run_with(&["produce", "-t", "t"], input.concat()).ok();
+    let mut consumer = sandbox.start(&["consume", "-t", "t"]);
     assert!(consumer.read_and_close(100).starts_with(b"0 xxx"));
     let end = consumer.finish();
     assert!(end.status.success(), "{}", end.stderr);
@@ -72,9 +72,9 @@ fn closed_output_is_no_error() {
 
 #[test]
 fn json_output_has_one_object_per_line() {
-    let place = Place::new();
-    place.run_with(&["produce", "-t", "t", "-K", ":"], "k:\"v\"\nnull key\n").ok();
-    let back = place.ok(&["consume", "-t", "t", "-e", "--json"]);
+    let sandbox = Sandbox::new();
+    sandbox.run_with(&["produce", "-t", "t", "-K", ":"], "k:\"v\"\nnull key\n").ok();
+    let back = sandbox.ok(&["consume", "-t", "t", "-e", "--json"]);
     let lines: Vec<serde_json::Value> =
         back.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.len(), 2);
@@ -87,15 +87,15 @@ fn json_output_has_one_object_per_line() {
 /// The test does not read the output, so the command is blocked and cannot finish before the topic is deleted.
 #[test]
 fn reading_a_deleted_topic_ends_with_an_error() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
     let line = "x".repeat(1_000);
-    place.run_with(&["produce", "-b", &bootstrap, "-t", "t"], format!("{line}\n").repeat(3_000)).ok();
+    sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], format!("{line}\n").repeat(3_000)).ok();
     let small = ["-X", "fetch.max.bytes=1", "-X", "milena.missing.topic.timeout.ms=300"];
-    let mut consumer = place.start(&[&["consume", "-b", &bootstrap, "-t", "t", "-e"][..], &small].concat());
+    let mut consumer = sandbox.start(&[&["consume", "-b", &bootstrap, "-t", "t", "-e"][..], &small].concat());
     let mut stdout = consumer.stdout();
     stdout.read_exact(&mut [0; 1_000]).unwrap();
-    place.ok(&["topics", "delete", "-b", &bootstrap, "t"]);
+    sandbox.ok(&["topics", "delete", "-b", &bootstrap, "t"]);
     let reader = std::thread::spawn(move || std::io::copy(&mut stdout, &mut std::io::sink()));
     let end = consumer.finish();
     reader.join().unwrap().unwrap();

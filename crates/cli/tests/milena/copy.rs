@@ -1,6 +1,6 @@
 //! Copying a topic with `milena consume | milena produce` keeps everything in the records.
 
-use crate::support::{Place, earthquakes};
+use crate::support::{Sandbox, earthquakes};
 
 /// A format with all parts of a record except its topic.
 const EVERYTHING: &str = r"%p/%o %T %K[%k] %S[%s] %h\n";
@@ -14,14 +14,14 @@ const RECORDS: &str = r#"{"partition":2,"ts":1517363399650,"key":"k","payload":"
 "#;
 
 /// Copies a topic.
-fn copy(place: &Place, from: &str, to: &str, consume: &[&str], produce: &[&str]) {
-    let printed = place.run(&[&["consume", "-t", from, "-e"], consume].concat());
+fn copy(sandbox: &Sandbox, from: &str, to: &str, consume: &[&str], produce: &[&str]) {
+    let printed = sandbox.run(&[&["consume", "-t", from, "-e"], consume].concat());
     assert!(printed.status.success(), "{}", printed.stderr);
-    place.run_with(&[&["produce", "-t", to], produce].concat(), printed.stdout).ok();
+    sandbox.run_with(&[&["produce", "-t", to], produce].concat(), printed.stdout).ok();
 }
 
-fn everything_in(place: &Place, topic: &str) -> Vec<Vec<u8>> {
-    let printed = place.run(&["consume", "-t", topic, "-e", "-f", EVERYTHING]).stdout;
+fn everything_in(sandbox: &Sandbox, topic: &str) -> Vec<Vec<u8>> {
+    let printed = sandbox.run(&["consume", "-t", topic, "-e", "-f", EVERYTHING]).stdout;
     let mut records: Vec<_> = printed.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
     // Sort, because the order of the partitions may differ.
     records.sort();
@@ -30,12 +30,12 @@ fn everything_in(place: &Place, topic: &str) -> Vec<Vec<u8>> {
 
 #[test]
 fn json_lines_contain_complete_records() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     for topic in ["a", "b"] {
-        place.ok(&["topics", "create", "-t", topic, "-p", "3", "-c", "retention.ms=-1"]);
+        sandbox.ok(&["topics", "create", "-t", topic, "-p", "3", "-c", "retention.ms=-1"]);
     }
-    place.run_with(&["produce", "-t", "a", "--json"], RECORDS).ok();
-    let there = everything_in(&place, "a");
+    sandbox.run_with(&["produce", "-t", "a", "--json"], RECORDS).ok();
+    let there = everything_in(&sandbox, "a");
     for record in [
         "0/0 1517363399000 7[deleted] -1[] \n",
         "0/1 0 -1[] 0[] \n",
@@ -44,65 +44,65 @@ fn json_lines_contain_complete_records() {
         assert!(there.iter().any(|found| found == record.as_bytes()), "{record}");
     }
     assert!(there.contains(&b"1/0 8 2[\xff\x00] 1[\xfe] h=\xff\n".to_vec()), "bytes that are no text");
-    copy(&place, "a", "b", &["--json"], &["--json"]);
-    assert_eq!(everything_in(&place, "b"), there);
+    copy(&sandbox, "a", "b", &["--json"], &["--json"]);
+    assert_eq!(everything_in(&sandbox, "b"), there);
 }
 
 #[test]
 fn record_with_a_non_utf8_header_key_fails_alone() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let header = r#"{"key":"/w==","key_encoding":"base64","value":"1"}"#;
     let input = format!(
         "{}\n{{\"payload\":\"b\",\"headers\":[{header}]}}\n{}\n",
         r#"{"payload":"a"}"#, r#"{"payload":"c"}"#
     );
-    let end = place.run_with(&["produce", "-t", "t", "--json"], input);
+    let end = sandbox.run_with(&["produce", "-t", "t", "--json"], input);
     assert_eq!(end.status.code(), Some(1), "{}", end.stderr);
     assert!(
         end.stderr.contains("1 record failed, the first in line 2: the key of a header"),
         "{}",
         end.stderr
     );
-    assert_eq!(place.ok(&["consume", "-t", "t", "-e"]), "a\nc\n");
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\nc\n");
 }
 
 #[test]
 fn copy_may_have_other_partitions() {
-    let place = Place::new();
-    place.ok(&["topics", "create", "-t", "a", "-p", "3"]);
-    place.ok(&["produce", "-t", "a", "--json-key", "net", earthquakes().to_str().unwrap()]);
-    place.ok(&["topics", "create", "-t", "b", "-p", "1"]);
+    let sandbox = Sandbox::new();
+    sandbox.ok(&["topics", "create", "-t", "a", "-p", "3"]);
+    sandbox.ok(&["produce", "-t", "a", "--json-key", "net", earthquakes().to_str().unwrap()]);
+    sandbox.ok(&["topics", "create", "-t", "b", "-p", "1"]);
     let error =
-        place.run_with(&["produce", "-t", "b", "-J"], "{\"partition\":1,\"payload\":\"\"}\n").error(1);
+        sandbox.run_with(&["produce", "-t", "b", "-J"], "{\"partition\":1,\"payload\":\"\"}\n").error(1);
     assert!(error.contains("[0, 1)") && error.contains("-p any"), "{error}");
-    copy(&place, "a", "b", &["--json"], &["--json", "-p", "any"]);
-    let totals = place.ok(&["consume", "-t", "b", "-e", "-f", r"%p\n"]);
+    copy(&sandbox, "a", "b", &["--json"], &["--json", "-p", "any"]);
+    let totals = sandbox.ok(&["consume", "-t", "b", "-e", "-f", r"%p\n"]);
     assert_eq!((totals.lines().count(), totals.lines().find(|line| *line != "0")), (1_707, None));
 }
 
 #[test]
 fn null_text_keeps_tombstones() {
-    let place = Place::new();
-    place.run_with(&["produce", "-t", "a", "-K", ":", "-Z"], "k:v\nk:\n:v\n").ok();
-    let there = place.ok(&["consume", "-t", "a", "-e", "-f", r"%K[%k] %S[%s]\n"]);
+    let sandbox = Sandbox::new();
+    sandbox.run_with(&["produce", "-t", "a", "-K", ":", "-Z"], "k:v\nk:\n:v\n").ok();
+    let there = sandbox.ok(&["consume", "-t", "a", "-e", "-f", r"%K[%k] %S[%s]\n"]);
     assert_eq!(there, "1[k] 1[v]\n1[k] -1[]\n-1[] 1[v]\n");
-    place.run_with(&["produce", "-t", "a", "-K", ":"], ":\n").ok();
-    copy(&place, "a", "b", &["-Z=~", "-f", r"%k:%s\n"], &["-K", ":", "-Z=~"]);
-    let copied = place.ok(&["consume", "-t", "b", "-e", "-f", r"%K[%k] %S[%s]\n"]);
+    sandbox.run_with(&["produce", "-t", "a", "-K", ":"], ":\n").ok();
+    copy(&sandbox, "a", "b", &["-Z=~", "-f", r"%k:%s\n"], &["-K", ":", "-Z=~"]);
+    let copied = sandbox.ok(&["consume", "-t", "b", "-e", "-f", r"%K[%k] %S[%s]\n"]);
     assert_eq!(copied, there + "0[] 0[]\n");
 }
 
 #[test]
 fn value_of_10_mb_is_copied() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     for topic in ["a", "b"] {
-        place.ok(&["topics", "create", "-t", topic, "-c", "max.message.bytes=12000000"]);
+        sandbox.ok(&["topics", "create", "-t", topic, "-c", "max.message.bytes=12000000"]);
     }
     let large = ["-X", "max.request.size=12000000"];
     // Half of the bytes need escaping in JSON.
     let value = "x\"".repeat(5 << 20);
-    place.run_with(&[&["produce", "-t", "a"], &large[..]].concat(), &value).ok();
-    copy(&place, "a", "b", &["--json"], &[&["--json"], &large[..]].concat());
-    let copied = place.ok(&["consume", "-t", "b", "-e"]);
+    sandbox.run_with(&[&["produce", "-t", "a"], &large[..]].concat(), &value).ok();
+    copy(&sandbox, "a", "b", &["--json"], &[&["--json"], &large[..]].concat());
+    let copied = sandbox.ok(&["consume", "-t", "b", "-e"]);
     assert!(copied.trim_end() == value, "{} bytes", copied.len());
 }

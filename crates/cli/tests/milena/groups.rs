@@ -3,79 +3,79 @@
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Place, words};
+use crate::support::{Sandbox, words};
 
-fn with_ten_records() -> Place {
-    let place = Place::new();
-    place.ok(&words("topics create -t t -c retention.ms=-1"));
+fn with_ten_records() -> Sandbox {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&words("topics create -t t -c retention.ms=-1"));
     let lines: Vec<_> = (0..10).map(|n| format!("{{\"payload\":\"{n}\",\"ts\":{}}}\n", n * 1_000)).collect();
-    place.run_with(&words("produce -t t --json"), lines.concat()).ok();
-    place
+    sandbox.run_with(&words("produce -t t --json"), lines.concat()).ok();
+    sandbox
 }
 
-fn committed(place: &Place) -> Option<i64> {
-    let group: Value = serde_json::from_str(&place.ok(&words("groups describe g --json"))).expect("JSON");
+fn committed(sandbox: &Sandbox) -> Option<i64> {
+    let group: Value = serde_json::from_str(&sandbox.ok(&words("groups describe g --json"))).expect("JSON");
     group["partitions"][0]["committed"].as_i64()
 }
 
 #[test]
 fn only_printed_records_are_committed() {
-    let place = with_ten_records();
-    assert_eq!(place.ok(&words("consume -g g -t t -c 3")), "0\n1\n2\n");
-    assert_eq!(place.ok(&words("consume -g g -t t -c 1 -X enable.auto.commit=false")), "3\n");
-    assert_eq!(place.ok(&words("consume -g g -t t -e")), "3\n4\n5\n6\n7\n8\n9\n");
-    assert_eq!(place.ok(&words("consume -g g -t t -e")), "");
+    let sandbox = with_ten_records();
+    assert_eq!(sandbox.ok(&words("consume -g g -t t -c 3")), "0\n1\n2\n");
+    assert_eq!(sandbox.ok(&words("consume -g g -t t -c 1 -X enable.auto.commit=false")), "3\n");
+    assert_eq!(sandbox.ok(&words("consume -g g -t t -e")), "3\n4\n5\n6\n7\n8\n9\n");
+    assert_eq!(sandbox.ok(&words("consume -g g -t t -e")), "");
 }
 
 #[test]
 fn closed_output_commits_nothing() {
-    let place = with_ten_records();
-    let _broker = place.broker("0");
-    place.ok(&words("groups reset g -t t --to-latest"));
-    let mut member = place.start(&words("consume -g g -t t"));
+    let sandbox = with_ten_records();
+    let _broker = sandbox.broker("0");
+    sandbox.ok(&words("groups reset g -t t --to-latest"));
+    let mut member = sandbox.start(&words("consume -g g -t t"));
     drop(member.stdout());
     // Larger than a pipe, in case the child of another test still holds its other end.
-    place.run_with(&words("produce -t t"), "x".repeat(200_000)).ok();
+    sandbox.run_with(&words("produce -t t"), "x".repeat(200_000)).ok();
     member.finish().ok();
-    assert_eq!(committed(&place), Some(10));
+    assert_eq!(committed(&sandbox), Some(10));
 }
 
 #[test]
 fn start_applies_only_without_a_committed_offset() {
-    let place = with_ten_records();
-    assert_eq!(place.ok(&words("consume -g g -t t -o -4 -c 1")), "6\n");
-    assert_eq!(place.ok(&words("consume -g g -t t -o 2 -c 1")), "7\n");
-    assert_eq!(place.ok(&words("consume -g new -t t -o end -e")), "");
+    let sandbox = with_ten_records();
+    assert_eq!(sandbox.ok(&words("consume -g g -t t -o -4 -c 1")), "6\n");
+    assert_eq!(sandbox.ok(&words("consume -g g -t t -o 2 -c 1")), "7\n");
+    assert_eq!(sandbox.ok(&words("consume -g new -t t -o end -e")), "");
 }
 
 #[test]
 fn group_id_in_the_file_joins_that_group() {
-    let place = with_ten_records();
-    place.file("p", "group.id=g\nacks=all\nsession.timeout.ms=45000");
-    let end = place.run(&words("consume -F p -t t -c 2 -v"));
+    let sandbox = with_ten_records();
+    sandbox.file("p", "group.id=g\nacks=all\nsession.timeout.ms=45000");
+    let end = sandbox.run(&words("consume -F p -t t -c 2 -v"));
     assert!(end.stderr.contains("milena: assigned: t:0\n"), "{}", end.stderr);
-    assert_eq!(committed(&place), Some(2));
-    assert_eq!(place.ok(&words("consume -F p -t t -c 1 --group=")), "0\n");
+    assert_eq!(committed(&sandbox), Some(2));
+    assert_eq!(sandbox.ok(&words("consume -F p -t t -c 1 --group=")), "0\n");
 }
 
 #[test]
 fn pattern_matches_whole_names() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     for topic in ["a1", "a2", "xa3"] {
-        place.run_with(&["produce", "-t", topic], topic).ok();
+        sandbox.run_with(&["produce", "-t", topic], topic).ok();
     }
     for selection in ["-g g --pattern a.", "-t a1 a2"] {
-        let read = place.ok(&words(&format!("consume -e {selection}")));
+        let read = sandbox.ok(&words(&format!("consume -e {selection}")));
         assert!(read == "a1\na2\n" || read == "a2\na1\n", "{selection}: {read}");
     }
-    place.run(&words("consume -g g --pattern (")).error(2);
-    assert!(place.run(&words("consume -g g -t missing -e")).error(1).contains("there is no topic missing"));
+    sandbox.run(&words("consume -g g --pattern (")).error(2);
+    assert!(sandbox.run(&words("consume -g g -t missing -e")).error(1).contains("there is no topic missing"));
 }
 
 #[test]
 fn reset_moves_offsets_within_the_log() {
-    let place = with_ten_records();
-    let _broker = place.broker("0");
+    let sandbox = with_ten_records();
+    let _broker = sandbox.broker("0");
     for (options, expected) in [
         ("-t t --to-offset 4", 4),
         ("-t t --to-latest --dry-run", 4),
@@ -86,42 +86,42 @@ fn reset_moves_offsets_within_the_log() {
         ("-t t --to-earliest", 0),
         ("-t t --to-latest", 10),
     ] {
-        place.ok(&words(&format!("groups reset g {options}")));
-        assert_eq!(committed(&place), Some(expected), "{options}");
+        sandbox.ok(&words(&format!("groups reset g {options}")));
+        assert_eq!(committed(&sandbox), Some(expected), "{options}");
     }
-    assert!(place.run(&words("groups reset g -t t:1 --to-latest")).error(1).contains("has no partition 1"));
+    assert!(sandbox.run(&words("groups reset g -t t:1 --to-latest")).error(1).contains("has no partition 1"));
 }
 
 #[test]
 fn delete_removes_offsets_or_the_group() {
-    let place = with_ten_records();
-    let _broker = place.broker("0");
-    place.run_with(&words("produce -t u"), "x").ok();
-    place.ok(&words("groups reset g h -t t -t u --to-earliest"));
-    assert_eq!(place.ok(&words("groups delete g -t t")), "deleted offsets of g: t:0\n");
+    let sandbox = with_ten_records();
+    let _broker = sandbox.broker("0");
+    sandbox.run_with(&words("produce -t u"), "x").ok();
+    sandbox.ok(&words("groups reset g h -t t -t u --to-earliest"));
+    assert_eq!(sandbox.ok(&words("groups delete g -t t")), "deleted offsets of g: t:0\n");
     assert!(
-        place.run(&words("groups delete absent h")).error(1).contains("group `absent`: GROUP_ID_NOT_FOUND")
+        sandbox.run(&words("groups delete absent h")).error(1).contains("group `absent`: GROUP_ID_NOT_FOUND")
     );
     assert_eq!(
-        place.ok(&words("groups list")),
+        sandbox.ok(&words("groups list")),
         "GROUP  TYPE     STATE  MEMBERS  LAG\ng      classic  Empty        0    1\n"
     );
-    assert!(place.run(&words("groups describe h")).error(1).contains("there is no consumer group h"));
+    assert!(sandbox.run(&words("groups describe h")).error(1).contains("there is no consumer group h"));
 }
 
 fn watch_a_member(protocol: &str) {
-    let place = with_ten_records();
-    let _broker = place.broker("0");
-    let mut watch = place.start(&words("groups describe --watch --json"));
-    let member = place.start(&words(&format!("consume -g g -t t -X group.protocol={protocol}")));
+    let sandbox = with_ten_records();
+    let _broker = sandbox.broker("0");
+    let mut watch = sandbox.start(&words("groups describe --watch --json"));
+    let member = sandbox.start(&words(&format!("consume -g g -t t -X group.protocol={protocol}")));
     let mut views = watch.lines().map(|line| serde_json::from_str::<Value>(&line).expect("JSON"));
     let group = views
         .find(|group| group["lag"] == 0 && group["partitions"][0]["member"].is_string())
         .expect("no lag");
     assert_eq!(group["type"], protocol);
     assert_eq!(group["partitions"][0]["member"], group["members"][0]["member"]);
-    assert!(place.run(&words("groups reset g -t t --to-earliest")).error(1).contains("it has members"));
-    assert!(place.run(&words("groups delete g")).error(1).contains("NON_EMPTY_GROUP"));
+    assert!(sandbox.run(&words("groups reset g -t t --to-earliest")).error(1).contains("it has members"));
+    assert!(sandbox.run(&words("groups delete g")).error(1).contains("NON_EMPTY_GROUP"));
     member.signal(Signal::INT);
     assert_eq!(member.finish().ok().lines().count(), 10);
     assert!(views.any(|group| group["state"] == "Empty"));

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, test_kill_process};
 
-use crate::support::Place;
+use crate::support::Sandbox;
 
 const SHORT_RUN: [&str; 9] =
     ["incident", "--duration", "9s", "--request-timeout", "2s", "--interval", "500ms", "--rate", "40"];
@@ -28,9 +28,9 @@ fn plot(file: &Path) -> String {
 
 #[test]
 fn incident_prints_results_and_writes_a_plot() {
-    let place = Place::new();
-    let output = place.ok(&SHORT_RUN);
-    let file = place.data().with_file_name("incident.svg");
+    let sandbox = Sandbox::new();
+    let output = sandbox.ok(&SHORT_RUN);
+    let file = sandbox.data().with_file_name("incident.svg");
 
     assert!(output.starts_with("On three embedded brokers"), "{output}");
     assert!(output.contains("request.timeout.ms is 2s instead of 10 s (read each second as 5)"), "{output}");
@@ -73,55 +73,55 @@ fn incident_prints_results_and_writes_a_plot() {
 
 #[test]
 fn contradicting_arguments_are_rejected() {
-    let place = Place::new();
-    let error = place.run(&["incident", "--fault", "true"]).error(2);
+    let sandbox = Sandbox::new();
+    let error = sandbox.run(&["incident", "--fault", "true"]).error(2);
     assert!(error.contains("-b"), "{error}");
-    let error = place.run(&["incident", "-b", "127.0.0.1:1"]).error(2);
+    let error = sandbox.run(&["incident", "-b", "127.0.0.1:1"]).error(2);
     assert!(error.contains("-b needs --fault COMMAND"), "{error}");
-    let error = place.run(&["incident", "--fault-at", "50s"]).error(2);
+    let error = sandbox.run(&["incident", "--fault-at", "50s"]).error(2);
     assert!(error.contains("--fault-at 50s must be less than --duration 50s"), "{error}");
     // This is checked before the run, not at its end.
-    let error = place.run(&["incident", "--svg", "no/where.svg"]).error(1);
+    let error = sandbox.run(&["incident", "--svg", "no/where.svg"]).error(1);
     assert!(error.contains("cannot write no/where.svg (--svg)"), "{error}");
 }
 
 #[test]
 fn external_cluster_runs_the_commands_and_deletes_the_topic() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
     let command = ["incident", "-b", &bootstrap, "--fault", "echo > struck", "--heal", "echo > healed"];
     let scale = ["--duration", "1500ms", "--fault-at", "500ms", "--svg", "play.svg", "--rate", "20"];
-    let output = place.ok(&[&command[..], &scale].concat());
-    let file = |name: &str| place.data().with_file_name(name);
+    let output = sandbox.ok(&[&command[..], &scale].concat());
+    let file = |name: &str| sandbox.data().with_file_name(name);
     assert!(output.contains("FAULT: a host dies by `echo > struck`"), "{output}");
     // The only broker stays healthy.
     assert!(output.contains("no partition has a new leader"), "{output}");
     assert!(file("struck").exists() && file("healed").exists());
     assert!(plot(&file("play.svg")).contains("the host dies ("));
-    let topics = place.ok(&["topics", "list", "-b", &bootstrap]);
+    let topics = sandbox.ok(&["topics", "list", "-b", &bootstrap]);
     assert!(!topics.contains("milena-incident"), "{topics}");
 
     let failing = ["incident", "-b", &bootstrap, "--fault", "exit 3", "--heal", "echo > healed-again"];
-    let error = place.run(&[&failing[..], &scale].concat()).error(1);
+    let error = sandbox.run(&[&failing[..], &scale].concat()).error(1);
     assert!(error.contains("--fault: the command failed: exit status: 3"), "{error}");
     assert!(file("healed-again").exists(), "the fault must be repaired although its command failed");
 
     let not_healed = ["incident", "-b", &bootstrap, "--fault", "true", "--heal", "exit 4"];
-    let error = place.run(&[&not_healed[..], &scale].concat()).error(1);
+    let error = sandbox.run(&[&not_healed[..], &scale].concat()).error(1);
     assert!(error.contains("--heal: the host may still be dead"), "{error}");
 }
 
 #[test]
 fn interrupted_run_heals_the_fault() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
     // The fault command is still running when the run is interrupted. It must not take effect after the heal command.
     let fault = "echo $$ > striking; sleep 600";
     let command = ["incident", "-b", &bootstrap, "--fault", fault, "--heal", "echo > healed"];
-    let mut play = place.start(&[&command[..], &["--duration", "10m", "--fault-at", "10ms"]].concat());
+    let mut play = sandbox.start(&[&command[..], &["--duration", "10m", "--fault-at", "10ms"]].concat());
     let mut lines = play.lines();
     assert!(lines.any(|line| line.contains("FAULT: ")));
-    let striking = place.data().with_file_name("striking");
+    let striking = sandbox.data().with_file_name("striking");
     let id = || std::fs::read_to_string(&striking).ok()?.trim().parse().ok();
     let deadline = Instant::now() + Duration::from_secs(30);
     let process = loop {
@@ -133,7 +133,7 @@ fn interrupted_run_heals_the_fault() {
     };
     play.signal(Signal::INT);
     assert_eq!(play.finish().status.code(), Some(130));
-    assert!(place.data().with_file_name("healed").exists());
+    assert!(sandbox.data().with_file_name("healed").exists());
     // It may take a moment until the process is reaped.
     while test_kill_process(process).is_ok() && !is_zombie(process) {
         assert!(Instant::now() < deadline, "the command is still running");

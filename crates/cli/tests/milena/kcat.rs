@@ -5,7 +5,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-use crate::support::Place;
+use crate::support::Sandbox;
 
 /// Runs kcat. `None` if it is not installed. CI has it.
 fn kcat(bootstrap: &str, args: &[&str], input: &[u8]) -> Option<Output> {
@@ -28,12 +28,12 @@ fn kcat(bootstrap: &str, args: &[&str], input: &[u8]) -> Option<Output> {
 
 #[test]
 fn formats_match_kcat() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
     let headers = ["-H", "a=1", "-H", "empty=", "-H", "null", "-H", "a=2"];
     let args = ["produce", "-b", &bootstrap, "-t", "t", "-K", ":"];
-    place.run_with(&[&args[..], &headers].concat(), b"k:v\nno key\nu\xcc\x88:\xff\xfe\x00x\n").ok();
-    place.run_with(&args, b"plain:w\n").ok();
+    sandbox.run_with(&[&args[..], &headers].concat(), b"k:v\nno key\nu\xcc\x88:\xff\xfe\x00x\n").ok();
+    sandbox.run_with(&args, b"plain:w\n").ok();
     for format in [
         r"%s\n",
         r"%t %p %o %T %K %k %S %s %h\n",
@@ -45,7 +45,7 @@ fn formats_match_kcat() {
         else {
             return;
         };
-        let ours = place.run(&["consume", "-b", &bootstrap, "-t", "t", "-e", "-f", format]);
+        let ours = sandbox.run(&["consume", "-b", &bootstrap, "-t", "t", "-e", "-f", format]);
         let (ours, theirs) = (String::from_utf8_lossy(&ours.stdout), String::from_utf8_lossy(&theirs.stdout));
         assert_eq!(ours, theirs, "{format}");
     }
@@ -53,32 +53,32 @@ fn formats_match_kcat() {
 
 #[test]
 fn json_lines_of_kcat_can_be_produced() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
     let args =
         ["produce", "-b", &bootstrap, "-t", "a", "-K", ":", "-Z", "-H", "b=1", "-H", "a", "-H", "b=\u{e9}"];
-    place.run_with(&args, b"k:v\nk:\n:\xff\xfe\t\n").ok();
+    sandbox.run_with(&args, b"k:v\nk:\n:\xff\xfe\t\n").ok();
     let Some(printed) = kcat(&bootstrap, &["-C", "-t", "a", "-e", "-o", "beginning", "-J"], b"") else {
         return;
     };
-    place.run_with(&["produce", "-b", &bootstrap, "-t", "b", "-J"], printed.stdout).ok();
+    sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "b", "-J"], printed.stdout).ok();
     let all_of = |topic| {
-        place.run(&["consume", "-b", &bootstrap, "-t", topic, "-e", "-f", r"%T %K[%k] %S[%s] %h\n"]).stdout
+        sandbox.run(&["consume", "-b", &bootstrap, "-t", topic, "-e", "-f", r"%T %K[%k] %S[%s] %h\n"]).stdout
     };
     assert_eq!(String::from_utf8_lossy(&all_of("b")), String::from_utf8_lossy(&all_of("a")));
 }
 
 #[test]
 fn records_from_kcat_can_be_consumed() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
         let args = ["-P", "-t", "t", "-K", ":", "-H", "h=1", "-z", codec];
         if kcat(&bootstrap, &args, format!("{codec}:payload\n").as_bytes()).is_none() {
             return;
         }
     }
-    let back = place.ok(&["consume", "-b", &bootstrap, "-t", "t", "-e", "-f", r"%k %s %h\n"]);
+    let back = sandbox.ok(&["consume", "-b", &bootstrap, "-t", "t", "-e", "-f", r"%k %s %h\n"]);
     let expected = ["none", "gzip", "snappy", "lz4", "zstd"].map(|codec| format!("{codec} payload h=1\n"));
     assert_eq!(back, expected.concat());
 }

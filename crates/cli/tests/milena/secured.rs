@@ -4,16 +4,16 @@ use std::{fs, io::Write as _, net::TcpStream, os::unix::fs::PermissionsExt as _}
 
 use rustix::process::Signal;
 
-use crate::support::{Place, Running, words};
+use crate::support::{Running, Sandbox, words};
 
-fn start(place: &Place, arguments: &[&str]) -> (Running, String) {
-    let mut broker = place.start(arguments);
+fn start(sandbox: &Sandbox, arguments: &[&str]) -> (Running, String) {
+    let mut broker = sandbox.start(arguments);
     let bootstrap = broker.first_line();
     (broker, bootstrap)
 }
 
-fn read(place: &Place, name: &str) -> String {
-    fs::read_to_string(place.data().join(name)).expect(name)
+fn read(sandbox: &Sandbox, name: &str) -> String {
+    fs::read_to_string(sandbox.data().join(name)).expect(name)
 }
 
 fn password_in(properties: &str) -> &str {
@@ -22,66 +22,70 @@ fn password_in(properties: &str) -> &str {
 
 #[test]
 fn security_35_secured_directory_survives_a_restart() {
-    let place = Place::new();
-    let (broker, _) = start(&place, &words("broker --secured --port 0"));
-    place.file("copy.properties", read(&place, "client.properties"));
-    place.run_with(&words("-F data/client.properties produce -t t"), "hello\n").ok();
-    let refused = place.run(&words("-F data/client.properties users list")).error(1);
+    let sandbox = Sandbox::new();
+    let (broker, _) = start(&sandbox, &words("broker --secured --port 0"));
+    sandbox.file("copy.properties", read(&sandbox, "client.properties"));
+    sandbox.run_with(&words("-F data/client.properties produce -t t"), "hello\n").ok();
+    let refused = sandbox.run(&words("-F data/client.properties users list")).error(1);
     assert!(refused.contains("CLUSTER_AUTHORIZATION_FAILED"), "{refused}");
-    place.ok(&words("-F data/admin.properties users remove client -m SCRAM-SHA-512"));
+    sandbox.ok(&words("-F data/admin.properties users remove client -m SCRAM-SHA-512"));
     for name in [
         "admin.properties",
         "client.properties",
         "secured.json",
         "cluster.json",
         "broker-1",
-        &read(&place, "milena.control"),
+        &read(&sandbox, "milena.control"),
     ] {
-        assert_eq!(fs::metadata(place.data().join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
+        assert_eq!(
+            fs::metadata(sandbox.data().join(name)).unwrap().permissions().mode() & 0o077,
+            0,
+            "{name}"
+        );
     }
     broker.kill();
 
-    let (_broker, bootstrap) = start(&place, &words("broker --port 0"));
-    assert_eq!(place.ok(&words(&format!("-F copy.properties -b {bootstrap} consume -t t -e"))), "hello\n");
+    let (_broker, bootstrap) = start(&sandbox, &words("broker --port 0"));
+    assert_eq!(sandbox.ok(&words(&format!("-F copy.properties -b {bootstrap} consume -t t -e"))), "hello\n");
     assert_eq!(
-        place.ok(&words("users list --json")).lines().count(),
+        sandbox.ok(&words("users list --json")).lines().count(),
         3,
         "the removed credential does not return"
     );
-    let stranger = place.run(&words(&format!("-b {bootstrap} topics list")));
+    let stranger = sandbox.run(&words(&format!("-b {bootstrap} topics list")));
     assert!(!stranger.status.success() && stranger.stderr.contains("security.protocol"), "{stranger:?}");
 }
 
 #[test]
 fn security_42_users_are_added_listed_and_removed() {
-    let place = Place::new();
-    place.file("password", "secret\n");
-    place.run_with(&words("users add ada"), "secret\n").ok();
-    place.ok(&words("users add bob --password ${file:password} -m scram-sha-512 --iterations 8192"));
-    let list = || place.ok(&words("users list")).split_whitespace().skip(3).collect::<Vec<_>>().join(" ");
+    let sandbox = Sandbox::new();
+    sandbox.file("password", "secret\n");
+    sandbox.run_with(&words("users add ada"), "secret\n").ok();
+    sandbox.ok(&words("users add bob --password ${file:password} -m scram-sha-512 --iterations 8192"));
+    let list = || sandbox.ok(&words("users list")).split_whitespace().skip(3).collect::<Vec<_>>().join(" ");
     assert_eq!(list(), "ada SCRAM-SHA-256 4096 ada SCRAM-SHA-512 4096 bob SCRAM-SHA-512 8192");
-    place.ok(&words("users remove ada"));
+    sandbox.ok(&words("users remove ada"));
     assert_eq!(list(), "bob SCRAM-SHA-512 8192");
-    assert!(place.run(&words("users remove ada")).error(1).contains("RESOURCE_NOT_FOUND"));
-    assert!(place.run(&words("users add eve")).error(2).contains("no password"));
+    assert!(sandbox.run(&words("users remove ada")).error(1).contains("RESOURCE_NOT_FOUND"));
+    assert!(sandbox.run(&words("users add eve")).error(2).contains("no password"));
     assert!(
-        place.run(&words("users add eve --password p --iterations 1")).error(1).contains("4096 to 16384")
+        sandbox.run(&words("users add eve --password p --iterations 1")).error(1).contains("4096 to 16384")
     );
 }
 
 /// Runs logins, changes of users and invalid settings at TRACE and with backtraces, and searches all output.
 #[test]
 fn security_32_broker_and_command_print_no_secret() {
-    let place = Place::new();
-    place.file("jwks.json", r#"{"keys":[]}"#);
+    let sandbox = Sandbox::new();
+    sandbox.file("jwks.json", r#"{"keys":[]}"#);
     // The claims are {"sub":"a","exp":9999999999}.
-    place.file("token", "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.MARKERAA");
+    sandbox.file("token", "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.MARKERAA");
     let line = "broker --secured --brokers 2 --port 0 -X sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER \
                 -X sasl.oauthbearer.jwks.endpoint.url=file:jwks.json -X sasl.oauthbearer.expected.audience=a -X sasl.oauthbearer.expected.issuer=i";
-    let mut broker = place.start_traced(&words(line));
+    let mut broker = sandbox.start_traced(&words(line));
     let bootstrap = broker.first_line();
     let run = |arguments: &[&str], succeeds: bool| {
-        let finished = place.start_traced(arguments).finish();
+        let finished = sandbox.start_traced(arguments).finish();
         assert_eq!(finished.status.success(), succeeds, "{arguments:?}");
         assert!(!String::from_utf8_lossy(&finished.stdout).contains("MARKER"), "{arguments:?}");
     };
@@ -112,11 +116,11 @@ fn security_32_broker_and_command_print_no_secret() {
     }
     broker.signal(Signal::TERM);
     broker.finish().ok();
-    let setup = read(&place, "secured.json");
-    place.file("data/secured.json", r#"{"tls":"MARKER"}"#);
+    let setup = read(&sandbox, "secured.json");
+    sandbox.file("data/secured.json", r#"{"tls":"MARKER"}"#);
     run(&words("broker --port 0"), false);
 
-    let log = read(&place, "../trace.log");
+    let log = read(&sandbox, "../trace.log");
     for expected in [
         "has logged in",
         "with PLAIN failed",
@@ -127,7 +131,7 @@ fn security_32_broker_and_command_print_no_secret() {
         assert!(log.contains(expected), "the log lacks `{expected}`");
     }
     let key = setup.split_once("PRIVATE KEY").unwrap().1.split("\\n").nth(2).unwrap();
-    let (admin, client) = (read(&place, "admin.properties"), read(&place, "client.properties"));
+    let (admin, client) = (read(&sandbox, "admin.properties"), read(&sandbox, "client.properties"));
     for secret in [
         "MARKER",
         "77, 65, 82, 75",
@@ -139,17 +143,17 @@ fn security_32_broker_and_command_print_no_secret() {
     ] {
         assert_eq!(log.lines().find(|line| line.contains(secret)), None);
     }
-    assert!(!(read(&place, "cluster.json") + &read(&place, "cluster.log")).contains("MARKER"));
+    assert!(!(read(&sandbox, "cluster.json") + &read(&sandbox, "cluster.log")).contains("MARKER"));
 }
 
 /// Each stranger offers all but the end of the largest token: 150 MiB in all.
 #[cfg(target_os = "linux")]
 #[test]
 fn security_37_strangers_hold_less_than_48_mib() {
-    let place = Place::new();
+    let sandbox = Sandbox::new();
     let line = "broker -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=OAUTHBEARER \
                 -X sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler";
-    let (broker, bootstrap) = start(&place, &words(line));
+    let (broker, bootstrap) = start(&sandbox, &words(line));
     let peak_kib = || -> usize {
         let status = fs::read_to_string(format!("/proc/{}/status", broker.id())).unwrap();
         status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap()

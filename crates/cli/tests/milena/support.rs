@@ -34,7 +34,7 @@ pub(crate) fn words(line: &str) -> Vec<&str> {
 }
 
 /// A temporary directory with its own data directory.
-pub(crate) struct Place {
+pub(crate) struct Sandbox {
     dir: TempDir,
     data: PathBuf,
 }
@@ -53,12 +53,12 @@ pub(crate) struct Running {
     pid: Pid,
 }
 
-impl Place {
+impl Sandbox {
     pub(crate) fn new() -> Self {
         Self::with_data("data")
     }
 
-    /// Creates a place whose data directory has this name.
+    /// Creates a sandbox whose data directory has this name.
     pub(crate) fn with_data(name: impl Into<PathBuf>) -> Self {
         Self { dir: tempfile::tempdir().expect("a temporary directory"), data: name.into() }
     }

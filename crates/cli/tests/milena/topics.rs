@@ -2,30 +2,30 @@
 
 use rustix::process::Signal;
 
-use crate::support::Place;
+use crate::support::Sandbox;
 
 #[test]
 fn topics_from_creation_to_deletion() {
-    let place = Place::new();
-    let created = place.ok(&["topics", "create", "-t", "quakes", "-p", "3", "-c", "retention.ms=1000000"]);
+    let sandbox = Sandbox::new();
+    let created = sandbox.ok(&["topics", "create", "-t", "quakes", "-p", "3", "-c", "retention.ms=1000000"]);
     assert!(created.contains("quakes") && created.contains("3 partitions"), "{created}");
-    place.ok(&["topics", "create", "-t", "other"]);
+    sandbox.ok(&["topics", "create", "-t", "other"]);
 
-    let list = place.ok(&["topics", "list"]);
+    let list = sandbox.ok(&["topics", "list"]);
     let names: Vec<&str> = list.lines().skip(1).filter_map(|line| line.split_whitespace().next()).collect();
     assert_eq!(names, ["other", "quakes"]);
 
-    let description = place.ok(&["topics", "describe", "quakes"]);
+    let description = sandbox.ok(&["topics", "describe", "quakes"]);
     assert!(description.contains("retention.ms=1000000"), "{description}");
     assert_eq!(description.lines().filter(|line| line.trim_start().starts_with(['0', '1', '2'])).count(), 3);
     assert!(!description.contains("segment.bytes"), "only what differs from the default: {description}");
     let json: serde_json::Value =
-        serde_json::from_str(&place.ok(&["topics", "describe", "quakes", "--json"])).unwrap();
+        serde_json::from_str(&sandbox.ok(&["topics", "describe", "quakes", "--json"])).unwrap();
     assert_eq!(json["partitions"].as_array().unwrap().len(), 3);
     assert_eq!(json["configs"]["retention.ms"], "1000000");
 
-    place.ok(&["topics", "delete", "quakes"]);
-    let list = place.ok(&["topics", "list", "--json"]);
+    sandbox.ok(&["topics", "delete", "quakes"]);
+    let list = sandbox.ok(&["topics", "list", "--json"]);
     let names: Vec<serde_json::Value> =
         list.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(names.len(), 1, "{list}");
@@ -34,30 +34,30 @@ fn topics_from_creation_to_deletion() {
 
 #[test]
 fn rejected_requests_name_the_reason() {
-    let place = Place::new();
-    place.ok(&["topics", "create", "-t", "t"]);
-    let error = place.run(&["topics", "create", "-t", "t"]).error(1);
+    let sandbox = Sandbox::new();
+    sandbox.ok(&["topics", "create", "-t", "t"]);
+    let error = sandbox.run(&["topics", "create", "-t", "t"]).error(1);
     assert!(error.contains("t") && error.contains("already exists"), "{error}");
-    let error = place.run(&["topics", "create", "-t", "u", "-c", "nonsense=1"]).error(1);
+    let error = sandbox.run(&["topics", "create", "-t", "u", "-c", "nonsense=1"]).error(1);
     assert!(error.contains("nonsense"), "{error}");
-    let error = place.run(&["topics", "create", "-t", "u", "-r", "3"]).error(1);
+    let error = sandbox.run(&["topics", "create", "-t", "u", "-r", "3"]).error(1);
     assert!(error.contains("replication"), "{error}");
-    let error = place.run(&["topics", "delete", "nope"]).error(1);
+    let error = sandbox.run(&["topics", "delete", "nope"]).error(1);
     assert!(error.contains("nope"), "{error}");
-    let error = place.run(&["topics", "describe", "nope"]).error(1);
+    let error = sandbox.run(&["topics", "describe", "nope"]).error(1);
     assert!(error.contains("nope"), "{error}");
 }
 
 #[test]
 fn metadata_shows_brokers_and_partitions() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
-    place.ok(&["topics", "create", "-t", "t", "-p", "2"]);
-    let text = place.ok(&["metadata"]);
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
+    sandbox.ok(&["topics", "create", "-t", "t", "-p", "2"]);
+    let text = sandbox.ok(&["metadata"]);
     let (host, port) = bootstrap.rsplit_once(':').unwrap();
     assert!(text.contains(host) && text.contains(port), "{text}");
     assert!(text.contains("version") && text.contains("controller"), "{text}");
-    let json: serde_json::Value = serde_json::from_str(&place.ok(&["metadata", "--json"])).unwrap();
+    let json: serde_json::Value = serde_json::from_str(&sandbox.ok(&["metadata", "--json"])).unwrap();
     assert_eq!(json["nodes"][0]["port"].to_string(), port);
     assert_eq!(json["topics"][0]["topic"], "t");
     assert_eq!(json["topics"][0]["partitions"][1]["leader"], json["nodes"][0]["id"]);
@@ -65,9 +65,9 @@ fn metadata_shows_brokers_and_partitions() {
 
 #[test]
 fn watch_prints_each_refresh_with_its_reason() {
-    let place = Place::new();
-    let (_broker, bootstrap) = place.broker("0");
-    let mut watch = place.start(&["metadata", "-b", &bootstrap, "--watch", "--json"]);
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
+    let mut watch = sandbox.start(&["metadata", "-b", &bootstrap, "--watch", "--json"]);
     let first: serde_json::Value = serde_json::from_str(&watch.first_line()).unwrap();
     assert!(first["refresh"]["reason"].is_string(), "{first}");
     assert!(first["refresh"]["took_ms"].is_number(), "{first}");
@@ -77,11 +77,11 @@ fn watch_prints_each_refresh_with_its_reason() {
 
 #[test]
 fn reading_commands_create_no_data_directory() {
-    let place = Place::new();
-    let data = place.data();
-    let listed = place.run(&["topics", "list"]);
+    let sandbox = Sandbox::new();
+    let data = sandbox.data();
+    let listed = sandbox.run(&["topics", "list"]);
     assert!(listed.status.success(), "{}", listed.stderr);
-    let error = place.run(&["consume", "-t", "t"]).error(1);
+    let error = sandbox.run(&["consume", "-t", "t"]).error(1);
     for (text, expected) in [(listed.stderr, "there are no topics"), (error, "there is no topic t")] {
         assert!(text.contains(expected) && text.contains(data.to_str().unwrap()), "{text}");
     }
