@@ -1,4 +1,4 @@
-//! Starts three brokers, kills the leader of a partition under a producer, and sees that nothing is lost.
+//! Starts three brokers, kills the leader of a partition while a producer sends, and checks that no record is lost.
 //!
 //! `cargo run -p milena --example kill_a_leader`
 

@@ -5,7 +5,7 @@
 //! | send records | [`Producer`] |
 //! | read partitions | [`Consumer`] |
 //! | read topics as a member of a consumer group | [`GroupConsumer`] |
-//! | create, describe and delete topics | [`Admin`] |
+//! | manage topics, groups, ACLs, quotas and users | [`Admin`] |
 //! | use these clients without `async` | [`blocking`] |
 //!
 //! # Produce
@@ -47,7 +47,8 @@
 //! # }
 //! ```
 //!
-//! As a member of a group, with automatic commits of handled records:
+//! A member of a group commits handled records automatically. A new group starts at the end of each partition, so it reads only new
+//! records. [`GroupConsumerBuilder::auto_offset_reset`] changes that.
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {

@@ -53,7 +53,7 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
         self
     }
 
-    /// Whether to return records of open and aborted transactions (isolation.level; yes).
+    /// Whether to return records of open and aborted transactions (isolation.level; by default they are returned).
     #[must_use]
     pub fn isolation_level(mut self, level: IsolationLevel) -> Self {
         self.settings.config.isolation_level = level;

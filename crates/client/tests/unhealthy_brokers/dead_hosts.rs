@@ -92,7 +92,7 @@ async fn unhealthy_35_and_37_dead_leader_delays_no_other_partition() -> TestResu
         for partition in (0..3).filter(|partition| *partition != sick) {
             acknowledged(self::send(&producer, partition, 1).await?).await?;
         }
-        match futures_poll(&mut send).await {
+        match poll_once(&mut send).await {
             Some(delivery) => kept.push(delivery?),
             None => break send,
         }
@@ -117,7 +117,7 @@ async fn unhealthy_35_and_37_dead_leader_delays_no_other_partition() -> TestResu
 }
 
 /// Polls the future once, after other tasks have run. Returns its output if it is ready.
-async fn futures_poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
+async fn poll_once<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
     tokio::time::timeout(Duration::from_millis(1), future).await.ok()
 }
 

@@ -153,7 +153,7 @@ async fn reach_3_dead_bootstrap_host_does_not_delay_the_first_record() -> TestRe
         let (placed, asked) = tokio::join!(first, async {
             let asked = connection_to(&dead).await?;
             assert!(
-                is_waited_for(&asked)?,
+                is_client_waiting(&asked)?,
                 "the client has closed the connection to the dead host before the live broker has answered"
             );
             cluster.resume(1)?;
@@ -183,7 +183,7 @@ async fn connection_to(dead: &TcpListener) -> Result<TcpStream, Error> {
 }
 
 /// Whether the client still waits for the answer, so its end of the connection is open.
-fn is_waited_for(stream: &TcpStream) -> Result<bool, Error> {
+fn is_client_waiting(stream: &TcpStream) -> Result<bool, Error> {
     stream.set_nonblocking(true)?;
     let mut request = [0; 1024];
     loop {
