@@ -5,8 +5,8 @@
 //! Record i goes to partition i modulo their number, or where its key's hash says with `--keys`; without `--partitions` the
 //! sticky partitioner chooses among six. CPU times are the threads' own, from /proc; nothing is asserted.
 
-#![allow(clippy::print_stdout, reason = "a benchmark reports to people")]
-#![allow(clippy::disallowed_methods, reason = "a benchmark has clocks and threads")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
+#![allow(clippy::disallowed_methods, reason = "a benchmark uses clocks and threads")]
 
 #[path = "../tests/support/mod.rs"]
 mod support;

@@ -3,7 +3,7 @@
 //! `cargo bench -p milena-core --bench batches`. In virtual time, so the figures are the same on every machine. The broker
 //! needs 1 µs for a batch, as the embedded one, or 25 µs, as a real Kafka in its worst hours.
 
-#![allow(clippy::print_stdout, reason = "a benchmark reports to people")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 #[path = "../tests/producer_support/mod.rs"]
 mod producer_support;
@@ -17,7 +17,7 @@ use producer_support::full_speed::FullSpeed;
 
 fn main() {
     println!(
-        "partitions  keys  broker µs/batch  buffer MiB  records/batch  batches/request  looked at/turn  records/s"
+        "partitions  keys  broker µs/batch  buffer MiB  records/batch  batches/request    checked/turn  records/s"
     );
     for partitions in [6, 100, 1_000, 10_000] {
         for has_keys in [false, true] {
@@ -32,7 +32,7 @@ fn main() {
                     if has_keys { "yes" } else { "no" },
                     m.records_in_a_batch(),
                     m.batches as f64 / m.requests.max(1) as f64,
-                    m.looked_at as f64 / m.turns.max(1) as f64,
+                    m.checked_items as f64 / m.turns.max(1) as f64,
                     m.records as f64 / m.took.as_secs_f64(),
                 );
             }

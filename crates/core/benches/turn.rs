@@ -4,8 +4,8 @@
 //! `cargo bench -p milena-core --bench turn`. The fastest round counts, because other processes may slow down the
 //! others.
 
-#![allow(clippy::print_stdout, reason = "a benchmark reports to people")]
-#![allow(clippy::disallowed_methods, reason = "a benchmark has clocks")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
+#![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 
 #[path = "../tests/support/mod.rs"]
 mod support;
@@ -30,10 +30,10 @@ const ROUNDS: usize = 10;
 const BETWEEN_TURNS: Duration = Duration::from_micros(10);
 
 fn main() {
-    println!("partitions  ns/turn  looked at/turn");
+    println!("partitions  ns/turn    checked/turn");
     for partitions in [6, 1_000, 10_000] {
         let mut harness = lingering(partitions);
-        let before = work::looked_at();
+        let before = work::checked_items();
         let rounds = (0..ROUNDS).map(|_| {
             let begun = Clock::now();
             for _ in 0..TURNS {
@@ -43,8 +43,8 @@ fn main() {
             begun.elapsed() / TURNS
         });
         let fastest = rounds.min().unwrap_or_default().as_nanos();
-        let looked_at = (work::looked_at() - before) / (u64::from(TURNS) * ROUNDS as u64);
-        println!("{partitions:10}  {fastest:7}  {looked_at:14}");
+        let checked_items = (work::checked_items() - before) / (u64::from(TURNS) * ROUNDS as u64);
+        println!("{partitions:10}  {fastest:7}  {checked_items:14}");
     }
 }
 

@@ -4,16 +4,16 @@
 use std::cell::Cell;
 
 thread_local! {
-    static LOOKED_AT: Cell<u64> = const { Cell::new(0) };
+    static CHECKED_ITEMS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Adds the number of partitions or batches that a loop has checked.
 #[inline]
 pub(crate) fn count(items: usize) {
-    LOOKED_AT.set(LOOKED_AT.get().wrapping_add(items as u64));
+    CHECKED_ITEMS.set(CHECKED_ITEMS.get().wrapping_add(items as u64));
 }
 
 /// How many partitions and batches the engines on this thread have checked so far.
-pub fn looked_at() -> u64 {
-    LOOKED_AT.get()
+pub fn checked_items() -> u64 {
+    CHECKED_ITEMS.get()
 }

@@ -62,7 +62,7 @@ fn wait_for_topic(test: &mut Test, limit: Duration) -> Result<(), MetadataError>
         outcome = wait.poll(test.shared.metadata(), harness.now);
         outcome.is_ready()
     });
-    let Poll::Ready(outcome) = outcome else { unreachable!("waited for it") };
+    let Poll::Ready(outcome) = outcome else { unreachable!("the result is ready after the wait") };
     outcome
 }
 

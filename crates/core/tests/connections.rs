@@ -463,10 +463,10 @@ fn unhealthy_39_returning_host_is_found_within_a_second() {
         harness.advance(ms(6_400));
         // The first sockets continue, and one address is tried again. So a host that needs more than a second to accept is also reached.
         assert_eq!(harness.peer.opening(), reaches.len() + 1);
-        let tried_anew: Vec<SocketAddr> = tried(&harness).split_off(reaches.len());
-        assert!((5..=6).contains(&tried_anew.len()), "{tried_anew:?}");
+        let tried_again: Vec<SocketAddr> = tried(&harness).split_off(reaches.len());
+        assert!((5..=6).contains(&tried_again.len()), "{tried_again:?}");
         assert!(
-            tried_anew.iter().enumerate().all(|(n, address)| *address == tried(&harness)[n % reaches.len()])
+            tried_again.iter().enumerate().all(|(n, address)| *address == tried(&harness)[n % reaches.len()])
         );
         for n in 0..reaches.len() {
             harness.peer.add_address(1, address_of(n)).reach = Reach::Accepts;

@@ -59,7 +59,7 @@ fn idempotence_32_sequence_gap_bumps_the_epoch() {
     assert_eq!(test.values(0), ["a", "b", "c"]);
     let accepted: Vec<_> = sequences(&test).into_iter().filter(|(_, _, answer)| answer.is_ok()).collect();
     let epochs: Vec<_> = accepted.iter().map(|(epoch, sequence, _)| (*epoch, *sequence)).collect();
-    assert_eq!(epochs, [(1, 0), (1, 1), (1, 2)], "all three begin anew, in order");
+    assert_eq!(epochs, [(1, 0), (1, 1), (1, 2)], "all three get new sequences, in order");
     assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 1, "the epoch is bumped without asking");
     test.settle();
 }
@@ -75,7 +75,7 @@ fn idempotence_32_new_sequence_waits_for_batches_in_flight() {
     assert_eq!(test.outcome(first).expect_err("refused").code(), Some(ErrorCode::INVALID_RECORD));
     let third = test.send_now(0, "c");
     test.harness.advance(ms(200));
-    assert_eq!(sequences(&test).len(), 2, "nothing is sent while the fate of the second is open");
+    assert_eq!(sequences(&test).len(), 2, "nothing is sent while the result of the second is unknown");
     for outcome in test.outcomes(vec![second, third]) {
         outcome.expect("written");
     }
@@ -103,7 +103,7 @@ fn idempotence_33_expired_batch_in_flight_blocks_partition() {
     test.outcome(expired).expect_err("it took too long");
     let blocked = test.send_now(0, "b");
     test.harness.advance(secs(2));
-    assert_eq!(sequences(&test).len(), 1, "nothing new before the fate of \"a\" is known");
+    assert_eq!(sequences(&test).len(), 1, "nothing new before the result of \"a\" is known");
     test.outcome(blocked).expect("\"a\" was written after all: no gap");
     assert_eq!(test.values(0), ["a", "b"]);
     assert!(sequences(&test).iter().all(|(epoch, _, _)| *epoch == 0));

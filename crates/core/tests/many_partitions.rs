@@ -23,11 +23,11 @@ fn assert_linear(case: impl Fn(&mut Test, usize)) {
 fn assert_linear_with(config: &ProducerConfig, case: impl Fn(&mut Test, usize)) {
     let [few, many] = [FEW, MANY].map(|partitions| {
         let mut test = Test::warm(config.clone(), 2, &vec![1; partitions]);
-        let before = work::looked_at();
+        let before = work::checked_items();
         case(&mut test, partitions);
-        work::looked_at() - before
+        work::checked_items() - before
     });
-    assert!(many < few * 6, "{few} partitions and batches looked at for {FEW} partitions, {many} for {MANY}");
+    assert!(many < few * 6, "{few} partitions and batches checked for {FEW} partitions, {many} for {MANY}");
 }
 
 /// Sends a record to each partition in one turn.
@@ -106,17 +106,17 @@ fn keyed_topics_need_no_queue_lengths() {
     let config = ProducerConfig { linger: secs(10), ..config() };
     let mut test = Test::warm(config, 1, &[1; MANY]);
     let _sent = send_to_all(&mut test, MANY);
-    let looked_at = |test: &mut Test| {
-        let before = work::looked_at();
+    let checked_items = |test: &mut Test| {
+        let before = work::checked_items();
         test.harness.advance(ms(10));
-        work::looked_at() - before
+        work::checked_items() - before
     };
     test.harness.advance(ms(10));
-    let keyed = looked_at(&mut test);
+    let keyed = checked_items(&mut test);
     let topic = test.topic();
     let keyless = Record::to("t").value("v");
     test.append(&topic, &keyless, 0).expect("appended");
-    assert!(looked_at(&mut test) >= keyed + MANY as u64);
+    assert!(checked_items(&mut test) >= keyed + MANY as u64);
 }
 
 #[test]
@@ -140,12 +140,12 @@ fn request_for_many_topics_is_linear() {
         test.harness.advance(secs(1));
         test.logs.borrow_mut().reversed = true;
         let infos: Vec<_> = names.iter().map(|name| test.topic_named(name)).collect();
-        let before = work::looked_at();
+        let before = work::checked_items();
         let sent = infos.iter().map(|topic| test.send_to(topic, 0, "v")).collect();
         assert_written(&mut test, sent);
-        work::looked_at() - before
+        work::checked_items() - before
     });
-    assert!(many < few * 6, "{few} partitions and batches looked at for {FEW} topics, {many} for {MANY}");
+    assert!(many < few * 6, "{few} partitions and batches checked for {FEW} topics, {many} for {MANY}");
 }
 
 /// Like a caller that awaits each `send`, so that the client requests the topics one by one.
@@ -157,15 +157,15 @@ fn first_records_to_many_topics_are_linear() {
         for name in &names {
             test.harness.peer.cluster.create(name, &[1]);
         }
-        let before = work::looked_at();
+        let before = work::checked_items();
         for name in &names {
             let topic = test.topic_named(name);
             let delivery = test.send_to(&topic, 0, "v");
             test.outcome(delivery).expect("written");
         }
-        work::looked_at() - before
+        work::checked_items() - before
     });
-    assert!(many < few * 6, "{few} topics and partitions looked at for {FEW} topics, {many} for {MANY}");
+    assert!(many < few * 6, "{few} topics and partitions checked for {FEW} topics, {many} for {MANY}");
 }
 
 /// A buffer with space for a few records per partition must not be filled with batches of one record.

@@ -597,7 +597,7 @@ fn script_can_delay_responses() {
 
 #[test]
 fn same_seed_gives_the_same_history() {
-    let story = |seed| {
+    let transcript = |seed| {
         let mut peer = Peer::new(5);
         peer.cluster.create("t", &[1, 2, 3, 4, 5]);
         peer.broker(2).reach = Reach::BlackHole;
@@ -608,8 +608,8 @@ fn same_seed_gives_the_same_history() {
             client.handle.metadata().request_update(RefreshReason::Requested);
             client.harness.advance(secs(20));
         }
-        client.harness.peer.story()
+        client.harness.peer.transcript()
     };
-    assert_eq!(story(1), story(1));
-    assert_ne!(story(1), story(2));
+    assert_eq!(transcript(1), transcript(1));
+    assert_ne!(transcript(1), transcript(2));
 }

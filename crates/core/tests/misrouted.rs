@@ -41,7 +41,7 @@ fn ask_broker_2(client: &mut Client) -> Result<Response, AdminError> {
         outcome = pending.try_take();
         outcome.is_some()
     });
-    outcome.expect("waited for it")
+    outcome.expect("the result is ready after the wait")
 }
 
 fn cluster_id(client: &Client) -> Option<String> {

@@ -44,7 +44,7 @@ fn first_record_needs_only_its_round_trips() {
     let delivery = test.send(0, "hello");
     test.outcome(delivery).expect("written");
     // Bootstrap address: connect, ApiVersions, then Metadata together with InitProducerId. Leader: connect, ApiVersions, Produce.
-    assert_eq!(test.harness.now - start, ms(6), "{}", test.harness.peer.story());
+    assert_eq!(test.harness.now - start, ms(6), "{}", test.harness.peer.transcript());
 }
 
 #[test]

@@ -160,9 +160,9 @@ fn check(test: &mut Test, sent: Vec<Sent>, seed: u64) {
     let logs: Vec<Vec<String>> = (0..4).map(|partition| test.values(partition)).collect();
     for (partition, log) in logs.iter().enumerate() {
         let unique: BTreeSet<&String> = log.iter().collect();
-        let story = || test.story(i32::try_from(partition).expect("a small number"));
-        assert_eq!(unique.len(), log.len(), "seed {seed}: twice in partition {partition}:\n{}", story());
-        assert!(log.is_sorted(), "seed {seed}: out of order in partition {partition}:\n{}", story());
+        let transcript = || test.transcript(i32::try_from(partition).expect("a small number"));
+        assert_eq!(unique.len(), log.len(), "seed {seed}: twice in partition {partition}:\n{}", transcript());
+        assert!(log.is_sorted(), "seed {seed}: out of order in partition {partition}:\n{}", transcript());
     }
     for Sent { partition, value, mut delivery } in sent {
         let log = &logs[usize::try_from(partition).expect("valid")];

@@ -43,7 +43,7 @@ fn field_06_batch_in_an_idle_queue_expires_in_time() {
     for _ in 0..3 {
         let delivery = test.send_now(0, &"x".repeat(20 << 10));
         test.harness.advance(ms(700));
-        test.outcome(delivery).expect("nothing is wrong yet");
+        test.outcome(delivery).expect("no fault is injected yet");
     }
     test.harness.peer.broker(1).silent = true;
     let start = test.harness.now;

@@ -85,7 +85,7 @@ fn assert_in_order(test: &mut Test, partition: i32) {
         .iter()
         .map(|value| value.trim_start_matches("t+").trim_end_matches('s').parse().expect("a time"))
         .collect();
-    assert!(times.windows(2).all(|pair| pair[0] < pair[1]), "{}", test.story(partition));
+    assert!(times.windows(2).all(|pair| pair[0] < pair[1]), "{}", test.transcript(partition));
     assert!(!values.is_empty());
 }
 
@@ -164,7 +164,7 @@ fn unhealthy_36_leader_hint_is_used_at_once() {
     let second = test.send_now(2, "b");
     assert!(test.outcome(second).is_ok());
     test.harness.advance(secs(30));
-    assert_eq!(test.values(2), ["a", "b"], "{}", test.story(2));
+    assert_eq!(test.values(2), ["a", "b"], "{}", test.transcript(2));
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn unhealthy_36_late_response_of_the_old_leader_is_ignored() {
         let more: Vec<Delivery> = ["b", "c", "d"].map(|value| test.send_now(2, value)).into();
         assert!(test.outcome(first).is_ok());
         assert!(test.outcomes(more).iter().all(Result::is_ok));
-        assert_eq!(test.values(2), ["a", "b", "c", "d"], "{}", test.story(2));
+        assert_eq!(test.values(2), ["a", "b", "c", "d"], "{}", test.transcript(2));
         test.settle();
     }
 }
@@ -220,10 +220,10 @@ fn unhealthy_36_older_leader_epoch_is_not_used() {
     test.logs.borrow_mut().produced.clear();
     let in_doubt = test.send_now(2, "a");
     lead(&mut test, 2, 1);
-    assert!(test.produced().iter().all(|produced| produced.broker == 3), "{}", test.story(2));
+    assert!(test.produced().iter().all(|produced| produced.broker == 3), "{}", test.transcript(2));
     lead(&mut test, 3, 2);
     assert!(test.outcome(in_doubt).is_ok());
-    assert_eq!(test.values(2), ["a"], "{}", test.story(2));
+    assert_eq!(test.values(2), ["a"], "{}", test.transcript(2));
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn unhealthy_36_gap_reported_by_a_former_leader_is_ignored() {
     host_up(&mut test, 3);
     assert!(test.outcome(in_doubt).is_ok());
     let values = test.values(2);
-    assert_eq!(values.iter().filter(|value| *value == "a").count(), 1, "{}", test.story(2));
+    assert_eq!(values.iter().filter(|value| *value == "a").count(), 1, "{}", test.transcript(2));
     test.settle();
 }
 
@@ -288,7 +288,7 @@ fn unhealthy_36_gap_reported_by_a_confirmed_leader_counts() {
     test.harness.peer.cluster.move_leader("t", 2, 1);
     let moved_at = test.harness.now;
     assert!(test.outcome(in_doubt).is_ok());
-    assert_eq!(test.values(2), ["a", "b", "d"], "{}", test.story(2));
+    assert_eq!(test.values(2), ["a", "b", "d"], "{}", test.transcript(2));
     assert!(test.harness.now - moved_at < secs(8));
     test.settle();
 }
@@ -590,7 +590,7 @@ fn unhealthy_40_silent_connection_is_replaced_within_seconds() {
     let next = test.send_now(2, "d");
     assert!(test.outcome(next).is_ok());
     assert!(test.harness.now - sent_at < ms(10), "the new connection serves from now on");
-    assert_eq!(test.values(2), ["a", "b", "c", "d"], "{}", test.story(2));
+    assert_eq!(test.values(2), ["a", "b", "c", "d"], "{}", test.transcript(2));
     test.settle();
     assert_eq!(test.harness.peer.connections_of(3).len(), 1);
 }
@@ -642,7 +642,7 @@ fn unhealthy_40_error_on_second_connection_is_inconclusive() {
     assert!(matches!(test.outcome(first), Err(ProduceError::TimedOut { .. })));
     test.logs.borrow_mut().faults.clear();
     assert!(test.outcome(second).is_ok());
-    assert_eq!(test.values(2), ["a", "b"], "{}", test.story(2));
+    assert_eq!(test.values(2), ["a", "b"], "{}", test.transcript(2));
     test.settle();
 }
 

@@ -39,7 +39,7 @@ impl UnsentRequest {
     /// Creates a request that is sent once. It fails at `deadline` if no broker was available. It may be repeated if it changes nothing.
     pub fn new(request: impl OutboundRequest + Sync + 'static, deadline: Instant) -> Self {
         let request = SharedRequest(Arc::new(request));
-        let may_repeat = only_reads(request.api_key());
+        let may_repeat = is_read_only(request.api_key());
         Self {
             request,
             deadline,
@@ -83,7 +83,7 @@ impl SubmittedRequest {
 }
 
 /// Whether requests of this API change nothing, so that they can be repeated.
-fn only_reads(api: ApiKey) -> bool {
+fn is_read_only(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::Fetch

@@ -364,6 +364,10 @@ mod tests {
         session.next_request(1, &mut request);
         assert_eq!(request.forgotten_topics_data[0].topic_id, ID);
         assert_eq!(request.topics[0].topic_id, replaced.topic_id);
-        assert_eq!(session.requested("", ID, 1), Some((partition(1), 10)), "the old id still has others");
+        assert_eq!(
+            session.requested("", ID, 1),
+            Some((partition(1), 10)),
+            "other partitions still use the old topic id"
+        );
     }
 }

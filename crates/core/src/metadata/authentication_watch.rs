@@ -43,7 +43,7 @@ impl AuthenticationWatch {
     }
 }
 
-/// The authentication failures that have concerned all callers.
+/// The authentication failures that were reported to all callers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AuthenticationFailures {
     pub(super) count: u64,

@@ -269,9 +269,10 @@ impl Metadata {
     fn plan_partial(&mut self, now: Instant) -> Option<PlannedRequest> {
         // Report new topics first, because they are the reason for sending the request without backoff.
         let fresh = self.wanted.has_fresh();
-        let reason = self.wanted.owed().map(|(_, reason)| reason);
+        let reason = self.wanted.topics_to_request().map(|(_, reason)| reason);
         let reason = reason.max_by_key(|reason| fresh && *reason == RefreshReason::NewTopic)?;
-        let names: Vec<Arc<str>> = self.wanted.owed().map(|(name, _)| Arc::clone(name)).collect();
+        let names: Vec<Arc<str>> =
+            self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
         self.wanted.asked(&names);
         self.refresh.begin_partial();
         Some(self.planned(Some(names), true, reason, now))

@@ -89,7 +89,7 @@ impl RefreshSchedule {
         if self.full_in_flight {
             return Instant::FAR_FUTURE;
         }
-        let repeated = !self.partial_in_flight && wanted.owed().next().is_some();
+        let repeated = !self.partial_in_flight && wanted.topics_to_request().next().is_some();
         if self.needed.is_some() || repeated {
             self.not_before
         } else {

@@ -30,7 +30,7 @@ pub(super) struct WantedTopics {
     /// When each topic was last used, in nanoseconds. The snapshots share this value.
     topics: BTreeMap<Arc<str>, Arc<AtomicU64>>,
     /// The topics that need a response, a subset of `topics`. Usually empty, and checked at every poll.
-    owed: BTreeMap<Arc<str>, PendingTopicRefresh>,
+    pending: BTreeMap<Arc<str>, PendingTopicRefresh>,
 }
 
 impl WantedTopics {
@@ -54,26 +54,28 @@ impl WantedTopics {
             return false;
         }
         self.topics.insert(Arc::clone(topic), Arc::new(AtomicU64::new(now.as_nanos())));
-        let owed = PendingTopicRefresh {
+        let pending = PendingTopicRefresh {
             fresh: true,
             asked: false,
             request_version,
             reason: RefreshReason::NewTopic,
         };
-        self.owed.insert(Arc::clone(topic), owed);
+        self.pending.insert(Arc::clone(topic), pending);
         true
     }
 
     /// Requests a topic again after the backoff. The response to a request that is already in flight does not count.
     pub(super) fn ask_again(&mut self, topic: &str, request_version: u64, reason: RefreshReason) {
         let Some((name, _)) = self.topics.get_key_value(topic) else { return };
-        match self.owed.get_mut(topic) {
+        match self.pending.get_mut(topic) {
             // It has not been sent yet. Keep the first reason.
-            Some(owed) if !owed.asked => owed.request_version = request_version,
-            Some(owed) => *owed = PendingTopicRefresh { fresh: false, asked: false, request_version, reason },
+            Some(pending) if !pending.asked => pending.request_version = request_version,
+            Some(pending) => {
+                *pending = PendingTopicRefresh { fresh: false, asked: false, request_version, reason }
+            }
             None => {
-                let owed = PendingTopicRefresh { fresh: false, asked: false, request_version, reason };
-                self.owed.insert(Arc::clone(name), owed);
+                let pending = PendingTopicRefresh { fresh: false, asked: false, request_version, reason };
+                self.pending.insert(Arc::clone(name), pending);
             }
         }
     }
@@ -81,26 +83,29 @@ impl WantedTopics {
     /// Like [`ask_again`](Self::ask_again), but without the backoff.
     pub(super) fn ask_at_once(&mut self, topic: &str, request_version: u64, reason: RefreshReason) {
         self.ask_again(topic, request_version, reason);
-        if let Some(owed) = self.owed.get_mut(topic) {
-            owed.fresh = true;
+        if let Some(pending) = self.pending.get_mut(topic) {
+            pending.fresh = true;
         }
     }
 
     /// The topics that need a response and are not in a request in flight, each with the reason.
-    pub(super) fn owed(&self) -> impl Iterator<Item = (&Arc<str>, RefreshReason)> {
-        self.owed.iter().filter(|(_, owed)| !owed.asked).map(|(name, owed)| (name, owed.reason))
+    pub(super) fn topics_to_request(&self) -> impl Iterator<Item = (&Arc<str>, RefreshReason)> {
+        self.pending
+            .iter()
+            .filter(|(_, pending)| !pending.asked)
+            .map(|(name, pending)| (name, pending.reason))
     }
 
     /// Whether a topic waits that needs no backoff.
     pub(super) fn has_fresh(&self) -> bool {
-        self.owed.values().any(|owed| owed.fresh && !owed.asked)
+        self.pending.values().any(|pending| pending.fresh && !pending.asked)
     }
 
     /// Marks these topics as sent.
     pub(super) fn asked(&mut self, topics: &[Arc<str>]) {
         for topic in topics {
-            if let Some(owed) = self.owed.get_mut(topic) {
-                (owed.fresh, owed.asked) = (false, true);
+            if let Some(pending) = self.pending.get_mut(topic) {
+                (pending.fresh, pending.asked) = (false, true);
             }
         }
     }
@@ -108,8 +113,8 @@ impl WantedTopics {
     /// Handles the response to a request for these topics.
     pub(super) fn answered(&mut self, topics: &[Arc<str>], request_version: u64) {
         for topic in topics {
-            if self.owed.get(topic).is_some_and(|owed| owed.request_version <= request_version) {
-                self.owed.remove(topic);
+            if self.pending.get(topic).is_some_and(|pending| pending.request_version <= request_version) {
+                self.pending.remove(topic);
             }
         }
     }
@@ -117,21 +122,21 @@ impl WantedTopics {
     /// Marks these topics as not sent, after their request has failed.
     pub(super) fn failed(&mut self, topics: &[Arc<str>]) {
         for topic in topics {
-            if let Some(owed) = self.owed.get_mut(topic) {
-                owed.asked = false;
+            if let Some(pending) = self.pending.get_mut(topic) {
+                pending.asked = false;
             }
         }
     }
 
     /// Removes the topics that were not used for `max_idle`. Keeps topics that have never had a response (metadata_10).
     pub(super) fn expire(&mut self, max_idle: Duration, now: Instant) {
-        let Self { topics, owed } = self;
+        let Self { topics, pending } = self;
         topics.retain(|name, last_used| {
             let last_used = Instant::from_nanos(last_used.load(Ordering::Relaxed));
-            let new = owed.get(name).is_some_and(|owed| owed.reason == RefreshReason::NewTopic);
+            let new = pending.get(name).is_some_and(|pending| pending.reason == RefreshReason::NewTopic);
             let keep = new || now - last_used < max_idle;
             if !keep {
-                owed.remove(name);
+                pending.remove(name);
             }
             keep
         });

@@ -28,7 +28,7 @@ pub(super) struct ConnectRace {
     /// The sockets that are connecting, in the order in which they were started.
     attempts: Vec<(ConnectionId, SocketAddr)>,
     /// The attempt that tries an address again. The next such attempt replaces it.
-    anew: Option<ConnectionId>,
+    retry_connection: Option<ConnectionId>,
     /// When to start the next attempt.
     next_at: Option<Instant>,
 }
@@ -59,7 +59,7 @@ impl ConnectRace {
         self.attempts.iter().any(|(attempt, _)| *attempt == connection)
     }
 
-    /// When to call [`next`](Self::next), or [`next_anew`](Self::next_anew) if all addresses were tried.
+    /// When to call [`next`](Self::next), or [`next_retry`](Self::next_retry) if all addresses were tried.
     pub(super) fn next_at(&self) -> Instant {
         self.next_at.unwrap_or(Instant::FAR_FUTURE)
     }
@@ -73,8 +73,8 @@ impl ConnectRace {
     }
 
     /// Takes the next address to try again, and the socket of the previous such attempt, which the caller closes.
-    pub(super) fn next_anew(&mut self, now: Instant) -> Option<(SocketAddr, Option<ConnectionId>)> {
-        let before = self.anew.take();
+    pub(super) fn next_retry(&mut self, now: Instant) -> Option<(SocketAddr, Option<ConnectionId>)> {
+        let before = self.retry_connection.take();
         self.attempts.retain(|(connection, _)| Some(*connection) != before);
         let address = self.tried.pop_front()?;
         self.tried.push_back(address);
@@ -87,10 +87,10 @@ impl ConnectRace {
         self.attempts.push((connection, address));
     }
 
-    /// Adds the socket that connects to an address from [`next_anew`](Self::next_anew).
-    pub(super) fn began_anew(&mut self, connection: ConnectionId, address: SocketAddr) {
+    /// Adds the socket that connects to an address from [`next_retry`](Self::next_retry).
+    pub(super) fn record_retry(&mut self, connection: ConnectionId, address: SocketAddr) {
         self.began(connection, address);
-        self.anew = Some(connection);
+        self.retry_connection = Some(connection);
     }
 
     /// Ends the race, because a socket is connected. Returns its address and the other sockets, which the caller closes.
@@ -106,7 +106,7 @@ impl ConnectRace {
     pub(super) fn lost(&mut self, loser: ConnectionId) -> bool {
         let was_last = self.attempts.last().is_some_and(|(connection, _)| *connection == loser);
         self.attempts.retain(|(connection, _)| *connection != loser);
-        self.anew.take_if(|anew| *anew == loser);
+        self.retry_connection.take_if(|retry_connection| *retry_connection == loser);
         let is_next_due = was_last && self.has_untried();
         !is_next_due && !self.attempts.is_empty()
     }
@@ -118,7 +118,7 @@ impl ConnectRace {
 
     /// Ends the race. The caller closes the returned sockets. Addresses that were not tried remain for the next race.
     pub(super) fn end(&mut self) -> Vec<ConnectionId> {
-        (self.next_at, self.anew) = (None, None);
+        (self.next_at, self.retry_connection) = (None, None);
         self.attempts.drain(..).map(|(connection, _)| connection).collect()
     }
 }

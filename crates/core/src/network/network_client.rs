@@ -209,7 +209,7 @@ impl NetworkClient {
                 // A bootstrap address may belong to any broker.
                 node: (node.id >= 0).then_some(node.id),
             });
-            for lane in Lane::FURTHER {
+            for lane in Lane::ON_DEMAND {
                 if let Some(further) = self.nodes.get_mut(NodeLane { id: node.id, lane }) {
                     further.identity.clone_from(&identity);
                 }
@@ -260,13 +260,13 @@ impl NetworkClient {
     }
 
     /// Tries an address of the host again in parallel, because none of them has responded.
-    fn begin_anew(&mut self, node: NodeLane, now: Instant) {
-        let next = self.nodes.get_mut(node).and_then(|state| state.race.next_anew(now));
+    fn retry_address(&mut self, node: NodeLane, now: Instant) {
+        let next = self.nodes.get_mut(node).and_then(|state| state.race.next_retry(now));
         let Some((address, before)) = next else { return };
         if let Some(before) = before {
             self.drop_connection(before);
         }
-        self.connect(node, address, ConnectRace::began_anew);
+        self.connect(node, address, ConnectRace::record_retry);
     }
 
     fn connect(

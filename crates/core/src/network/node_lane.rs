@@ -22,7 +22,7 @@ pub enum Lane {
 
 impl Lane {
     /// The connections that are opened only when they are needed.
-    pub(super) const FURTHER: [Self; 2] = [Self::Fetch, Self::Rebalance];
+    pub(super) const ON_DEMAND: [Self; 2] = [Self::Fetch, Self::Rebalance];
 }
 
 /// A broker and one of the connections to it. A [`NodeId`] alone means [`Lane::Main`].

@@ -135,8 +135,8 @@ impl ProducerBatch {
                 let Seal { producer_id, producer_epoch, base_sequence, .. } =
                     self.sequence.map_or_else(Seal::default, as_seal);
                 let out = Vec::with_capacity(bytes.len());
-                let anew = reseal(&bytes, producer_id, producer_epoch, base_sequence, out)?;
-                Bytes::from_owner(pool.force(anew.len(), self.account).hold(anew))
+                let resealed = reseal(&bytes, producer_id, producer_epoch, base_sequence, out)?;
+                Bytes::from_owner(pool.force(resealed.len(), self.account).hold(resealed))
             }
             Body::Nothing => Bytes::new(),
         };

@@ -271,7 +271,7 @@ impl RecordAccumulator {
         self.queues.lock().known_topic(topic).map(|queues| Arc::clone(&queues.partitioner))
     }
 
-    #[expect(clippy::too_many_arguments, reason = "append's own, and what it has computed from them")]
+    #[expect(clippy::too_many_arguments, reason = "the arguments of append, and derived values")]
     fn append_to(
         &self,
         queues: &TopicQueues,

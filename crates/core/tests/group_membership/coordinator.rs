@@ -118,7 +118,7 @@ pub struct FakeGroup {
 fn frame(request: &PeerRequest, response: &impl Message) -> Bytes {
     match request.answer(response) {
         Reply::Bytes(frame) => frame,
-        other => panic!("{other:?} is no answer"),
+        other => panic!("{other:?} is not a response"),
     }
 }
 

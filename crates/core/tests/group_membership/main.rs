@@ -92,7 +92,7 @@ fn consumer_40_member_without_polls_leaves_and_rejoins() {
         assert_eq!(world.members[0].harness.peer.count(ApiKey::LeaveGroup), 0);
         world.run(secs(2));
         let left = world.members[0].harness.peer.asked(ApiKey::LeaveGroup);
-        assert_eq!(left.len(), leaves, "a static member falls silent");
+        assert_eq!(left.len(), leaves, "a static member only stops its heartbeats");
         for left in left {
             let reason = left.decode::<LeaveGroupRequest>().members[0].reason.clone();
             assert_eq!(reason.as_deref(), Some("max.poll.interval.ms is over"));
@@ -128,7 +128,7 @@ fn consumer_41_refused_heartbeat_joins_again() {
 }
 
 #[test]
-fn consumer_42_refused_member_is_an_error_and_no_loop() {
+fn consumer_42_refused_member_gets_an_error_and_backs_off() {
     for code in [
         ErrorCode::GROUP_MAX_SIZE_REACHED,
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
@@ -160,7 +160,10 @@ fn consumer_50_fenced_member_does_not_join_again() {
     let joins = world.members[0].harness.peer.count(ApiKey::JoinGroup);
     world.run(secs(60));
     assert_eq!(world.members[0].harness.peer.count(ApiKey::JoinGroup), joins);
-    assert!(world.members[0].errors.len() > 1 && world.members[0].errors[1].is_fenced(), "each poll says so");
+    assert!(
+        world.members[0].errors.len() > 1 && world.members[0].errors[1].is_fenced(),
+        "each poll returns the error"
+    );
     assert!(world.members[0].owned.is_empty());
 }
 
@@ -189,7 +192,11 @@ fn consumer_43_eager_members_release_all_before_joining() {
     world.run_until(secs(10), |world| world.sizes() == [3, 3]);
     assert_eq!(world.members[0].revoked(), 6);
     let first = &world.members[1].events[0];
-    assert_eq!(*first, RebalanceEvent::Revoked(Vec::new()), "consumer_68: an eager rebalance begins with it");
+    assert_eq!(
+        *first,
+        RebalanceEvent::Revoked(Vec::new()),
+        "consumer_68: an eager rebalance begins with a revocation"
+    );
 }
 
 #[test]
@@ -219,7 +226,7 @@ fn consumer_45_leader_joins_again_for_new_partitions() {
 
 /// The coordinator's broker fails, and another one replaces it within session.timeout.ms.
 #[test]
-fn consumer_35_move_of_the_coordinator_costs_no_membership() {
+fn consumer_35_membership_survives_a_coordinator_move() {
     for is_silent in [false, true] {
         let mut world = World::new(2);
         world.add(&[]);
@@ -257,7 +264,11 @@ fn field_26_former_coordinator_is_left_at_once() {
         world.group().node = node;
         world.run(secs(12));
         let asked = world.members[0].harness.peer.asked(ApiKey::Heartbeat).split_off(before);
-        assert_eq!(asked.iter().filter(|beat| beat.broker != node).count(), 1, "it says that it is none");
+        assert_eq!(
+            asked.iter().filter(|beat| beat.broker != node).count(),
+            1,
+            "the broker is no longer the coordinator"
+        );
     }
     assert_eq!(world.group().generation, 1);
 }
@@ -314,7 +325,7 @@ fn field_34_join_has_no_request_timeout() {
     assert_eq!(
         world.members[1].harness.peer.count(ApiKey::JoinGroup),
         2,
-        "one to get the id, and one with it"
+        "one JoinGroup to get the member id, and one to join"
     );
     world.members[0].polls = true;
     world.run_until(secs(10), |world| world.sizes() == [1, 1]);
@@ -359,7 +370,7 @@ fn field_28_pause_lasts_as_long_as_the_ownership() {
     let second = world.add(&[COOPERATIVE]);
     world.run_until(secs(10), |world| world.sizes() == [1, 1]);
     world.run(secs(2));
-    assert!(world.members[0].read.is_empty(), "consumer_07: what it has kept is still paused");
+    assert!(world.members[0].read.is_empty(), "consumer_07: the kept partition is still paused");
     let moved = world.members[second].owned.first().expect("one").clone();
     world.kill(second);
     world.settle();
@@ -400,7 +411,7 @@ fn field_30_newest_of_many_commits_stays() {
 }
 
 #[test]
-fn field_29_records_in_hand_are_not_committed() {
+fn field_29_records_of_the_last_poll_are_not_committed() {
     let mut world = World::new(1);
     world.add(&[("auto.commit.interval.ms", "1000")]);
     world.settle();
@@ -412,7 +423,7 @@ fn field_29_records_in_hand_are_not_committed() {
     assert_eq!(world.group().committed[&partition(0)], 0, "they may not be handled yet");
     world.members[0].polls = true;
     world.run(secs(2));
-    assert_eq!(world.group().committed[&partition(0)], 5, "a later poll has shown it");
+    assert_eq!(world.group().committed[&partition(0)], 5, "the next poll marks the records as handled");
 }
 
 #[test]
@@ -498,7 +509,7 @@ fn consumer_61_failed_commit_does_not_stop_a_rebalance() {
     world.group().refusals.extend([(ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS); 1000]);
     world.add(&[]);
     let waited = world.run_until(secs(20), |world| world.sizes() == [1, 1]);
-    assert!(waited > secs(4), "request.timeout.ms is waited for");
+    assert!(waited > secs(4), "the member waits for request.timeout.ms");
 }
 
 #[test]
@@ -578,7 +589,7 @@ fn consumer_51_heartbeat_contains_only_changed_fields() {
     assert_eq!(sent[0].subscribed_topic_names, Some(vec!["t".to_owned()]));
     let last = sent.last().expect("heartbeats");
     assert_eq!((&last.subscribed_topic_names, &last.topic_partitions), (&None, &None));
-    assert!((10..15).contains(&sent.len()), "consumer_52: the coordinator says how often: {}", sent.len());
+    assert!((10..15).contains(&sent.len()), "consumer_52: the coordinator sets the interval: {}", sent.len());
     let deadline = world.members[0].harness.now + secs(1);
     world.members[0].handle.close(deadline);
     world.members[0].polls = false;

@@ -32,7 +32,7 @@ fn consumer_02_records_of_a_former_topic_are_not_returned() {
     member.subscribe(&["other"]);
     assert!(member.poll_once().is_none() && member.handle.owned() == [partition(0)]);
     member.subscribe(&["t"]);
-    assert_eq!(member.take_records(), partition(0), "it is back before the rebalance");
+    assert_eq!(member.take_records(), partition(0), "the topic is subscribed again before the rebalance");
     member.subscribe(&["other"]);
     member.polls = true;
     world.run(secs(1));
@@ -69,7 +69,7 @@ fn consumer_04_pattern_for_the_broker_is_sent_as_text() {
 }
 
 #[test]
-fn consumer_05_assign_commits_first_and_as_no_member() {
+fn consumer_05_assign_commits_first_without_membership() {
     let mut world = World::new(2);
     world.add_unsubscribed(&[("group.instance.id", "i")]);
     world.members[0].owned.extend([0, 1].map(partition));
@@ -109,7 +109,7 @@ fn consumer_07_pause_survives_only_if_the_partition_is_kept() {
 }
 
 #[test]
-fn consumer_09_seek_comes_before_commit_and_policy() {
+fn consumer_09_seek_overrides_committed_offset_and_reset() {
     let mut world = World::new(3);
     world.append(9);
     world.group().committed.extend([(partition(0), 3), (partition(1), 3)]);
@@ -172,7 +172,7 @@ fn consumer_31_buffered_records_need_no_broker() {
 }
 
 #[test]
-fn consumer_74_denied_topic_spoils_no_other_and_recovers() {
+fn consumer_74_denied_topic_blocks_no_other_and_recovers() {
     let mut world = World::of_one(1, &[]);
     world.peer().cluster.create("secret", &[1]).error = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     world.members[0].subscribe(&["t", "secret"]);

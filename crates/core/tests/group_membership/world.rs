@@ -197,7 +197,7 @@ impl World {
             assert!(
                 waited < limit,
                 "not within {limit:?}; member 0 saw:\n{}",
-                self.members[0].harness.peer.story()
+                self.members[0].harness.peer.transcript()
             );
             self.run(TICK);
             waited += TICK;

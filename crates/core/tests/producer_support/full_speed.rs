@@ -30,7 +30,7 @@ use crate::support::{Harness, Peer, START, secs};
 /// The time that the caller needs for a record.
 const RECORD_TIME: Duration = Duration::from_nanos(200);
 /// The time that the driver needs to check a partition or batch.
-const LOOK_TIME: Duration = Duration::from_nanos(10);
+const CHECK_TIME: Duration = Duration::from_nanos(10);
 /// The time that the driver needs for a batch.
 const DRIVER_BATCH_TIME: Duration = Duration::from_micros(2);
 /// The time that the broker needs for a request, without its batches.
@@ -56,7 +56,7 @@ pub struct Measured {
     pub requests: u64,
     pub turns: u64,
     /// The number of partitions and batches that the driver has checked.
-    pub looked_at: u64,
+    pub checked_items: u64,
     pub took: Duration,
 }
 
@@ -131,7 +131,7 @@ impl FullSpeed {
             waits: None,
             memory: None,
         };
-        let (begun, looked_before) = (harness.now, work::looked_at());
+        let (begun, checked_before) = (harness.now, work::checked_items());
         let mut turns = 0;
         let mut driver_free_at = harness.now;
         while caller.sent < self.records || shared.accumulator().incomplete_batches() > 0 {
@@ -147,18 +147,18 @@ impl FullSpeed {
             if caller.sent < self.records && caller.waits.is_none() && caller.free_at < woken {
                 continue;
             }
-            let (batches, looked_at) = (counted.get().1, work::looked_at());
+            let (batches, checked_items) = (counted.get().1, work::checked_items());
             harness.turn_at(woken);
             harness.peer.requests.clear();
             turns += 1;
             let new_batches = u32::try_from(counted.get().1 - batches).expect("a small number");
-            let new_looks = u32::try_from(work::looked_at() - looked_at).expect("a small number");
-            driver_free_at = harness.now + DRIVER_BATCH_TIME * new_batches + LOOK_TIME * new_looks;
+            let new_checks = u32::try_from(work::checked_items() - checked_items).expect("a small number");
+            driver_free_at = harness.now + DRIVER_BATCH_TIME * new_batches + CHECK_TIME * new_checks;
             caller.look(driver_free_at);
         }
         let (requests, batches) = counted.get();
-        let (looked_at, took) = (work::looked_at() - looked_before, harness.now - begun);
-        Measured { records: self.records, batches, requests, turns, looked_at, took }
+        let (checked_items, took) = (work::checked_items() - checked_before, harness.now - begun);
+        Measured { records: self.records, batches, requests, turns, checked_items, took }
     }
 
     /// A producer that knows its topic and has a producer id, and counters for the requests and batches that the broker gets.

@@ -63,7 +63,7 @@ impl Test {
     pub fn warm_up(&mut self, partitions: usize) {
         for partition in 0..partitions {
             let delivery = self.send(i32::try_from(partition).expect("a small number"), "warm");
-            self.outcome(delivery).expect("nothing is wrong yet");
+            self.outcome(delivery).expect("no fault is injected yet");
         }
         self.harness.advance(ms(1));
         let mut logs = self.logs.borrow_mut();
@@ -82,7 +82,7 @@ impl Test {
         }
         let shared = Arc::clone(&self.shared);
         self.harness.run_until(secs(60), |_| known(&shared, name).is_some());
-        self.known(name).expect("waited for it")
+        self.known(name).expect("the result is ready after the wait")
     }
 
     fn known(&self, name: &str) -> Option<Arc<TopicInfo>> {
@@ -138,7 +138,7 @@ impl Test {
             outcome = delivery.result();
             outcome.is_some()
         });
-        outcome.expect("waited for it")
+        outcome.expect("the result is ready after the wait")
     }
 
     /// Waits until all queued records are done, and checks that no memory is in use.
@@ -167,7 +167,7 @@ impl Test {
     }
 
     /// Describes what the brokers received for a partition. Used in messages of failed tests.
-    pub fn story(&self, partition: i32) -> String {
+    pub fn transcript(&self, partition: i32) -> String {
         self.produced().iter().filter(|p| p.partition == partition).map(Produced::line).collect()
     }
 

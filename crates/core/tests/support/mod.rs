@@ -140,7 +140,7 @@ impl<E: Engine> Harness<E> {
         let deadline = self.now + limit;
         self.poll();
         while !condition(self) {
-            assert!(self.step(deadline), "not within {limit:?}; the peer saw:\n{}", self.peer.story());
+            assert!(self.step(deadline), "not within {limit:?}; the peer saw:\n{}", self.peer.transcript());
         }
     }
 

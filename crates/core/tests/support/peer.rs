@@ -85,7 +85,7 @@ impl PeerRequest {
     pub fn decode<R: Request>(&self) -> R {
         assert_eq!(self.api, R::API_KEY);
         R::decode(&mut Decoder::new(self.body.clone()), self.version)
-            .expect("the client encodes what can be decoded")
+            .expect("the client sends valid requests")
     }
 
     /// Creates a response.
@@ -237,7 +237,7 @@ impl Peer {
     }
 
     /// Describes what the brokers received. Used in messages of failed tests.
-    pub fn story(&self) -> String {
+    pub fn transcript(&self) -> String {
         let mut lines: Vec<(Instant, String)> = Vec::new();
         lines.extend(self.resolves.iter().map(|(at, host)| (*at, format!("resolve {host}"))));
         lines.extend(self.connects.iter().map(|(at, address)| (*at, format!("connect {address}"))));
@@ -245,9 +245,9 @@ impl Peer {
         let request = |r: &PeerRequest| (r.at, format!("{} v{} to {}", r.api.name(), r.version, r.broker));
         lines.extend(self.requests.iter().map(request));
         lines.sort();
-        lines.iter().fold(String::new(), |mut story, (at, line)| {
-            let _ = writeln!(story, "  {at:?} {line}");
-            story
+        lines.iter().fold(String::new(), |mut transcript, (at, line)| {
+            let _ = writeln!(transcript, "  {at:?} {line}");
+            transcript
         })
     }
 

@@ -31,7 +31,7 @@ impl FetchBuffer {
         Some(end.saturating_sub(position.offset).max(0))
     }
 
-    /// Marks the records of the last poll as handled. `of` is the partition of a reader that has its own.
+    /// Marks the records of the last poll as handled. `of` is the partition, if a partition reader polls.
     pub(in crate::consumer) fn mark_handled(&self, of: Option<&TopicPartition>) {
         self.with(|state| {
             let in_hand = state.reader.in_hand.take();

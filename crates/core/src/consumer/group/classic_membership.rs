@@ -257,7 +257,7 @@ impl ClassicMembership {
         self.cancel_requests(turn);
         let member = turn.state.group.member.clone();
         // A static member keeps its id, so that it cannot fence a newer instance when it joins again.
-        if self.lifecycle.leaves_for_good() && !member.member_id.is_empty() {
+        if self.lifecycle.leaves_permanently() && !member.member_id.is_empty() {
             turn.state.group.member.member_id.clear();
             self.lifecycle.send_leave(LeaveGroup { member, reason: reason.to_owned() }, turn);
         }

@@ -102,7 +102,7 @@ impl ConsumerMembership {
         if let Some(heartbeat) = self.heartbeat.take() {
             turn.client.cancel(heartbeat);
         }
-        if self.lifecycle.leaves_for_good() {
+        if self.lifecycle.leaves_permanently() {
             self.lifecycle.send_leave(self.request(LEAVING), turn);
         } else if self.lifecycle.config.group_instance_id.is_some() {
             self.lifecycle.send_leave(self.request(LEAVING_FOR_NOW), turn);

@@ -11,7 +11,11 @@ use crate::{cluster::TopicPartition, network::RequestFailure};
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum MembershipError {
     /// The coordinator refuses the member.
-    #[error("group `{group}` refuses this member: {code}: {}{}", .message.as_deref().unwrap_or(.code.message()), advice(*.code))]
+    #[error(
+        "group `{group}` refuses this member: {code}: {}{}",
+        .message.as_deref().unwrap_or(.code.message()).trim_end_matches('.'),
+        advice(*.code)
+    )]
     Refused {
         /// The group.
         group: String,

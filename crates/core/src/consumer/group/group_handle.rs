@@ -89,7 +89,7 @@ impl GroupHandle {
         self.consumer.client().signal()
     }
 
-    /// Sets the topics to read, together with the other members of the group. The next poll joins the group. None leaves it.
+    /// Sets the topics to read, together with the other members of the group. The next poll joins the group. `None` leaves the group.
     pub fn select(&self, selection: Option<TopicSelection>) {
         let mut state = self.channel.lock();
         state.subscription.is_new |= selection.is_some() || state.subscription.selection.is_some();
@@ -152,7 +152,7 @@ impl GroupHandle {
 
 /// Polls.
 impl GroupHandle {
-    /// Begins a poll. The records of the previous poll then count as handled. `of` is the partition of a reader that has its own.
+    /// Begins a poll. The records of the previous poll then count as handled. `of` is the partition, if a partition reader polls.
     pub fn begin_poll(&self, of: Option<&TopicPartition>) {
         self.consumer.buffer.mark_handled(of);
         let mut state = self.channel.lock();

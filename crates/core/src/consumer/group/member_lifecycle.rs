@@ -29,7 +29,7 @@ enum MemberPresence {
 /// What the protocol must do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LifecycleStep {
-    /// Nothing, or only heartbeats: the consumer is no member, or waits for the application.
+    /// Nothing, or only heartbeats: the consumer is not a member, or waits for the application.
     Wait,
     Join,
     /// Continue with rebalances.
@@ -123,7 +123,7 @@ impl MemberLifecycle {
     }
 
     /// Whether the coordinator must remove the member when it leaves. Otherwise it keeps its partitions for its session (KIP-1092).
-    pub(super) fn leaves_for_good(&self) -> bool {
+    pub(super) fn leaves_permanently(&self) -> bool {
         match self.channel.lock().subscription.on_leave {
             GroupMembershipOperation::Default => self.config.group_instance_id.is_none(),
             operation => operation == GroupMembershipOperation::LeaveGroup,

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent, group_channel::GroupChannel};
 use crate::{cluster::TopicPartition, time::Instant};
 
-/// The current step of a change. A step with a time ends then at the latest.
+/// The current step of a change. The time in a step is its deadline.
 #[derive(Clone, Copy, Debug)]
 enum ChangeStep {
     /// The application may still handle records of the revoked partitions.

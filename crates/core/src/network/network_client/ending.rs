@@ -21,14 +21,14 @@ impl NetworkClient {
         }
         let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
         // A broker that has unanswered requests or fails the handshake counts as unresponsive.
-        let owed = state.oldest().map(|oldest| oldest.sent_at);
-        let is_shut = matches!(
+        let unanswered_since = state.oldest().map(|oldest| oldest.sent_at);
+        let has_setup_failed = matches!(
             cause,
             DisconnectCause::SetupFailed
                 | DisconnectCause::Misrouted
                 | DisconnectCause::AuthenticationFailed(_)
         );
-        let owed = owed.or(is_shut.then_some(state.connecting_since));
+        let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.connecting_since));
         if unwanted && state.suspected_since.take().is_some() {
             self.suspicion_changes += 1;
         }
@@ -56,7 +56,7 @@ impl NetworkClient {
             self.nodes.forget_recent_failures();
         }
         self.changes.push_back(change);
-        if let Some(since) = owed.filter(|_| !unwanted && self.suspicion_floor.is_some()) {
+        if let Some(since) = unanswered_since.filter(|_| !unwanted && self.suspicion_floor.is_some()) {
             self.suspect(node, now - since, now);
         }
         if retiring {

@@ -25,7 +25,7 @@ impl NetworkClient {
                 if state.race.has_untried() {
                     self.begin_attempt(node, now);
                 } else {
-                    self.begin_anew(node, now);
+                    self.retry_address(node, now);
                 }
             } else if now >= state.next_deadline() {
                 let reason = "no response within the request timeout";
