@@ -1,6 +1,6 @@
 //! The old producer with an embedded cluster.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails there")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::error::Error;
 use std::sync::{Arc, Mutex};
