@@ -28,7 +28,7 @@ pub struct KerberosLogin {
     pub principal: Option<String>,
     /// Without a keytab, the ticket cache is used.
     pub keytab: Option<std::path::PathBuf>,
-    /// Another ticket cache than the default one.
+    /// A ticket cache to use instead of the default one.
     pub ticket_cache: Option<String>,
     /// The ticket of each host, and when to replace it.
     tickets: BTreeMap<String, (Credentials, i64)>,

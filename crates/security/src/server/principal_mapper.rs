@@ -9,7 +9,7 @@ use x509_cert::der::{Decode, Encode};
 
 use crate::error::SecurityError;
 
-/// The attributes that have a keyword in RFC 2253. Java writes all others as numbers, and ACLs must fit both brokers.
+/// The attributes that have a keyword in RFC 2253. Java writes all others as numbers, and ACLs must work in Kafka and Milena.
 const KEYWORDS: [&str; 9] = ["CN", "L", "ST", "O", "OU", "C", "STREET", "DC", "UID"];
 
 /// Returns the subject of a DER certificate as in RFC 2253, with the last part first.

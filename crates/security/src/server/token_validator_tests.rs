@@ -124,7 +124,7 @@ fn security_39_unknown_key_id_reads_the_keys_again() {
 }
 
 #[test]
-fn security_39_refresh_ends_a_key_unless_it_fails() {
+fn security_39_only_a_successful_refresh_removes_a_key() {
     let (key, file, listener) = provider();
     let log_in_later = || {
         let mut connection = TestConnection::to(&listener);
