@@ -181,13 +181,13 @@ impl Fault {
     /// Applies the fault for the time `lasts`, then heals it.
     pub(crate) async fn happen(self, sim: Arc<Sim>, lasts: Duration) {
         let from = sim.now();
-        self.carry_out(&sim, lasts).await;
+        self.apply(&sim, lasts).await;
         let until = sim.now();
         let disturbed = self.disturbs().into_iter().map(|broker| Disturbance { broker, from, until });
         sim.history().disturbances.extend(disturbed);
     }
 
-    async fn carry_out(self, sim: &Arc<Sim>, lasts: Duration) {
+    async fn apply(self, sim: &Arc<Sim>, lasts: Duration) {
         note!(sim.trace, "fault: {self:?} for {lasts:?}");
         match self {
             Self::Kill { broker, is_abrupt } => down(sim, broker, Ending::Killed { is_abrupt }, lasts).await,

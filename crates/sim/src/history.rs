@@ -148,7 +148,7 @@ pub struct Watermark {
     /// The broker.
     pub broker: i32,
     /// How often the broker had started.
-    pub life: u32,
+    pub start_count: u32,
     /// The topic id.
     pub topic_id: Uuid,
     /// The partition.

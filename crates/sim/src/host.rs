@@ -63,7 +63,7 @@ pub struct Host {
     is_in_use: AtomicBool,
     clock_skew_ms: AtomicI64,
     disk_delay_ms: AtomicU64,
-    lives: AtomicU32,
+    start_count: AtomicU32,
 }
 
 #[derive(Debug, Default)]
@@ -117,7 +117,7 @@ impl Host {
             is_in_use: AtomicBool::new(plan.brokers.contains(&id)),
             clock_skew_ms: AtomicI64::new(0),
             disk_delay_ms: AtomicU64::new(u64::try_from(plan.disk.as_millis()).unwrap_or(0)),
-            lives: AtomicU32::new(0),
+            start_count: AtomicU32::new(0),
         }
     }
 
@@ -172,8 +172,8 @@ impl Host {
 
     /// The number of starts.
     #[must_use]
-    pub fn life(&self) -> u32 {
-        self.lives.load(Ordering::Relaxed)
+    pub fn start_count(&self) -> u32 {
+        self.start_count.load(Ordering::Relaxed)
     }
 
     /// Calls `look` with the broker, if it is running.
@@ -204,7 +204,7 @@ impl Host {
         match SimulatedBroker::start(self.config.clone(), &sim.registry) {
             Ok(broker) => {
                 sim.history().end_disturbance(self.id, sim.now());
-                self.lives.fetch_add(1, Ordering::Relaxed);
+                self.start_count.fetch_add(1, Ordering::Relaxed);
                 note!(sim.trace, "b{} starts", self.id);
                 let (listener, arrivals) = unbounded_channel();
                 sim.network.listen(self.place(), listener);
@@ -243,7 +243,7 @@ impl Host {
             task.abort();
         }
         if !gone(&remains).await {
-            let broken = format!("a task of broker {} lives on after it was killed", self.id);
+            let broken = format!("a task of broker {} still runs after it was killed", self.id);
             sim.history().broken.push(broken);
         }
         if ending == Ending::PowerCut {
@@ -369,8 +369,8 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
     let requests = async {
         while let Ok(Some(frame)) = stream.frame().await {
             let seen = if sim.trace.is_on() { tap::request(&frame) } else { None };
-            if let Some((_, said)) = &seen {
-                note!(sim.trace, "{peer} -> b{id} {said}");
+            if let Some((_, summary)) = &seen {
+                note!(sim.trace, "{peer} -> b{id} {summary}");
             }
             let frame = match sim.plan.defect {
                 Some(defect) => defect.spoil(frame),
@@ -412,8 +412,8 @@ async fn write_answers(
         };
         let Ok(answer) = answer else { return };
         let Some(frame) = answer.map(|frame| frame.to_bytes()) else { continue };
-        if let Some(said) = seen.and_then(|seen| tap::answer(seen, &frame)) {
-            note!(sim.trace, "b{id} -> {peer} {said}");
+        if let Some(summary) = seen.and_then(|seen| tap::answer(seen, &frame)) {
+            note!(sim.trace, "b{id} -> {peer} {summary}");
         }
         if out.send(frame).is_err() {
             return;

@@ -40,7 +40,7 @@ pub(crate) async fn watch_brokers(sim: Arc<Sim>) {
 type Known = std::collections::BTreeMap<(i32, Uuid, i32), (bool, i32, i64)>;
 
 fn look(sim: &Sim, host: &Host, known: &mut Known) {
-    let life = host.life();
+    let start_count = host.start_count();
     for replica in host.replicas().into_iter().filter(|replica| replica.topic == TOPIC) {
         let now = (replica.leads, replica.leader_epoch, replica.high_watermark);
         let before = known.insert((host.id, replica.topic_id, replica.partition), now);
@@ -70,7 +70,7 @@ fn look(sim: &Sim, host: &Host, known: &mut Known) {
             let watermark = Watermark {
                 at: sim.now(),
                 broker: host.id,
-                life,
+                start_count,
                 topic_id: replica.topic_id,
                 partition: replica.partition,
                 leader_epoch: replica.leader_epoch,

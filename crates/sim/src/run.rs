@@ -164,10 +164,12 @@ impl Story {
         sleep(sim.plan.calm_for).await;
         sim.enter_phase(Phase::Draining);
         let longest = sim.plan.producers.iter().map(|plan| plan.config.delivery_timeout).max();
-        let patience = longest.unwrap_or_default() + Duration::from_secs(20);
+        let end_timeout = longest.unwrap_or_default() + Duration::from_secs(20);
         let all_end = async { while self.producers.join_next().await.is_some() {} };
-        if timeout(patience, all_end).await.is_err() {
-            sim.history().broken.push(format!("a producer has not ended {patience:?} after its last record"));
+        if timeout(end_timeout, all_end).await.is_err() {
+            sim.history()
+                .broken
+                .push(format!("a producer has not ended {end_timeout:?} after its last record"));
         }
         self.wait_for_calm().await;
         collect(&sim);

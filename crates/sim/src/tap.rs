@@ -25,7 +25,7 @@ pub(crate) fn request(frame: &Bytes) -> Option<(Seen, String)> {
     let mut decoder = Decoder::new(frame.clone());
     let head: RequestHead = decode_request_head(&mut decoder).ok()?;
     let seen = Seen { api: head.api()?, version: head.api_version };
-    let said = match seen.api {
+    let summary = match seen.api {
         ApiKey::Produce => produce(&ProduceRequest::decode(&mut decoder, seen.version).ok()?),
         ApiKey::Fetch => fetch(&FetchRequest::decode(&mut decoder, seen.version).ok()?)?,
         ApiKey::AlterPartition => {
@@ -37,7 +37,7 @@ pub(crate) fn request(frame: &Bytes) -> Option<(Seen, String)> {
         ApiKey::StopReplica | ApiKey::ControlledShutdown | ApiKey::InitProducerId => String::new(),
         api => format!(" {}", group_messages(api)?.0(&mut decoder, seen.version)?),
     };
-    Some((seen, format!("{}{said}", seen.api.name())))
+    Some((seen, format!("{}{summary}", seen.api.name())))
 }
 
 type Describe = fn(&mut Decoder, i16) -> Option<String>;
@@ -64,18 +64,18 @@ fn group_messages(api: ApiKey) -> Option<(Describe, Describe)> {
 }
 
 fn produce(request: &ProduceRequest) -> String {
-    let mut said = String::new();
+    let mut summary = String::new();
     for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
         let Some(header) = data.records.as_ref().and_then(|records| BatchHeader::parse(records).ok()) else {
             continue;
         };
         let _infallible = write!(
-            said,
+            summary,
             " [{}: {} records, producer {} epoch {} sequence {}]",
             data.index, header.record_count, header.producer_id, header.producer_epoch, header.base_sequence
         );
     }
-    said
+    summary
 }
 
 /// Ignores the fetches of followers, because there are too many.
@@ -83,46 +83,46 @@ fn fetch(request: &FetchRequest) -> Option<String> {
     if request.replica_id.max(request.replica_state.replica_id) >= 0 {
         return None;
     }
-    let mut said = format!(" of session {} epoch {}", request.session_id, request.session_epoch);
+    let mut summary = format!(" of session {} epoch {}", request.session_id, request.session_epoch);
     for data in request.topics.iter().flat_map(|topic| &topic.partitions) {
-        let _infallible = write!(said, " [{}: from {}]", data.partition, data.fetch_offset);
+        let _infallible = write!(summary, " [{}: from {}]", data.partition, data.fetch_offset);
     }
-    Some(said)
+    Some(summary)
 }
 
 fn alter_partition(request: &AlterPartitionRequest) -> String {
-    let mut said = format!(" of b{}", request.broker_id);
+    let mut summary = format!(" of b{}", request.broker_id);
     for data in request.topics.iter().flat_map(|topic| &topic.partitions) {
         let isr: Vec<_> =
             data.new_isr_with_epochs.iter().map(|one| (one.broker_id, one.broker_epoch)).collect();
         let _infallible = write!(
-            said,
+            summary,
             " [{}: epoch {}, version {}, in sync {isr:?}]",
             data.partition_index, data.leader_epoch, data.partition_epoch
         );
     }
-    said
+    summary
 }
 
 fn leader_and_isr(request: &LeaderAndIsrRequest) -> String {
-    let mut said = format!(" of controller b{} epoch {}", request.controller_id, request.controller_epoch);
+    let mut summary = format!(" of controller b{} epoch {}", request.controller_id, request.controller_epoch);
     for state in request.topic_states.iter().flat_map(|topic| &topic.partition_states) {
         let _infallible = write!(
-            said,
+            summary,
             " [{}: b{} leads in epoch {}, version {}, in sync {:?}]",
             state.partition_index, state.leader, state.leader_epoch, state.partition_epoch, state.isr
         );
     }
-    said
+    summary
 }
 
 /// Describes the response to such a request.
 pub(crate) fn answer(seen: Seen, frame: &Bytes) -> Option<String> {
     let mut decoder = Decoder::new(frame.slice(4..));
     decode_response_header(&mut decoder, seen.api, seen.version).ok()?;
-    let mut said = format!("{} answered", seen.api.name());
+    let mut summary = format!("{} answered", seen.api.name());
     let mut add = |partition: i32, code: ErrorCode, more: String| {
-        let _infallible = write!(said, " [{partition}: {code}{more}]");
+        let _infallible = write!(summary, " [{partition}: {code}{more}]");
     };
     match seen.api {
         ApiKey::Produce => {
@@ -155,5 +155,5 @@ pub(crate) fn answer(seen: Seen, frame: &Bytes) -> Option<String> {
         }
         api => return group_messages(api)?.1(&mut decoder, seen.version),
     }
-    Some(said)
+    Some(summary)
 }

@@ -62,7 +62,7 @@ fn recreated_topics_pass_with_seeds_that_once_failed() {
 
 /// The errors that these seeds have found: 3, 19: a restarted leader did not know a producer's second to last batch. 164: a leader waited
 /// half a minute for a dead controller. 3000: a recovery changed the start offset of a leader epoch. 28526, 34448, 68323, 70692: a control
-/// request on a silently lost connection waited half a minute. 7163: a producer believed a former leader that it lacked a batch. 97175: an
+/// request on a silently lost connection waited half a minute. 7163: a former leader wrongly reported a missing batch. 97175: an
 /// error of the simulation itself, a torn write long after the end of all faults. 1972: a consumer read from a former leader and started
 /// again.
 #[test]

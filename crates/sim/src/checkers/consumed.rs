@@ -37,7 +37,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
         let Refused { broker, topic_id, partition, leader_epoch, .. } = *refused;
         if history.is_leader(broker, topic_id, partition, leader_epoch) {
             violations.push(format!(
-                "refused: a leader does not know an offset that was shown before: {refused:?}"
+                "refused: a leader does not know an offset that was visible before: {refused:?}"
             ));
         }
     }

@@ -21,8 +21,8 @@ fn find_decreases(observer: &str, seen: &[Watermark]) -> Vec<String> {
     let mut last: BTreeMap<_, Watermark> = BTreeMap::new();
     let mut violations = Vec::new();
     for watermark in seen {
-        let Watermark { broker, life, topic_id, partition, leader_epoch, .. } = *watermark;
-        let key = (broker, life, topic_id, partition, leader_epoch);
+        let Watermark { broker, start_count, topic_id, partition, leader_epoch, .. } = *watermark;
+        let key = (broker, start_count, topic_id, partition, leader_epoch);
         let before = last.insert(key, *watermark);
         if let Some(before) = before.filter(|before| before.offset > watermark.offset) {
             violations.push(format!(

@@ -58,7 +58,15 @@ fn log(broker: i32) -> FinalLog {
 }
 
 fn watermark(broker: i32, seconds: u64, offset: i64) -> Watermark {
-    Watermark { at: at(seconds), broker, life: 1, topic_id: TOPIC, partition: 0, leader_epoch: 0, offset }
+    Watermark {
+        at: at(seconds),
+        broker,
+        start_count: 1,
+        topic_id: TOPIC,
+        partition: 0,
+        leader_epoch: 0,
+        offset,
+    }
 }
 
 fn read(topic_id: Uuid, offset: i64, number: u64) -> Read {

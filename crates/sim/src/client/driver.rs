@@ -14,7 +14,7 @@ use super::wire::Wire;
 use crate::sim::{Sim, client_clock_ms};
 
 /// The maximum number of turns at the same virtual time. More mean that the driver is in an endless loop.
-const TURNS_AT_ONCE: u32 = 10_000;
+const MAX_TURNS_PER_INSTANT: u32 = 10_000;
 /// The maximum time that a driver sleeps if its engine has no timeout.
 const MAX_SLEEP: Duration = Duration::from_secs(3_600);
 
@@ -33,7 +33,7 @@ pub(crate) async fn run_client(sim: Arc<Sim>, id: u32, mut engine: impl Engine, 
     let mut turns = (Duration::ZERO, 0);
     loop {
         turns = if turns.0 == sim.now() { (turns.0, turns.1 + 1) } else { (sim.now(), 0) };
-        if turns.1 == TURNS_AT_ONCE {
+        if turns.1 == MAX_TURNS_PER_INSTANT {
             let due = engine.next_timeout();
             sim.history().broken.push(format!("the driver of c{id} spins at {:?}: due at {due:?}", turns.0));
             return;

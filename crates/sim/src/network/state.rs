@@ -78,7 +78,7 @@ impl Direction {
 }
 
 /// The result of reading.
-pub(super) enum Found {
+pub(super) enum ReadOutcome {
     Bytes(Bytes),
     End,
     /// Nothing before this time.
@@ -180,7 +180,7 @@ impl State {
         side: usize,
         limit: usize,
         context: &Context<'_>,
-    ) -> io::Result<Found> {
+    ) -> io::Result<ReadOutcome> {
         let now = Instant::now();
         let Some(connection) = self.connections.get(&id) else {
             return Err(io::ErrorKind::ConnectionReset.into());
@@ -188,7 +188,7 @@ impl State {
         let (from, to) = (connection.ends[1 - side], connection.ends[side]);
         let is_open = self.is_open(from, to);
         let fragments = self.chance.one_in(20);
-        let Some(connection) = self.connections.get_mut(&id) else { return Ok(Found::End) };
+        let Some(connection) = self.connections.get_mut(&id) else { return Ok(ReadOutcome::End) };
         if connection.closed[side] {
             return Err(io::ErrorKind::NotConnected.into());
         }
@@ -197,13 +197,13 @@ impl State {
             Some(at) if at <= now => return Err(io::ErrorKind::ConnectionReset.into()),
             Some(at) if direction.chunks.is_empty() => {
                 direction.reader = Some(context.waker().clone());
-                return Ok(Found::Until(at));
+                return Ok(ReadOutcome::Until(at));
             }
             _ => {}
         }
         if !is_open {
             direction.reader = Some(context.waker().clone());
-            return Ok(Found::Wait);
+            return Ok(ReadOutcome::Wait);
         }
         match direction.chunks.front_mut() {
             Some((at, bytes)) if *at <= now => {
@@ -212,22 +212,22 @@ impl State {
                 if bytes.is_empty() {
                     direction.chunks.pop_front();
                 }
-                Ok(Found::Bytes(read))
+                Ok(ReadOutcome::Bytes(read))
             }
             Some((at, _)) => {
                 let at = *at;
                 direction.reader = Some(context.waker().clone());
-                Ok(Found::Until(at))
+                Ok(ReadOutcome::Until(at))
             }
             None => match direction.end_at {
-                Some(at) if at <= now => Ok(Found::End),
+                Some(at) if at <= now => Ok(ReadOutcome::End),
                 Some(at) => {
                     direction.reader = Some(context.waker().clone());
-                    Ok(Found::Until(at))
+                    Ok(ReadOutcome::Until(at))
                 }
                 None => {
                     direction.reader = Some(context.waker().clone());
-                    Ok(Found::Wait)
+                    Ok(ReadOutcome::Wait)
                 }
             },
         }
@@ -363,15 +363,15 @@ impl State {
 
 /// Converts a result for the reader. `sleep` waits until a certain time.
 pub(super) fn poll_found(
-    found: io::Result<Found>,
+    found: io::Result<ReadOutcome>,
     mut sleep_until: impl FnMut(Instant) -> Poll<()>,
 ) -> Option<Poll<io::Result<Option<Bytes>>>> {
     match found {
         Err(error) => Some(Poll::Ready(Err(error))),
-        Ok(Found::Bytes(bytes)) => Some(Poll::Ready(Ok(Some(bytes)))),
-        Ok(Found::End) => Some(Poll::Ready(Ok(None))),
-        Ok(Found::Wait) => Some(Poll::Pending),
-        Ok(Found::Until(at)) => match sleep_until(at) {
+        Ok(ReadOutcome::Bytes(bytes)) => Some(Poll::Ready(Ok(Some(bytes)))),
+        Ok(ReadOutcome::End) => Some(Poll::Ready(Ok(None))),
+        Ok(ReadOutcome::Wait) => Some(Poll::Pending),
+        Ok(ReadOutcome::Until(at)) => match sleep_until(at) {
             Poll::Pending => Some(Poll::Pending),
             Poll::Ready(()) => None,
         },

@@ -48,7 +48,7 @@ pub(super) struct FetchWitness {
     /// For each partition: the number of the last response, and its connection.
     last: BTreeMap<Partition, (u64, ConnectionId)>,
     /// The highest high watermark from a leader.
-    shown: BTreeMap<Partition, i64>,
+    max_high_watermark: BTreeMap<Partition, i64>,
 }
 
 impl FetchWitness {
@@ -115,21 +115,21 @@ impl FetchWitness {
         history: &mut History,
     ) {
         let (broker, AskedPartition { offset, leader_epoch }) = (source.broker, asked);
-        let shown = self.shown.entry(partition).or_insert(-1);
+        let max_high_watermark = self.max_high_watermark.entry(partition).or_insert(-1);
         match data.error_code {
             ErrorCode::NONE => {
-                *shown = data.high_watermark.max(*shown);
+                *max_high_watermark = data.high_watermark.max(*max_high_watermark);
                 history.consumer_watermarks.entry(consumer).or_default().push(Watermark {
                     at: source.at,
                     broker,
-                    life: 0,
+                    start_count: 0,
                     topic_id: partition.0,
                     partition: partition.1,
                     leader_epoch,
                     offset: data.high_watermark,
                 });
             }
-            ErrorCode::OFFSET_OUT_OF_RANGE if offset <= *shown => {
+            ErrorCode::OFFSET_OUT_OF_RANGE if offset <= *max_high_watermark => {
                 let (topic_id, partition) = partition;
                 history.refused.push(Refused { broker, topic_id, partition, leader_epoch, offset });
             }

@@ -14,8 +14,8 @@ use super::decode;
 use crate::groups::{CommitAnswer, GroupHistory, SentCommit};
 
 /// A request to the coordinator without a response.
-pub(super) enum AskedCoordinator {
-    /// The places of its offsets in the history.
+pub(super) enum PendingGroupRequest {
+    /// The indexes of its offsets in the history.
     Commit(Range<usize>),
     Sync {
         generation: i32,
@@ -38,7 +38,7 @@ impl GroupWitness<'_> {
         api: ApiKey,
         version: i16,
         body: &mut Decoder,
-    ) -> Option<AskedCoordinator> {
+    ) -> Option<PendingGroupRequest> {
         let Self { client, at, history } = self;
         Some(match api {
             ApiKey::OffsetCommit => {
@@ -49,27 +49,27 @@ impl GroupWitness<'_> {
                         (of.partition_index, of.committed_offset, CommitAnswer::Unknown);
                     history.commits.push(SentCommit { at, client, generation, partition, offset, answer });
                 }
-                AskedCoordinator::Commit(first..history.commits.len())
+                PendingGroupRequest::Commit(first..history.commits.len())
             }
-            ApiKey::SyncGroup => AskedCoordinator::Sync {
+            ApiKey::SyncGroup => PendingGroupRequest::Sync {
                 generation: SyncGroupRequest::decode(body, version).ok()?.generation_id,
             },
-            ApiKey::ConsumerGroupHeartbeat => AskedCoordinator::ConsumerHeartbeat,
+            ApiKey::ConsumerGroupHeartbeat => PendingGroupRequest::ConsumerHeartbeat,
             ApiKey::JoinGroup if JoinGroupRequest::decode(body, version).ok()?.member_id.is_empty() => {
                 *history.unanswered_joins.entry(client).or_default() += 1;
-                AskedCoordinator::FirstJoin
+                PendingGroupRequest::FirstJoin
             }
             _ => return None,
         })
     }
 
-    pub(super) fn note_response(self, asked: AskedCoordinator, version: i16, frame: &Bytes) -> Option<()> {
+    pub(super) fn note_response(self, asked: PendingGroupRequest, version: i16, frame: &Bytes) -> Option<()> {
         let (generation, partitions) = match asked {
-            AskedCoordinator::FirstJoin => {
+            PendingGroupRequest::FirstJoin => {
                 *self.history.unanswered_joins.get_mut(&self.client)? -= 1;
                 return None;
             }
-            AskedCoordinator::Commit(places) => {
+            PendingGroupRequest::Commit(places) => {
                 let response: OffsetCommitResponse = decode(ApiKey::OffsetCommit, version, frame)?;
                 for commit in self.history.commits.get_mut(places)? {
                     let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -82,7 +82,7 @@ impl GroupWitness<'_> {
                 }
                 return None;
             }
-            AskedCoordinator::Sync { generation } => {
+            PendingGroupRequest::Sync { generation } => {
                 let response: SyncGroupResponse = decode(ApiKey::SyncGroup, version, frame)?;
                 let mut decoder = Decoder::new(response.assignment);
                 let version = decoder.i16("version").ok()?;
@@ -95,7 +95,7 @@ impl GroupWitness<'_> {
                         .partitions,
                 )
             }
-            AskedCoordinator::ConsumerHeartbeat => {
+            PendingGroupRequest::ConsumerHeartbeat => {
                 let response: ConsumerGroupHeartbeatResponse =
                     decode(ApiKey::ConsumerGroupHeartbeat, version, frame)?;
                 (response.member_epoch, response.assignment?.topic_partitions.pop()?.partitions)

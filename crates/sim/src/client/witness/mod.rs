@@ -23,7 +23,7 @@ use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_resp
 use crate::history::RecordId;
 use crate::sim::Sim;
 use fetched::{AskedFetch, FetchWitness};
-use grouped::{AskedCoordinator, GroupWitness};
+use grouped::{GroupWitness, PendingGroupRequest};
 use produced::Carried;
 
 /// The maximum size of a batch.
@@ -43,7 +43,7 @@ pub(super) struct Witness {
 enum Asked {
     Produce(Vec<Carried>),
     Fetch(AskedFetch),
-    Coordinator(AskedCoordinator),
+    Coordinator(PendingGroupRequest),
 }
 
 impl Witness {
