@@ -18,7 +18,7 @@ fuzz_target!(|data: &[u8]| {
 
     let content: &[u8] = if whole { &inflated } else { input };
     let mut compressed = Vec::new();
-    compress(codec, None, content, &mut compressed).expect("the default level is a level");
+    compress(codec, None, content, &mut compressed).expect("the default level is valid");
     let mut back = Vec::new();
     decompress(codec, &compressed, content.len(), &mut back).expect("it was just compressed");
     assert_eq!(back, content);

@@ -11,10 +11,16 @@ const LIMIT: usize = 1 << 20;
 fuzz_target!(|data: &[u8]| {
     let mut ours = Vec::new();
     if decompress(Zstd, data, LIMIT, &mut ours).is_ok() {
-        assert_eq!(zstd::bulk::decompress(data, ours.len()).expect("ours has read it"), ours);
+        assert_eq!(
+            zstd::bulk::decompress(data, ours.len()).expect("Milena's zstd has decompressed this data"),
+            ours
+        );
     }
     let Some((&level, content)) = data.split_first() else { return };
     let mut compressed = Vec::new();
-    compress(Zstd, Some(i32::from(level % 27) - 7), content, &mut compressed).expect("a level that zstd has");
-    assert_eq!(zstd::bulk::decompress(&compressed, content.len()).expect("ours has written it"), content);
+    compress(Zstd, Some(i32::from(level % 27) - 7), content, &mut compressed).expect("a valid zstd level");
+    assert_eq!(
+        zstd::bulk::decompress(&compressed, content.len()).expect("Milena's zstd has compressed this data"),
+        content
+    );
 });
