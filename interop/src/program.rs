@@ -53,11 +53,11 @@ impl Program {
             }
         });
         let tail = Arc::default();
-        let ((said, lines), (errors_end, errors)) = (channel(), channel());
+        let ((line_sender, lines), (errors_end, errors)) = (channel(), channel());
         let (output, complaints) = (child.stdout.take(), child.stderr.take());
         read_lines(output.context("the program has no output")?, Arc::clone(&tail), move |line| {
             // Continue reading without a receiver. Otherwise, the program would block on its full pipe.
-            _ = said.send(line);
+            _ = line_sender.send(line);
         });
         read_lines(complaints.context("the program has no standard error")?, Arc::clone(&tail), move |_| {
             let _held_until_the_end: &Sender<String> = &errors_end;
@@ -192,7 +192,7 @@ impl Drop for Program {
 fn read_lines(
     pipe: impl Read + Send + 'static,
     tail: Arc<Mutex<VecDeque<String>>>,
-    said: impl Fn(String) + Send + 'static,
+    on_line: impl Fn(String) + Send + 'static,
 ) {
     thread::spawn(move || {
         for line in BufReader::new(pipe).split(b'\n').map_while(Result::ok) {
@@ -204,7 +204,7 @@ fn read_lines(
                 }
                 tail.push_back(line.clone());
             }
-            said(line);
+            on_line(line);
         }
     });
 }

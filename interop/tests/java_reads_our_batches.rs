@@ -56,10 +56,15 @@ fn append(builder: &mut BatchBuilder, wanted: &mut String, codec: &str, number: 
 
     let (offset, sequence) = (100 + number, 10 + number);
     let headers = ["-", "61=31", "61=31,61=-"][headers.len()];
-    _ = writeln!(wanted, "{codec} {offset} {timestamp} {sequence} {} {} {headers}", shown(key), shown(value));
+    _ = writeln!(
+        wanted,
+        "{codec} {offset} {timestamp} {sequence} {} {} {headers}",
+        format_bytes(key),
+        format_bytes(value)
+    );
 }
 
-fn shown(bytes: Option<&[u8]>) -> String {
+fn format_bytes(bytes: Option<&[u8]>) -> String {
     match bytes {
         None => "-".to_owned(),
         Some([]) => "\"\"".to_owned(),

@@ -84,7 +84,7 @@ async fn field_24_log_append_time_is_the_time_of_the_broker() -> Result<()> {
         placed.push(delivery.await?);
     }
     producer.close(LIMIT).await?;
-    ensure!(placed.iter().all(|placed| placed.timestamp >= before), "not the broker's: {placed:?}");
+    ensure!(placed.iter().all(|placed| placed.timestamp >= before), "not the broker's timestamp: {placed:?}");
 
     let mut consumer = Consumer::builder(&bootstrap).build()?;
     consumer.assign([(TopicPartition::new(topic, 0), StartAt::Beginning)])?;
