@@ -137,12 +137,12 @@ impl Report {
         let ids: BTreeSet<&str> = lines.iter().map(|line| line.id.as_str()).collect();
         let sections: BTreeSet<&str> =
             ids.iter().filter_map(|id| id.rsplit_once('_')).map(|(section, _)| section).collect();
-        let mut shown: BTreeMap<&str, Vec<&Test>> = BTreeMap::new();
+        let mut tests_by_id: BTreeMap<&str, Vec<&Test>> = BTreeMap::new();
         for test in tests {
             let Some((id, _)) = section_of(&test.name) else { continue };
             if ids.contains(id) {
                 report.check_test(id, test);
-                shown.entry(id).or_default().push(test);
+                tests_by_id.entry(id).or_default().push(test);
             } else if id.rsplit_once('_').is_some_and(|(section, _)| sections.contains(section)) {
                 report.faults.push(format!(
                     "  {} ({}) has the id {id}, which is not in {DOCUMENT}",
@@ -151,12 +151,14 @@ impl Report {
             }
         }
         for line in lines {
-            report.add(line, shown.get(line.id.as_str()).map_or(&[], Vec::as_slice));
+            report.add(line, tests_by_id.get(line.id.as_str()).map_or(&[], Vec::as_slice));
         }
-        let shown_lines = shown.len();
-        let later =
-            lines.iter().filter(|line| line.later.is_some() && !shown.contains_key(line.id.as_str())).count();
-        _ = writeln!(report.notes, "{} behaviours: {shown_lines} with tests, {later} later", lines.len());
+        let tested_lines = tests_by_id.len();
+        let later = lines
+            .iter()
+            .filter(|line| line.later.is_some() && !tests_by_id.contains_key(line.id.as_str()))
+            .count();
+        _ = writeln!(report.notes, "{} behaviours: {tested_lines} with tests, {later} later", lines.len());
         report
     }
 
