@@ -72,3 +72,13 @@ fn all_scenarios_pass_with_seeds_that_once_failed() {
         assert_eq!(violations, Vec::<String>::new(), "seed {seed}");
     }
 }
+
+/// The errors that these seeds have found: 322, 3629: the next coordinator fenced a static member that had returned during a rebalance.
+/// 4239: `__consumer_offsets` was created with fewer replicas than min.insync.replicas.
+#[test]
+fn groups_pass_with_seeds_that_once_failed() {
+    for seed in [322, 3629, 4239] {
+        let options = Options { scenario: Scenario::Groups, ..Options::default() };
+        assert_eq!(run(seed, options).violations, Vec::<String>::new(), "seed {seed}");
+    }
+}

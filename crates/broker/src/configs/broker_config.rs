@@ -48,7 +48,7 @@ pub struct BrokerConfig {
     /// `offsets.topic.num.partitions`: number of partitions of `__consumer_offsets`. Its leaders are the group coordinators. Kafka's
     /// default is 50, which a few brokers in one process do not need.
     pub offsets_topic_num_partitions: i32,
-    /// `offsets.topic.replication.factor`: at most the number of live brokers.
+    /// `offsets.topic.replication.factor`: lowered to the number of live brokers, but not below min.insync.replicas.
     pub offsets_topic_replication_factor: i16,
     /// `offsets.topic.segment.bytes`.
     pub offsets_topic_segment_bytes: i32,

@@ -74,7 +74,9 @@ fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
         let config = &node.config;
         let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
         topic.num_partitions = config.offsets_topic_num_partitions;
-        topic.replication_factor = config.offsets_topic_replication_factor.min(alive).max(1);
+        // With fewer replicas than min.insync.replicas, no group could ever write. The creation then waits for more brokers.
+        let needed = i16::try_from(config.log.min_insync_replicas).unwrap_or(i16::MAX);
+        topic.replication_factor = config.offsets_topic_replication_factor.min(alive.max(needed)).max(1);
         let set = |(name, value): (&str, String)| CreatableTopicConfig {
             name: name.to_owned(),
             value: Some(value),
