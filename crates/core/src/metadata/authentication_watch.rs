@@ -42,18 +42,3 @@ impl AuthenticationWatch {
         }
     }
 }
-
-/// The authentication failures that were reported to all callers.
-#[derive(Clone, Debug, Default)]
-pub(super) struct AuthenticationFailures {
-    pub(super) count: u64,
-    /// `None` after a successful connection.
-    pub(super) last: Option<AuthenticationFailure>,
-}
-
-impl AuthenticationFailures {
-    /// Returns the last failure, if there were more than `count`.
-    pub(super) fn after(&self, count: u64) -> Option<AuthenticationFailure> {
-        self.last.clone().filter(|_| self.count > count)
-    }
-}

@@ -39,11 +39,10 @@ use crate::{
     signal::Signal,
     time::Instant,
 };
-use authentication_watch::AuthenticationFailures;
 use merge::{Doubts, Merge};
 use refresh_schedule::RefreshSchedule;
 use response_trust::ResponseTrust;
-use view::Shared;
+use view::{AuthenticationFailures, Shared};
 use wanted_topics::WantedTopics;
 
 /// The maximum number of former broker addresses to keep in addition to bootstrap.servers after a rebootstrap.

@@ -10,7 +10,7 @@ use event_listener::{Event, EventListener};
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 
-use super::{RefreshReason, RefreshReport, authentication_watch::AuthenticationFailures};
+use super::{RefreshReason, RefreshReport};
 use crate::{authentication::AuthenticationFailure, cluster::Cluster, signal::Signal, time::Instant};
 
 /// The maximum number of stored refresh reports. The oldest is dropped first.
@@ -40,6 +40,21 @@ pub struct MetadataView {
     /// Whether the client is closed.
     pub closed: bool,
     pub(super) authentication: AuthenticationFailures,
+}
+
+/// The authentication failures that have concerned all callers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct AuthenticationFailures {
+    pub(super) count: u64,
+    /// `None` after a successful connection.
+    pub(super) last: Option<AuthenticationFailure>,
+}
+
+impl AuthenticationFailures {
+    /// Returns the last failure, if there were more than `count`.
+    pub(super) fn after(&self, count: u64) -> Option<AuthenticationFailure> {
+        self.last.clone().filter(|_| self.count > count)
+    }
 }
 
 /// Requests of callers that the driver has not handled yet.
