@@ -147,11 +147,11 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3600);
 
-    /// Starts a cache whose provider takes a second. Its tokens are the numbers of its calls, and last an hour.
+    /// Starts a cache. Its tokens are the numbers of its calls, and last an hour.
     fn start(outcome_of_call: fn(u32) -> SecurityResult<()>) -> Arc<TokenCache> {
         let provider = AnyProvider::new((AtomicU32::new(1), outcome_of_call), |state| async move {
             let call = state.0.fetch_add(1, Ordering::Relaxed);
-            sleep(Duration::from_secs(1)).await;
+            tokio::task::yield_now().await;
             state.1(call).map(|()| Token::new(call.to_string(), SystemTime::now() + HOUR))
         });
         let schedule = TokenSchedule {

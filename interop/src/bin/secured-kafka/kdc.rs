@@ -1,13 +1,11 @@
 //! An MIT KDC with the principals `kafka/localhost` and `ada`.
 
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use std::thread::sleep;
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use milena_interop::Program;
 
 /// Starts the KDC. Writes krb5.conf, the ticket cache `tickets`, and the keytabs `kafka`, `ada` and `outdated` into `folder`.
@@ -18,7 +16,8 @@ pub(crate) fn start(folder: &Path) -> Result<Program> {
         &conf,
         format!(
             "[libdefaults]\ndefault_realm = MILENA.TEST\n[realms]\nMILENA.TEST = {{\nkdc = {address}\nkdc_listen = {address}\n\
-             kdc_tcp_listen = {address}\ndatabase_name = {home}/principals\nkey_stash_file = {home}/stash\n}}\n"
+             kdc_tcp_listen = {address}\ndatabase_name = {home}/principals\nkey_stash_file = {home}/stash\n}}\n\
+             [logging]\nkdc = FILE:/dev/stdout\n"
         ),
     )?;
     let command = |line: &str| {
@@ -42,12 +41,7 @@ pub(crate) fn start(folder: &Path) -> Result<Program> {
     // Each ktadd changes the key.
     run("kadmin.local ktadd -k outdated ada")?;
     run("kadmin.local ktadd -k ada ada")?;
-    let kdc = Program::start(command("krb5kdc -n"))?;
-    for _ in 0..300 {
-        if TcpStream::connect(address).is_ok() {
-            return run("kinit -k -t ada -c tickets ada").map(|()| kdc);
-        }
-        sleep(Duration::from_millis(100));
-    }
-    bail!("the KDC does not listen: {}", kdc.tail())
+    let mut kdc = Program::start(command("krb5kdc -n"))?;
+    kdc.wait_for(|line| line.contains("commencing operation"))?;
+    run("kinit -k -t ada -c tickets ada").map(|()| kdc)
 }

@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 use kafka::{PACKAGE, PASSWORD, SESSION};
 use milena::{Admin, ClientConfig, Consumer, ErrorKind, NewTopic, Producer, Record, Sasl, Tls};
 use milena_interop::RealKafka;
-use tokio::time::{sleep, timeout};
+use tokio::time::{interval, timeout};
 
 const LIMIT: Duration = Duration::from_secs(50);
 
@@ -136,9 +136,10 @@ async fn use_cluster(config: &ClientConfig, topic: &str) -> Result<String> {
     consumer.subscribe([topic])?;
     let value = |number: u32| format!("{number:03}").repeat(10_000);
     let produce = async {
+        let mut pace = interval(SESSION / 100);
         for number in 0..200 {
             drop(producer.send(Record::to(topic).value(&value(number))).await?);
-            sleep(SESSION / 100).await;
+            pace.tick().await;
         }
         anyhow::Ok(producer.flush().await?)
     };
