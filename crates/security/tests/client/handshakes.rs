@@ -146,7 +146,7 @@ fn security_06_truststore_replaces_the_system_roots() {
     const NAME: &str = "handshakes::security_06_truststore_replaces_the_system_roots";
     match std::env::var("MILENA_TEST_ROOTS").as_deref() {
         Ok("missing") => {
-            assert_error(ssl(&[]).client_config(), &format!("in SSL_CERT_FILE={}", path("missing")))
+            assert_error(ssl(&[]).client_config(), &format!("in SSL_CERT_FILE={}", path("missing")));
         }
         Ok(_) => {
             connect(&client_in(2100, &ssl(&[])), "localhost", &server(CHAIN)).unwrap();
