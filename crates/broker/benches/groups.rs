@@ -1,7 +1,8 @@
-//! What groups cost: a heartbeat beside ten groups and beside 25,000, and the loading of committed offsets.
+//! What groups cost: a heartbeat of each protocol with ten groups and with 25,000, a rebalance, and the loading of committed offsets.
 //!
 //! `cargo bench -p milena-broker --bench groups`. One embedded broker on a real disk, one partition of `__consumer_offsets`, requests
-//! over a socket, 50 heartbeats at a time. The start with offsets is compared with one without; nothing is asserted.
+//! over a socket, 50 heartbeats at a time, to all groups in turn.
+//! The start with offsets is compared with one without; nothing is asserted.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 #![allow(clippy::unwrap_used, reason = "a benchmark fails by panicking")]
@@ -9,21 +10,24 @@
 #[path = "../tests/support/mod.rs"]
 mod support;
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use milena_broker::{Broker, BrokerConfig};
+use milena_broker::{BoundedTime, Broker, BrokerConfig};
 use milena_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use milena_protocol::messages::{
-    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupRequestProtocol, OffsetCommitRequest,
-    SyncGroupRequest,
+    ConsumerGroupHeartbeatRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol,
+    OffsetCommitRequest, SyncGroupRequest,
 };
-use milena_protocol::{ApiKey, ErrorCode};
+use milena_protocol::{ErrorCode, Request};
 use support::Client;
 
-const HEARTBEATS: usize = 200_000;
+/// Heartbeats in one round. The fastest round counts.
+const HEARTBEATS: usize = 2_500;
+const ROUNDS: usize = 100;
 const AT_ONCE: usize = 50;
 /// Commits, and offsets in each.
 const COMMITS: i64 = 1_000;
@@ -32,40 +36,98 @@ const PARTITIONS: i32 = 1_000;
 fn main() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async {
-        let dir = tempfile::tempdir().unwrap();
-        heartbeats(dir.path()).await;
+        heartbeats(join, |response| response.error_code).await;
+        heartbeats(join_consumer_group, |response| response.error_code).await;
+        rebalance().await;
         let dir = tempfile::tempdir().unwrap();
         loading(dir.path()).await;
     });
 }
 
 async fn start(dir: &Path) -> Broker {
-    let config = BrokerConfig { offsets_topic_num_partitions: 1, ..BrokerConfig::new(dir) };
+    let mut config = BrokerConfig { offsets_topic_num_partitions: 1, ..BrokerConfig::new(dir) };
+    config.groups.consumer.session_timeout = BoundedTime::fixed(Duration::from_mins(30));
     Broker::start(config).await.unwrap()
 }
 
-async fn heartbeats(dir: &Path) {
+/// Starts a broker that coordinates groups, with the topic `t`.
+async fn start_with_topic(dir: &Path, partitions: i32) -> (Broker, Client) {
     let broker = start(dir).await;
     let mut client = Client::to(&broker).await;
+    client.create_topic("t", partitions, &[]).await;
     client.coordinator("0").await;
+    (broker, client)
+}
+
+async fn heartbeats<R: Request>(
+    join: impl AsyncFn(&mut Client, String) -> R,
+    error_of: fn(R::Response) -> ErrorCode,
+) {
+    let dir = tempfile::tempdir().unwrap();
+    let (broker, mut client) = start_with_topic(dir.path(), 4).await;
     let mut groups = Vec::new();
     for count in [10, 25_000] {
         while groups.len() < count {
             groups.push(join(&mut client, groups.len().to_string()).await);
         }
-        let started = Instant::now();
-        for _ in 0..HEARTBEATS / AT_ONCE {
-            for member in groups.iter().take(AT_ONCE).cycle().take(AT_ONCE) {
-                client.send(4, member).await;
+        let (mut members, mut fastest) = (groups.iter().cycle(), Duration::MAX);
+        for _ in 0..ROUNDS {
+            let started = Instant::now();
+            for _ in 0..HEARTBEATS / AT_ONCE {
+                for member in members.by_ref().take(AT_ONCE) {
+                    client.send(R::VERSIONS.max, member).await;
+                }
+                for _ in 0..AT_ONCE {
+                    assert_eq!(
+                        error_of(client.receive(R::API_KEY, R::VERSIONS.max).await.1),
+                        ErrorCode::NONE
+                    );
+                }
             }
-            for _ in 0..AT_ONCE {
-                let (_, answer) = client.receive::<HeartbeatResponse>(ApiKey::Heartbeat, 4).await;
-                assert_eq!(answer.error_code, ErrorCode::NONE);
-            }
+            fastest = fastest.min(started.elapsed());
         }
-        let micros = started.elapsed().as_secs_f64() * 1e6 / HEARTBEATS as f64;
-        println!("{count:>6} groups: {micros:.2} µs for a heartbeat");
+        let micros = fastest.as_secs_f64() * 1e6 / HEARTBEATS as f64;
+        println!("{count:>6} groups: {micros:.2} µs for a {}", R::API_KEY.name());
     }
+    broker.shutdown().await.unwrap();
+}
+
+fn joining(group_id: String, member_id: String) -> ConsumerGroupHeartbeatRequest {
+    ConsumerGroupHeartbeatRequest {
+        group_id,
+        member_id,
+        rebalance_timeout_ms: 60_000,
+        subscribed_topic_names: Some(vec!["t".to_owned()]),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    }
+}
+
+/// A KIP-848 group with one member, and its heartbeat.
+async fn join_consumer_group(client: &mut Client, group_id: String) -> ConsumerGroupHeartbeatRequest {
+    let member_epoch = client.call(1, &joining(group_id.clone(), "m".to_owned())).await.member_epoch;
+    ConsumerGroupHeartbeatRequest { group_id, member_id: "m".to_owned(), member_epoch, ..Default::default() }
+}
+
+/// Members join a KIP-848 group one after another, and send heartbeats until each has its share.
+async fn rebalance() {
+    let (members, share) = (1_000, 10);
+    let dir = tempfile::tempdir().unwrap();
+    let (broker, mut client) = start_with_topic(dir.path(), members * share).await;
+    let mut waiting: VecDeque<_> = (0..members).map(|id| joining("g".to_owned(), id.to_string())).collect();
+    let (started, mut slowest) = (Instant::now(), Duration::ZERO);
+    while let Some(member) = waiting.pop_front() {
+        let sent = Instant::now();
+        let assignment = client.call(1, &member).await.assignment.unwrap();
+        slowest = slowest.max(sent.elapsed());
+        if assignment.topic_partitions.first().is_none_or(|topic| topic.partitions.len() != share as usize) {
+            waiting.push_back(member);
+        }
+    }
+    println!(
+        "{members} members get {share} partitions each: {:.2?}, slowest heartbeat {slowest:.1?}",
+        started.elapsed()
+    );
     broker.shutdown().await.unwrap();
 }
 
@@ -93,10 +155,7 @@ async fn join(client: &mut Client, group_id: String) -> HeartbeatRequest {
 }
 
 async fn loading(dir: &Path) {
-    let broker = start(dir).await;
-    let mut client = Client::to(&broker).await;
-    client.create_topic("t", PARTITIONS, &[]).await;
-    client.coordinator("0").await;
+    let (broker, _) = start_with_topic(dir, PARTITIONS).await;
     broker.shutdown().await.unwrap();
     let without = start_time(dir).await;
 
