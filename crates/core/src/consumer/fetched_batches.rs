@@ -10,7 +10,7 @@ use milena_protocol::{
 };
 use parking_lot::Mutex;
 
-use super::{FetchPosition, PartitionError};
+use super::{ConsumerConfig, FetchPosition, PartitionError};
 use crate::cluster::TopicPartition;
 
 /// The complete batches of a partition in a fetch response (Kafka: `CompletedFetch`). The driver reads only the headers. The application's
@@ -118,6 +118,23 @@ impl FetchedBatches {
             Some(needed) => Err(RecordsError::Truncated { needed, available: batches.remaining().len() }),
             None => Err(RecordsError::Malformed { what: "it ends before the offset that was asked for" }),
         }
+    }
+
+    /// Whether `next` continues these batches, and one poll can return both.
+    pub(super) fn can_append(&self, next: &Self, config: &ConsumerConfig) -> bool {
+        (next.topic_id, next.from) == (self.topic_id, self.next_offset)
+            && next.next_offset.saturating_sub(self.from) <= config.max_poll_records
+            && self.size + next.size <= config.partition_limit()
+    }
+
+    /// Adds the batches of the next response. Neither of the two is verified yet.
+    pub(super) fn append(&mut self, next: Self) {
+        (self.next_offset, self.epochs.1) = (next.next_offset, next.epochs.1);
+        self.high_watermark = next.high_watermark;
+        self.size += next.size;
+        self.batches.extend(next.batches);
+        self.aborted.extend(next.aborted);
+        self.aborted.sort_by_key(|transaction| transaction.first_offset);
     }
 
     pub(super) fn start(&self) -> FetchPosition {

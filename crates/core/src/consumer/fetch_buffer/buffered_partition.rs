@@ -6,7 +6,7 @@ use milena_protocol::Uuid;
 
 use crate::{
     cluster::NodeId,
-    consumer::{FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError, StartAt},
+    consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError, StartAt},
 };
 
 /// Batches with the broker that they came from, or an error.
@@ -128,6 +128,17 @@ impl BufferedPartition {
 }
 
 impl UnreadRecords {
+    /// Queues a response, and joins small ones. Otherwise an application that commits after each poll would fall further and further behind.
+    pub(super) fn push(&mut self, node: NodeId, fetched: FetchedBatches, config: &ConsumerConfig) {
+        self.bytes += fetched.size;
+        match self.queue.back_mut() {
+            Some(Ok((source, last))) if *source == node && last.can_append(&fetched, config) => {
+                last.append(fetched)
+            }
+            _ => self.queue.push_back(Ok((node, fetched))),
+        }
+    }
+
     pub(super) fn pop(&mut self) -> Option<Received> {
         let received = self.queue.pop_front()?;
         self.bytes -= received.as_ref().map_or(0, |(_, fetched)| fetched.size);

@@ -30,8 +30,7 @@ impl FetchBuffer {
             buffered.progress.high_watermark = Some(fetched.high_watermark);
             let size = fetched.size;
             if !fetched.batches.is_empty() {
-                buffered.unread.bytes += size;
-                buffered.unread.queue.push_back(Ok((node, fetched)));
+                buffered.unread.push(node, fetched, &self.config);
                 state.nodes.entry(node).or_default().bytes += size;
                 state.wake_reader(&partition);
             }

@@ -25,8 +25,13 @@ fn fetched(id: i32, offset: i64) -> FetchedBatches {
 
 /// A buffer with partitions 0 and 1, and their ids. A broker's share is 16 batches, that of a partition 10.
 fn buffer() -> (FetchBuffer, [FetchId; 2]) {
+    buffer_with(1)
+}
+
+fn buffer_with(max_poll_records: i64) -> (FetchBuffer, [FetchId; 2]) {
     let size = i32::try_from(batch_at(0).len()).expect("a small batch");
     let config = ConsumerConfig {
+        max_poll_records,
         fetch_max_bytes: 16 * size,
         max_partition_fetch_bytes: 10 * size,
         ..Default::default()
@@ -52,6 +57,17 @@ fn take(buffer: &FetchBuffer) -> Poll<Option<(i32, i64)>> {
 
 fn position(buffer: &FetchBuffer) -> Option<i64> {
     buffer.position(&partition(0)).map(|position| position.offset)
+}
+
+#[test]
+fn consumer_23_one_poll_returns_several_small_responses() {
+    let (buffer, [id, _]) = buffer_with(3);
+    let room = buffer.room(1);
+    for offset in 0..5 {
+        buffer.push(id, 1, fetched(0, offset));
+    }
+    assert_eq!([take(&buffer), take(&buffer)], [0, 3].map(|from| Poll::Ready(Some((0, from)))));
+    assert_eq!((take(&buffer), position(&buffer), buffer.room(1)), (Poll::Pending, Some(5), room));
 }
 
 #[test]
