@@ -25,7 +25,7 @@ pub fn milena(arguments: &[&str], stdin: &[u8]) -> Result<Output> {
         .with_context(|| format!("milena {}", arguments.join(" ")))
 }
 
-/// Like [`milena`], but does not wait for the end. Dropping the result kills the command.
+/// Like [`milena()`], but does not wait for the end. Dropping the result kills the command.
 ///
 /// # Errors
 /// If the command cannot be built or started.
