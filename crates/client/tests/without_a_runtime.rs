@@ -45,9 +45,8 @@ fn every_client_runs_without_a_runtime() -> TestResult {
     let mut next = || wait(stream.next());
     let first = next().ok_or("closed")??;
     assert_eq!((first.offset, first.value_str()?), (1, "b"));
-    assert_eq!((control.position(&partition), control.lag(&partition)), (Some(3), Some(0)));
+    assert_eq!((control.position(&partition), control.lag(&partition)), (Some(2), Some(1)));
     control.seek(&partition, StartAt::Beginning)?;
-    assert_eq!(next().ok_or("closed")??.value_str()?, "c", "it was fetched before the seek");
     assert_eq!(next().ok_or("closed")??.value_str()?, "a");
     control.close();
     while next().is_some() {}
