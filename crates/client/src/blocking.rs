@@ -22,8 +22,9 @@ use std::{
 };
 
 use crate::{
-    ClientConfig, ConsumerBuilder, ConsumerControl, ConsumerRecords, PartitionInfo, ProducerBuilder, Record,
-    RecordMetadata, Result, StartAt, TopicPartition,
+    ClientConfig, ConsumerBuilder, ConsumerControl, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder,
+    GroupControl, PartitionInfo, Pattern, ProducerBuilder, Record, RecordMetadata, Result, StartAt,
+    TopicPartition,
 };
 
 /// Blocks this thread until a future of this crate completes. Do not call it in an async task, because it would block the
@@ -175,6 +176,86 @@ impl Consumer {
 
 impl From<crate::Consumer> for Consumer {
     fn from(consumer: crate::Consumer) -> Self {
+        Self(consumer)
+    }
+}
+
+impl ConsumerBuilder<Consumer> {
+    /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
+    pub fn group(self, id: &str) -> GroupConsumerBuilder<GroupConsumer> {
+        self.into_group(id)
+    }
+}
+
+/// Like [`milena::GroupConsumer`](crate::GroupConsumer), with blocking methods. Build it with `Consumer::builder(cluster).group(id)`.
+#[derive(Debug)]
+pub struct GroupConsumer(crate::GroupConsumer);
+
+impl GroupConsumer {
+    /// Replaces the subscription with these topics.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::subscribe`](crate::GroupConsumer::subscribe).
+    pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
+        self.0.subscribe(topics)
+    }
+
+    /// Replaces the subscription with all topics that match a pattern.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::subscribe_pattern`](crate::GroupConsumer::subscribe_pattern).
+    pub fn subscribe_pattern(&mut self, pattern: Pattern) -> Result<()> {
+        self.0.subscribe_pattern(pattern)
+    }
+
+    /// Releases all partitions and leaves the group.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::unsubscribe`](crate::GroupConsumer::unsubscribe).
+    pub fn unsubscribe(&mut self) -> Result<()> {
+        wait(self.0.unsubscribe())
+    }
+
+    /// Blocks until there are records of a partition. None when the consumer was closed through its [control](Self::control).
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::poll`](crate::GroupConsumer::poll).
+    pub fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
+        wait(self.0.poll())
+    }
+
+    /// Commits all records that `poll` has returned.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::commit`](crate::GroupConsumer::commit).
+    pub fn commit(&self) -> Result<()> {
+        wait(self.0.commit())
+    }
+
+    /// Commits the offset after this record.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::commit_record`](crate::GroupConsumer::commit_record).
+    pub fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
+        wait(self.0.commit_record(last_handled))
+    }
+
+    /// Returns a handle that can store offsets, pause, seek and close from other threads.
+    pub fn control(&self) -> GroupControl {
+        self.0.control()
+    }
+
+    /// With auto-commit, commits the returned records. Then leaves the group. Takes at most `timeout`.
+    ///
+    /// # Errors
+    /// Like [`GroupConsumer::close`](crate::GroupConsumer::close).
+    pub fn close(self, timeout: Duration) -> Result<()> {
+        wait(self.0.close(timeout))
+    }
+}
+
+impl From<crate::GroupConsumer> for GroupConsumer {
+    fn from(consumer: crate::GroupConsumer) -> Self {
         Self(consumer)
     }
 }

@@ -58,6 +58,25 @@ fn every_client_runs_without_a_runtime() -> TestResult {
 }
 
 #[test]
+fn blocking_member_continues_at_the_committed_offset() -> TestResult {
+    let dir = tempfile::tempdir()?;
+    let runtime = tokio::runtime::Runtime::new()?;
+    let broker = runtime.block_on(Broker::start(BrokerConfig::new(dir.path())))?;
+    let producer = blocking::Producer::builder(broker.bootstrap()).build()?;
+    for value in ["first", "second"] {
+        producer.send(Record::to("orders").partition(0).value(value))?.wait()?;
+        let builder = blocking::Consumer::builder(broker.bootstrap()).group("billing").auto_commit(false);
+        let mut member = builder.set("auto.offset.reset", "earliest").build()?;
+        member.subscribe(["orders"])?;
+        let records = member.poll()?.ok_or("closed")?;
+        assert_eq!(records.iter().next().ok_or("no record")??.value_str()?, value);
+        member.commit()?;
+        member.close(LIMIT)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn blocking_clients_forward_consumed_records() -> TestResult {
     let dir = tempfile::tempdir()?;
     let runtime = tokio::runtime::Runtime::new()?;

@@ -13,7 +13,7 @@ use crate::{
     clock::Clock,
     driver,
     error::Result,
-    group_consumer::GroupConsumerBuilder,
+    group_consumer::{GroupConsumer, GroupConsumerBuilder},
 };
 
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
@@ -28,8 +28,7 @@ pub struct ConsumerBuilder<C = Consumer> {
 impl ConsumerBuilder {
     /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
     pub fn group(self, id: &str) -> GroupConsumerBuilder {
-        let of_group = |consumer| GroupConfig { group_id: id.to_owned(), consumer, ..Default::default() };
-        GroupConsumerBuilder::new(self.settings.map(of_group))
+        self.into_group(id)
     }
 }
 
@@ -37,6 +36,11 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
     pub(crate) fn new(cluster: ClientConfig) -> Self {
         let settings = cluster.into_settings(|client| ConsumerConfig { client, ..Default::default() });
         Self { settings, consumer: PhantomData }
+    }
+
+    pub(crate) fn into_group<G: From<GroupConsumer>>(self, id: &str) -> GroupConsumerBuilder<G> {
+        let of_group = |consumer| GroupConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+        GroupConsumerBuilder::new(self.settings.map(of_group))
     }
 
     /// Sets a setting by its Kafka name, such as `fetch.min.bytes`. [`build`](Self::build) returns the first error.

@@ -1,6 +1,6 @@
 //! [`GroupConsumerBuilder`]: the settings of a consumer that belongs to a group.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, marker::PhantomData, sync::Arc};
 
 use milena_core::consumer::{ConsumerEngine, OffsetReset, group::GroupConfig};
 
@@ -11,14 +11,17 @@ use super::{
 use crate::{client_config::Settings, clock::Clock, driver, error::Result};
 
 /// Collects the settings of a [`GroupConsumer`].
-pub struct GroupConsumerBuilder {
+///
+/// `C` is the type of the consumer: this one, or that of [`milena::blocking`](crate::blocking::GroupConsumer).
+pub struct GroupConsumerBuilder<C = GroupConsumer> {
     settings: Settings<GroupConfig>,
     listener: Option<Box<dyn AnyListener>>,
+    consumer: PhantomData<fn() -> C>,
 }
 
-impl GroupConsumerBuilder {
+impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
     pub(crate) fn new(settings: Settings<GroupConfig>) -> Self {
-        Self { settings, listener: None }
+        Self { settings, listener: None, consumer: PhantomData }
     }
 
     /// Sets a setting by its Kafka name, such as `session.timeout.ms`. [`build`](Self::build) returns the first error.
@@ -55,7 +58,7 @@ impl GroupConsumerBuilder {
     ///
     /// # Errors
     /// A setting is invalid, settings contradict each other, or the system cannot start a thread.
-    pub fn build(self) -> Result<GroupConsumer> {
+    pub fn build(self) -> Result<C> {
         let (config, channels) = self.settings.finish()?;
         config.consumer.client.validate()?;
         config.validate()?;
@@ -65,16 +68,12 @@ impl GroupConsumerBuilder {
         let max_frame = config.consumer.max_response_size();
         let driver = driver::spawn("milena-group", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         let control = GroupControl { handle, clock };
-        Ok(GroupConsumer {
-            control,
-            driver,
-            callbacks: Callbacks::new(self.listener),
-            source: PartitionSource::None,
-        })
+        let callbacks = Callbacks::new(self.listener);
+        Ok(GroupConsumer { control, driver, callbacks, source: PartitionSource::None }.into())
     }
 }
 
-impl fmt::Debug for GroupConsumerBuilder {
+impl<C> fmt::Debug for GroupConsumerBuilder<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("GroupConsumerBuilder").field("settings", &self.settings).finish_non_exhaustive()
     }

@@ -112,7 +112,7 @@ impl GroupConsumer {
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> GroupConsumerBuilder {
-        let builder = GroupConsumerBuilder::new(Settings::default());
+        let builder = GroupConsumerBuilder::<Self>::new(Settings::default());
         properties
             .into_iter()
             .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
