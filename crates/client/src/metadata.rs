@@ -79,6 +79,8 @@ impl MetadataWatch {
     }
 
     /// Waits for a view that is newer than `version`. Returns immediately if there is one.
+    ///
+    /// Dropping the future has no effect.
     pub async fn changed(&self, version: u64) -> Arc<MetadataView> {
         loop {
             let changed = self.handle.listen();

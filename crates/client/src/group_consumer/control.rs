@@ -33,6 +33,8 @@ impl GroupControl {
     /// Commits all records that `poll` has returned, like
     /// [`GroupConsumer::commit`](super::GroupConsumer::commit).
     ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
+    ///
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit(&self) -> Result<()> {
@@ -42,6 +44,8 @@ impl GroupControl {
     /// Commits the offset after this record. This record and all earlier ones of its partition then count as
     /// handled.
     ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
+    ///
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
@@ -49,6 +53,8 @@ impl GroupControl {
     }
 
     /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next record to handle.
+    ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).

@@ -272,6 +272,8 @@ impl GroupConsumer {
 
     /// Commits all records that `poll` has returned, and waits for the answer.
     ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
+    ///
     /// # Errors
     /// [`ErrorKind::CommitFailed`] if partitions have moved to other members, which then get the records again. Retriable errors
     /// are returned only after default.api.timeout.ms. [`ErrorKind::RebalanceInProgress`] means: poll, and commit again.
@@ -281,6 +283,8 @@ impl GroupConsumer {
 
     /// Commits the offset after this record. This record and all earlier ones of its partition then count as
     /// handled.
+    ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
     /// Like [`commit`](Self::commit).
@@ -353,8 +357,11 @@ impl GroupConsumer {
     /// With auto-commit, commits the returned records. Then releases the partitions, leaves the group, and closes the
     /// connections. Takes at most `timeout`.
     ///
+    /// If this future is dropped, the consumer leaves its group in the background.
+    ///
     /// # Errors
-    /// The first error of the [`RebalanceListener`], or [`ErrorKind::Timeout`].
+    /// The first error of the [`RebalanceListener`], or [`ErrorKind::Timeout`]. A failed auto-commit is only logged, as in Java: call
+    /// [`commit`](Self::commit) first to get its error.
     pub async fn close(self, timeout: Duration) -> Result<()> {
         self.close_with(timeout, GroupMembershipOperation::Default).await
     }

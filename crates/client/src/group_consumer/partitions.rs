@@ -108,6 +108,8 @@ impl PartitionReader {
 
     /// Commits all records that [`poll`](Self::poll) has returned.
     ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
+    ///
     /// # Errors
     /// Like [`GroupConsumer::commit`].
     pub async fn commit(&self) -> Result<()> {
@@ -115,6 +117,8 @@ impl PartitionReader {
     }
 
     /// Commits the offset after this record. This record and all earlier ones then count as handled.
+    ///
+    /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
     /// Like [`GroupConsumer::commit`].
