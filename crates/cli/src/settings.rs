@@ -4,6 +4,7 @@ use std::{env, fs, path::Path};
 
 use anyhow::{Context as _, anyhow, bail};
 use milena::properties::{self, ClientKind};
+use zeroize::Zeroizing;
 
 use crate::{args::Property, say};
 
@@ -31,6 +32,7 @@ impl SettingsFile {
     fn new(pairs: Vec<(String, String)>, mut warn: impl FnMut(String)) -> anyhow::Result<Self> {
         let mut file = Self::default();
         for (number, (key, value)) in (1..).zip(pairs) {
+            let value = Zeroizing::new(value);
             // The command reads and writes bytes, and its config providers need no declaration.
             if key.ends_with("serializer") || key.starts_with("config.providers") {
                 continue;
@@ -79,7 +81,7 @@ pub(crate) fn resolve(value: &str) -> anyhow::Result<String> {
     {
         resolved.push_str(before);
         match look_up(reference).with_context(|| format!("cannot resolve ${{{reference}}}"))? {
-            Some(text) => resolved.push_str(&text),
+            Some(text) => resolved.push_str(&Zeroizing::new(text)),
             None => resolved.extend(["${", reference, "}"]),
         }
         rest = after;
@@ -90,8 +92,9 @@ pub(crate) fn resolve(value: &str) -> anyhow::Result<String> {
 
 /// Returns `None` if the reference names no provider.
 fn look_up(reference: &str) -> anyhow::Result<Option<String>> {
-    let content =
-        |path: &Path| fs::read_to_string(path).map(|text| text.trim_end_matches(['\r', '\n']).to_owned());
+    let content = |path: &Path| {
+        fs::read_to_string(path).map(|text| Zeroizing::new(text).trim_end_matches(['\r', '\n']).to_owned())
+    };
     let Some((provider, name)) = reference.split_once(':') else { return Ok(None) };
     Ok(Some(match (provider, name.rsplit_once(':')) {
         // The error of `env::var` can contain the value.

@@ -4,6 +4,7 @@ use std::{ffi::OsStr, fmt, str::FromStr};
 
 use clap::{Arg, Args, Command, builder::TypedValueParser, error::ErrorKind};
 use milena::properties::{ClientKind, clients_of};
+use zeroize::Zeroize as _;
 
 use crate::{in_one_line, settings::resolve};
 
@@ -17,6 +18,13 @@ pub(crate) struct Property {
 impl Property {
     pub(crate) fn new(key: &str, value: &str) -> Self {
         Self { key: key.to_owned(), value: value.to_owned() }
+    }
+}
+
+impl Drop for Property {
+    /// The value may be a secret (security_33).
+    fn drop(&mut self) {
+        self.value.zeroize();
     }
 }
 
@@ -82,7 +90,8 @@ fn client_setting(text: &str) -> Result<Property, String> {
 /// Parses a setting, and resolves the references to secrets in its value.
 pub(super) fn setting(text: &str) -> Result<Property, String> {
     let property: Property = text.parse()?;
-    Ok(Property { value: resolve(&property.value).map_err(|error| in_one_line(&error))?, ..property })
+    let value = resolve(&property.value).map_err(|error| in_one_line(&error))?;
+    Ok(Property { key: property.key.clone(), value })
 }
 
 #[cfg(test)]
