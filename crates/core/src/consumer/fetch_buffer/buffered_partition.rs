@@ -133,7 +133,7 @@ impl UnreadRecords {
         self.bytes += fetched.size;
         match self.queue.back_mut() {
             Some(Ok((source, last))) if *source == node && last.can_append(&fetched, config) => {
-                last.append(fetched)
+                last.append(fetched);
             }
             _ => self.queue.push_back(Ok((node, fetched))),
         }
