@@ -499,6 +499,9 @@ mod groups {
         let second = clients.get_mut(&first).unwrap();
         let with_id = second.call(9, &join("")).await;
         second.send(9, &join(&with_id.member_id)).await;
+        // A broker that stops answers only the requests that it has read.
+        let mut observer = self::clients(&cluster).await.remove(&first).unwrap();
+        while observer.call(4, &heartbeat(&member)).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS {}
         cluster.stop(first).await.unwrap();
         let (_, answer) = second.receive::<JoinGroupResponse>(ApiKey::JoinGroup, 9).await;
         assert_eq!(answer.error_code, ErrorCode::NOT_COORDINATOR);
