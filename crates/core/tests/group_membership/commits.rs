@@ -40,16 +40,25 @@ fn consumer_19_position_after_a_marker_is_committed() {
 
 #[test]
 fn consumer_20_offset_of_a_deleted_topic_is_not_committed() {
-    let mut world =
-        World::of_one(1, &[MANUAL, ("metadata.max.age.ms", "1000"), ("auto.offset.reset", "earliest")]);
-    world.append(10);
-    world.members[0].polls = false;
-    world.run(secs(1));
-    world.members[0].take_records();
-    world.peer().cluster.create("t", &[1]);
-    world.run(secs(3));
-    let pending = world.members[0].commit_all();
-    assert!(outcome(&mut world, pending).is_ok() && world.group().commits.is_empty());
+    // While old records are unread, there is nothing to commit. After them, the position is the start of the new log.
+    for (taken, committed) in [("5", None), ("10", Some(&0))] {
+        let settings = [
+            MANUAL,
+            ("metadata.max.age.ms", "1000"),
+            ("auto.offset.reset", "earliest"),
+            ("max.poll.records", taken),
+        ];
+        let mut world = World::of_one(1, &settings);
+        world.append(10);
+        world.members[0].polls = false;
+        world.run(secs(1));
+        world.members[0].take_records();
+        world.peer().cluster.create("t", &[1]);
+        world.run(secs(3));
+        let pending = world.members[0].commit_all();
+        assert!(outcome(&mut world, pending).is_ok());
+        assert_eq!(world.group().committed.get(&partition(0)), committed);
+    }
 }
 
 #[test]

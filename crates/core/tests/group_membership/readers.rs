@@ -8,7 +8,7 @@ use super::*;
 
 /// A member with a reader of its only partition, which has taken the first 5 of 10 records.
 fn with_reader(set: &[(&str, &str)]) -> World {
-    let mut world = World::of_one(1, set);
+    let mut world = World::of_one(1, &[set, &[("max.poll.records", "5")]].concat());
     world.members[0].polls = false;
     world.members[0].handle.split();
     world.append(10);
