@@ -13,10 +13,10 @@ pub mod wire;
 
 pub use check::{Found, Verdict};
 pub use host_down::PortDown;
-pub use milena_bench_programs::{RecordTiming, Figures, Pace, Process, Usage, Waits, monotonic};
-pub use program::{Client, Does, Ended, Program, Running};
+pub use milena_bench_programs::{Figures, Pace, Process, RecordTiming, Usage, Waits, monotonic};
+pub use program::{Client, Ended, Program, ProgramKind, Running};
 pub use report::{Report, TwoLoops};
-pub use stage::{HostDown, On, Stage};
+pub use stage::{ClusterKind, HostDown, Stage};
 pub use table::{greatest, median, table};
 
 /// The default folder with the sources of the other clients.

@@ -29,7 +29,7 @@ pub enum Client {
 
 /// The task of a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Does {
+pub enum ProgramKind {
     /// Sends records and prints a line of results.
     Produce,
     /// Sends with two loops that share a producer.
@@ -61,26 +61,26 @@ impl Client {
     ///
     /// # Errors
     /// The client has no such program, or it cannot be built.
-    pub fn program(self, does: Does, peers: &Path) -> Result<Program> {
+    pub fn program(self, kind: ProgramKind, peers: &Path) -> Result<Program> {
         let here = std::env::current_exe().context("the path of this program")?;
         let here = here.parent().context("the folder of this program")?;
         let copy = here.join("peers").join(self.name());
         let build = |words: &[&str]| build(words, &peers.join(self.name()), &copy);
         let cargo = ["cargo", "build", "--release"];
-        match (self, does) {
-            (Self::Milena, Does::Produce) => return Ok(Program::new(here.join("ml"))),
-            (Self::Milena, Does::TwoLoops) => return Ok(Program::new(here.join("iso"))),
-            (Self::Milena, Does::Consume) => return Ok(Program::new(here.join("consume"))),
-            (Self::FranzGo, Does::Produce) => build(&["go", "build", "-o", "fg", "."])?,
-            (Self::FranzGo, Does::TwoLoops) => build(&["go", "build", "-o", "fgi", "./iso"])?,
-            (Self::FranzGo, Does::Consume) => build(&["go", "build", "-o", "fgc", "./consume"])?,
+        match (self, kind) {
+            (Self::Milena, ProgramKind::Produce) => return Ok(Program::new(here.join("ml"))),
+            (Self::Milena, ProgramKind::TwoLoops) => return Ok(Program::new(here.join("iso"))),
+            (Self::Milena, ProgramKind::Consume) => return Ok(Program::new(here.join("consume"))),
+            (Self::FranzGo, ProgramKind::Produce) => build(&["go", "build", "-o", "fg", "."])?,
+            (Self::FranzGo, ProgramKind::TwoLoops) => build(&["go", "build", "-o", "fgi", "./iso"])?,
+            (Self::FranzGo, ProgramKind::Consume) => build(&["go", "build", "-o", "fgc", "./consume"])?,
             (Self::Java, _) => {
                 let classes = format!("{}:{}", copy.display(), kafka_jars()?);
                 build(&["javac", "-cp", &classes, "Jv.java", "Iso.java", "Jc.java"])?;
-                let class = match does {
-                    Does::Produce => "Jv",
-                    Does::TwoLoops => "Iso",
-                    Does::Consume => "Jc",
+                let class = match kind {
+                    ProgramKind::Produce => "Jv",
+                    ProgramKind::TwoLoops => "Iso",
+                    ProgramKind::Consume => "Jc",
                 };
                 let quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error";
                 let words = ["java", "-Xmx512m", quiet, "-cp", &classes, class].map(OsString::from);
@@ -88,15 +88,15 @@ impl Client {
             }
             (Self::Librdkafka | Self::Krafka, _) => build(&cargo)?,
         }
-        let program = match (self, does) {
-            (Self::FranzGo, Does::Produce) => "fg",
-            (Self::FranzGo, Does::TwoLoops) => "fgi",
-            (Self::FranzGo, Does::Consume) => "fgc",
-            (Self::Librdkafka, Does::Produce) => "target/release/rd",
-            (Self::Librdkafka, Does::TwoLoops) => "target/release/iso",
-            (Self::Librdkafka | Self::Krafka, Does::Consume) => "target/release/consume",
-            (Self::Krafka, Does::Produce) => "target/release/kr",
-            (client, does) => bail!("{} has no program for {does:?}", client.name()),
+        let program = match (self, kind) {
+            (Self::FranzGo, ProgramKind::Produce) => "fg",
+            (Self::FranzGo, ProgramKind::TwoLoops) => "fgi",
+            (Self::FranzGo, ProgramKind::Consume) => "fgc",
+            (Self::Librdkafka, ProgramKind::Produce) => "target/release/rd",
+            (Self::Librdkafka, ProgramKind::TwoLoops) => "target/release/iso",
+            (Self::Librdkafka | Self::Krafka, ProgramKind::Consume) => "target/release/consume",
+            (Self::Krafka, ProgramKind::Produce) => "target/release/kr",
+            (client, kind) => bail!("{} has no program for {kind:?}", client.name()),
         };
         Ok(Program::new(copy.join(program)))
     }

@@ -16,7 +16,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// The kind of cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum On {
+pub enum ClusterKind {
     /// Apache Kafka 4.4.0 with three brokers.
     Real,
     /// The embedded cluster on disk, with Kafka's session timeout.
@@ -25,10 +25,10 @@ pub enum On {
 
 /// A running cluster of three brokers, with ids from 1 to 3.
 #[derive(Debug)]
-pub struct Stage(Kind);
+pub struct Stage(RunningCluster);
 
 #[derive(Debug)]
-enum Kind {
+enum RunningCluster {
     Real(RealKafka),
     Embedded { cluster: EmbeddedCluster, runtime: Runtime, _data: TempDir },
 }
@@ -38,18 +38,18 @@ enum Kind {
 pub struct HostDown<'a> {
     stage: &'a Stage,
     id: i32,
-    /// The time from which on all packets were lost.
+    /// When the host began to lose all packets.
     pub since: Instant,
-    packets: Option<Packets>,
+    packets: Option<PacketLoss>,
 }
 
 #[derive(Debug)]
-enum Packets {
+enum PacketLoss {
     Port { _guard: PortDown },
     BlackHole { _guard: FaultGuard },
 }
 
-impl On {
+impl ClusterKind {
     /// The name for the heading of a table.
     #[must_use]
     pub fn describe(self) -> &'static str {
@@ -65,14 +65,14 @@ impl Stage {
     ///
     /// # Errors
     /// The cluster does not start, or the system cannot simulate a dead host.
-    pub fn start(on: On) -> Result<Self> {
-        match on {
-            On::Real => {
+    pub fn start(kind: ClusterKind) -> Result<Self> {
+        match kind {
+            ClusterKind::Real => {
                 PortDown::check()?;
                 // The same JVM settings as for the other clients.
-                Ok(Self(Kind::Real(RealKafka::builder().brokers(3).jvm(&["-Xmx512m"]).start()?)))
+                Ok(Self(RunningCluster::Real(RealKafka::builder().brokers(3).jvm(&["-Xmx512m"]).start()?)))
             }
-            On::Embedded => {
+            ClusterKind::Embedded => {
                 let runtime = tokio::runtime::Builder::new_multi_thread()
                     .worker_threads(2)
                     .enable_all()
@@ -82,7 +82,7 @@ impl Stage {
                 let builder =
                     EmbeddedCluster::builder().data_dir(data.path()).session_timeout(SESSION_TIMEOUT);
                 let cluster = runtime.block_on(builder.start()).context("starting the embedded cluster")?;
-                Ok(Self(Kind::Embedded { cluster, runtime, _data: data }))
+                Ok(Self(RunningCluster::Embedded { cluster, runtime, _data: data }))
             }
         }
     }
@@ -91,8 +91,8 @@ impl Stage {
     #[must_use]
     pub fn bootstrap(&self) -> String {
         match &self.0 {
-            Kind::Real(kafka) => kafka.bootstrap(),
-            Kind::Embedded { cluster, .. } => cluster.bootstrap(),
+            RunningCluster::Real(kafka) => kafka.bootstrap(),
+            RunningCluster::Embedded { cluster, .. } => cluster.bootstrap(),
         }
     }
 
@@ -102,24 +102,26 @@ impl Stage {
     /// The system does not support this. The error says why.
     pub fn host_down(&self, id: i32) -> Result<HostDown<'_>> {
         let packets = match &self.0 {
-            Kind::Real(kafka) => Packets::Port { _guard: PortDown::new(kafka.port(number(id)?))? },
-            Kind::Embedded { cluster, runtime, .. } => {
+            RunningCluster::Real(kafka) => {
+                PacketLoss::Port { _guard: PortDown::new(kafka.port(broker_number(id)?))? }
+            }
+            RunningCluster::Embedded { cluster, runtime, .. } => {
                 let _inside = runtime.enter();
-                Packets::BlackHole { _guard: cluster.black_hole(id)? }
+                PacketLoss::BlackHole { _guard: cluster.black_hole(id)? }
             }
         };
         let down = HostDown { stage: self, id, since: Instant::now(), packets: Some(packets) };
         match &self.0 {
-            Kind::Real(kafka) => kafka.pause(number(id)?)?,
-            Kind::Embedded { cluster, .. } => cluster.pause(id)?,
+            RunningCluster::Real(kafka) => kafka.pause(broker_number(id)?)?,
+            RunningCluster::Embedded { cluster, .. } => cluster.pause(id)?,
         }
         Ok(down)
     }
 
     fn resume(&self, id: i32) -> Result<()> {
         match &self.0 {
-            Kind::Real(kafka) => kafka.resume(number(id)?),
-            Kind::Embedded { cluster, .. } => Ok(cluster.resume(id)?),
+            RunningCluster::Real(kafka) => kafka.resume(broker_number(id)?),
+            RunningCluster::Embedded { cluster, .. } => Ok(cluster.resume(id)?),
         }
     }
 }
@@ -134,6 +136,6 @@ impl Drop for HostDown<'_> {
     }
 }
 
-fn number(id: i32) -> Result<usize> {
+fn broker_number(id: i32) -> Result<usize> {
     usize::try_from(id).context("a negative broker id")
 }

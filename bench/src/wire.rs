@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for creating a topic, and for the recovery of all replicas.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How often to check the cluster while waiting.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum size of a response.
 const ANSWER_MAX: usize = 64 << 20;
 
@@ -259,7 +259,7 @@ pub fn wait_until_whole(bootstrap: &str, topic: &str, partitions: usize) -> Resu
         |address: &str| -> Result<bool> { Ok(Wire::connect(address)?.view(topic)?.is_whole(partitions)) };
     while !bootstrap.split(',').all(|address| whole(address).unwrap_or(false)) {
         ensure!(Instant::now() < until, "the replicas of {topic} were not whole within {WAIT_TIMEOUT:?}");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
@@ -290,6 +290,6 @@ pub fn wait_for_leaders(wire: &mut Wire, topic: &str, sick: &[usize], dead: i32)
             return Ok(Instant::now());
         }
         ensure!(Instant::now() < until, "the leaders did not move within {WAIT_TIMEOUT:?}");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }

@@ -1,11 +1,11 @@
 //! Shared code of the measured programs: observing records and printing results.
 
-mod timings;
 mod observe;
+mod timings;
 mod usage;
 
-pub use timings::{RecordTiming, Pace, Waits};
 pub use observe::{Observer, Sink};
+pub use timings::{Pace, RecordTiming, Waits};
 pub use usage::{Process, Usage, monotonic};
 
 use serde::{Deserialize, Serialize};

@@ -14,7 +14,7 @@ use milena::Delivery;
 const PARTITIONS_AT_ONCE: usize = 32;
 
 /// How often to check all partitions if there are more than that.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Receives the results. Times are in nanoseconds since the start.
 pub trait Sink {
@@ -62,7 +62,7 @@ impl<S: Sink> Observer<S> {
     }
 
     /// Handles the available results without waiting. If there are many partitions, checks only some of them.
-    pub fn look(&mut self) {
+    pub fn collect_results(&mut self) {
         let begin = if self.next < self.under_way.len() { self.next } else { 0 };
         let end = self.under_way.len().min(begin + PARTITIONS_AT_ONCE);
         self.next = end;
@@ -90,9 +90,9 @@ impl<S: Sink> Observer<S> {
     pub async fn observe_all(&mut self) {
         while self.under_way.len() > PARTITIONS_AT_ONCE && !self.is_empty() {
             for _ in 0..self.under_way.len().div_ceil(PARTITIONS_AT_ONCE) {
-                self.look();
+                self.collect_results();
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         poll_fn(|context| {
             self.poll_take(context);

@@ -66,7 +66,9 @@ impl RecordTiming {
     /// The file has another format.
     pub fn read_all(path: &Path) -> Result<Vec<Self>> {
         let text = std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))?;
-        text.lines().map(|line| Self::read(line).with_context(|| format!("`{line}` is not a record timing"))).collect()
+        text.lines()
+            .map(|line| Self::read(line).with_context(|| format!("`{line}` is not a record timing")))
+            .collect()
     }
 
     fn read(line: &str) -> Option<Self> {

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Parser, ValueEnum};
 use milena_bench::contest::{Contestant, in_turns, ratios, spreads};
 use milena_bench::wire::{self, Placement};
-use milena_bench::{Client, Does, Figures, Process, Program, table};
+use milena_bench::{Client, Figures, Process, Program, ProgramKind, table};
 use milena_broker::EmbeddedCluster;
 use serde::Deserialize;
 
@@ -99,7 +99,7 @@ fn main() -> Result<()> {
     }
     let mut programs = Vec::new();
     for client in &args.clients {
-        programs.push((client.name().to_owned(), client.program(Does::Produce, &args.peers)?));
+        programs.push((client.name().to_owned(), client.program(ProgramKind::Produce, &args.peers)?));
     }
     if let Some(against) = &args.against {
         programs.push(("milena, other build".to_owned(), Program::new(against.clone())));
@@ -134,12 +134,12 @@ fn main() -> Result<()> {
 
 /// The consumer of each client reads a topic to which `rate` records are sent per second, one partition after the other.
 fn compare_consumers(args: &Args, rate: u64) -> Result<()> {
-    let producer = Client::Milena.program(Does::Produce, &args.peers)?;
+    let producer = Client::Milena.program(ProgramKind::Produce, &args.peers)?;
     let (records, rate) = (args.records.to_string(), rate.to_string());
     for partitions in &args.partitions {
         let count = partitions.to_string();
         let contestant = |client: &Client| {
-            Ok(Contestant::new(client.name().to_owned(), client.program(Does::Consume, &args.peers)?))
+            Ok(Contestant::new(client.name().to_owned(), client.program(ProgramKind::Consume, &args.peers)?))
         };
         let mut contestants = args.clients.iter().map(contestant).collect::<Result<Vec<_>>>()?;
         in_turns(&mut contestants, args.rounds, |contestant, _, _| {

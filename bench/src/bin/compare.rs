@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena_bench::contest::{Column, Contestant, in_turns, ratios, spreads};
 use milena_bench::wire::{self, Placement};
-use milena_bench::{Client, Does, Figures, Program};
+use milena_bench::{Client, Figures, Program, ProgramKind};
 use milena_interop::RealKafka;
 
 #[derive(Parser)]
@@ -70,7 +70,7 @@ fn main() -> Result<()> {
         let name = client.name().to_owned();
         let name = if twice == 0 { name } else { format!("{name} ({})", twice + 1) };
         let extra = if *client == Client::Milena { args.milena.clone() } else { Vec::new() };
-        let program = client.program(Does::Produce, &args.peers)?;
+        let program = client.program(ProgramKind::Produce, &args.peers)?;
         contestants.push(Contestant::new(name, Sends { program, extra }));
     }
     if let Some(against) = &args.against {

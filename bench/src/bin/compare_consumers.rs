@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena_bench::contest::{Column, Contestant, in_turns, ratios, spreads};
-use milena_bench::{Client, Does, Program};
+use milena_bench::{Client, Program, ProgramKind};
 use milena_interop::{RealKafka, tools};
 use serde::Deserialize;
 
@@ -60,7 +60,7 @@ fn main() -> Result<()> {
     let args = Args::parse();
     let mut contestants = Vec::new();
     for client in &args.clients {
-        let program = client.program(Does::Consume, &args.peers)?;
+        let program = client.program(ProgramKind::Consume, &args.peers)?;
         if args.groups {
             contestants
                 .push(Contestant::new(format!("{} in a group", client.name()), (program.clone(), true)));
@@ -77,7 +77,7 @@ fn main() -> Result<()> {
     let partitions = args.topic_partitions.to_string();
     tools::create_topic(&bootstrap, TOPIC, args.topic_partitions, 1)?;
     let fill = ["--bootstrap", &bootstrap, "--topic", TOPIC, "--records", &records, "--size", &size];
-    Client::Milena.program(Does::Produce, &args.peers)?.run(&fill, RUN_TIMEOUT)?;
+    Client::Milena.program(ProgramKind::Produce, &args.peers)?.run(&fill, RUN_TIMEOUT)?;
 
     in_turns(&mut contestants, args.rounds, |contestant, round, at| {
         let ((program, is_member), group) = (&contestant.program, format!("group-{round}-{at}"));
@@ -90,7 +90,8 @@ fn main() -> Result<()> {
         }
         let ended = program.run(&arguments, RUN_TIMEOUT)?;
         let line = ended.stdout.lines().rev().find(|line| line.starts_with('{'));
-        let line = line.with_context(|| format!("{} printed no figures: {}", contestant.name, ended.stdout))?;
+        let line =
+            line.with_context(|| format!("{} printed no figures: {}", contestant.name, ended.stdout))?;
         let told: Consumed = serde_json::from_str(line).with_context(|| format!("reading {line}"))?;
         let expected = (args.records, args.records * args.size as u64);
         ensure!((told.consumed, told.bytes) == expected, "{} read something else: {line}", contestant.name);

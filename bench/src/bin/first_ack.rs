@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena::{Producer, Record};
 use milena_bench::wire::{self, Placement, Wire};
-use milena_bench::{Client, Does, On, Program, Report, Stage, greatest, median, table};
+use milena_bench::{Client, ClusterKind, Program, ProgramKind, Report, Stage, greatest, median, table};
 
 /// The dead host.
 const DEAD: i32 = 3;
@@ -21,8 +21,8 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(130);
 )]
 struct Args {
     /// The cluster.
-    #[arg(long, value_enum, default_value_t = On::Embedded)]
-    on: On,
+    #[arg(long, value_enum, default_value_t = ClusterKind::Embedded)]
+    on: ClusterKind,
     /// The clients to measure.
     #[arg(long, value_delimiter = ',', value_enum, default_values_t = [Client::Milena, Client::FranzGo, Client::Java])]
     clients: Vec<Client>,
@@ -56,7 +56,7 @@ fn main() -> Result<()> {
     for &client in &args.clients {
         let program = match client {
             Client::Milena => None,
-            _ => Some(client.program(Does::Produce, &args.peers)?),
+            _ => Some(client.program(ProgramKind::Produce, &args.peers)?),
         };
         contestants.push(Contestant { client, program, healthy: Vec::new(), dead: Vec::new() });
     }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Parser};
 use milena::{Admin, NewTopic};
 use milena_bench::contest::{Column, Contestant, in_turns, ratios, spreads};
-use milena_bench::{Client, Does, Program, greatest, median, monotonic};
+use milena_bench::{Client, Program, ProgramKind, greatest, median, monotonic};
 use milena_broker::EmbeddedCluster;
 use milena_interop::RealKafka;
 use milena_security::server::CertificateAuthority;
@@ -70,12 +70,13 @@ fn cpu(runtime: &Runtime, args: &CpuArgs) -> Result<()> {
     let create =
         |topic: &str| runtime.block_on(admin.create_topic(NewTopic::new(topic).partitions(6)).into_future());
     let run = |(program, connection): &(Program, Vec<&str>), more: &[&str]| {
-        let output = program.run(&[&connection[..], &["--records", &records], more].concat(), TIMEOUT)?.stdout;
+        let output =
+            program.run(&[&connection[..], &["--records", &records], more].concat(), TIMEOUT)?.stdout;
         let figures: Throughput = serde_json::from_str(output.lines().last().context("no output")?)?;
         ensure!(figures.ok == args.records, "records are missing: {output}");
         Ok(Some(vec![figures.rec_per_s, figures.cpu_us_per_rec]))
     };
-    let contestants = |does| {
+    let contestants = |kind| {
         let mut all = Vec::new();
         for client in &args.clients {
             let tls = match client {
@@ -84,7 +85,7 @@ fn cpu(runtime: &Runtime, args: &CpuArgs) -> Result<()> {
                 }
                 _ => vec!["--ca", &ca],
             };
-            let (name, program) = (client.name(), client.program(does, &args.peers)?);
+            let (name, program) = (client.name(), client.program(kind, &args.peers)?);
             all.push(Contestant::new(
                 format!("{name}, TLS"),
                 (program.clone(), [tls, vec!["--bootstrap", &secured]].concat()),
@@ -93,7 +94,8 @@ fn cpu(runtime: &Runtime, args: &CpuArgs) -> Result<()> {
         }
         anyhow::Ok(all)
     };
-    let (mut producers, mut consumers) = (contestants(Does::Produce)?, contestants(Does::Consume)?);
+    let (mut producers, mut consumers) =
+        (contestants(ProgramKind::Produce)?, contestants(ProgramKind::Consume)?);
     in_turns(&mut producers, args.rounds, |producer, round, at| {
         let topic = format!("tls-{round}-{at}");
         create(&topic)?;

@@ -103,6 +103,6 @@ async fn send(args: &Args, producer: &Producer, start: Instant, partitions: &[i3
             Err(_) => break,
         }
     }
-    observer.look();
+    observer.collect_results();
     observer.sink
 }

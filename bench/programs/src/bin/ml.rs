@@ -10,11 +10,11 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
-use milena_bench_programs::{RecordTiming, Figures, Observer, Sink, Usage, monotonic, property};
+use milena_bench_programs::{Figures, Observer, RecordTiming, Sink, Usage, monotonic, property};
 
 /// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
 /// microseconds.
-const SENDS_PER_LOOK: u64 = 64;
+const SENDS_PER_CHECK: u64 = 64;
 
 /// The largest latency that the histogram can store, in microseconds. It is longer than any timeout.
 const LATENCY_MAX_MICROS: u64 = 600_000_000;
@@ -117,8 +117,8 @@ async fn run(args: &Args) -> Result<()> {
             Ok(delivery) => observer.add(sent, delivery),
             Err(error) => observer.sink.failed(&error),
         }
-        if number % SENDS_PER_LOOK == 0 {
-            observer.look();
+        if number % SENDS_PER_CHECK == 0 {
+            observer.collect_results();
         }
     }
     // The observer counts the failures.

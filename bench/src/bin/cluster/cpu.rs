@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use milena_bench::wire::{self, Placement};
-use milena_bench::{Client, Does, Process, Program, Report, median, table};
+use milena_bench::{Client, Process, Program, ProgramKind, Report, median, table};
 use milena_interop::RealKafka;
 
 use crate::{MilenaBroker, milena};
@@ -64,10 +64,10 @@ pub fn run(args: &Args) -> Result<()> {
         Side { name: "milena broker", bootstrap: embedded.bootstrap.clone(), process: embedded.process() },
         Side { name: "real Kafka", bootstrap: kafka.bootstrap(), process: real(home)? },
     ];
-    let reader = Client::Milena.program(Does::Consume, &args.peers)?;
+    let reader = Client::Milena.program(ProgramKind::Consume, &args.peers)?;
     let mut rows = Vec::new();
     for &client in &args.clients {
-        let sender = client.program(Does::Produce, &args.peers)?;
+        let sender = client.program(ProgramKind::Produce, &args.peers)?;
         let mut runs = [Runs::default(), Runs::default()];
         for round in 0..=args.rounds {
             let mut order = [0, 1];

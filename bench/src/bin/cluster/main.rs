@@ -67,7 +67,11 @@ impl MilenaBroker {
         let bootstrap = line.trim().to_owned();
         let broker = Self { child, bootstrap, _output: output, _data: data };
         let addresses = broker.bootstrap.split(',').filter(|address| address.contains(':')).count();
-        ensure!(addresses == brokers, "`{}` does not have the addresses of {brokers} brokers", broker.bootstrap);
+        ensure!(
+            addresses == brokers,
+            "`{}` does not have the addresses of {brokers} brokers",
+            broker.bootstrap
+        );
         Ok(broker)
     }
 

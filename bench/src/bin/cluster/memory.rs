@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use milena_bench::wire::{self, Placement};
-use milena_bench::{Client, Does, Report, table};
+use milena_bench::{Client, ProgramKind, Report, table};
 
 use crate::{MilenaBroker, milena};
 
@@ -27,7 +27,7 @@ pub struct Args {
 
 pub fn run(args: &Args) -> Result<()> {
     let program = milena(args.milena.as_deref())?;
-    let sender = Client::Milena.program(Does::Produce, "".as_ref())?;
+    let sender = Client::Milena.program(ProgramKind::Produce, "".as_ref())?;
     let mut rows = Vec::new();
     for &brokers in &args.brokers {
         let broker = MilenaBroker::start(&program, brokers)?;

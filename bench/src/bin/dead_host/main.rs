@@ -13,7 +13,10 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 use milena_bench::plot::{self, Bar};
 use milena_bench::wire::{self, Placement, Wire};
-use milena_bench::{Client, Does, RecordTiming, Found, On, Program, Report, Running, Stage, Verdict, monotonic};
+use milena_bench::{
+    Client, ClusterKind, Found, Program, ProgramKind, RecordTiming, Report, Running, Stage, Verdict,
+    monotonic,
+};
 use windows::{Mark, Marks};
 
 /// The broker whose host dies.
@@ -31,8 +34,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(200);
 #[command(about = "A host dies under each client in turn (needs root and iptables, with --on real)")]
 struct Args {
     /// The cluster to use
-    #[arg(long, value_enum, default_value_t = On::Real)]
-    on: On,
+    #[arg(long, value_enum, default_value_t = ClusterKind::Real)]
+    on: ClusterKind,
     /// The clients to run, one after the other
     #[arg(long, value_delimiter = ',', value_enum, default_values_t = [Client::Milena, Client::Java, Client::FranzGo])]
     clients: Vec<Client>,
@@ -80,10 +83,10 @@ fn main() -> Result<()> {
         args.settle < args.fault_after && args.fault_after < args.seconds(),
         "--settle, --fault-after, --seconds: in this order"
     );
-    let does = if args.two_loops { Does::TwoLoops } else { Does::Produce };
+    let kind = if args.two_loops { ProgramKind::TwoLoops } else { ProgramKind::Produce };
     let mut programs = Vec::new();
     for client in &args.clients {
-        programs.push((*client, client.program(does, &args.peers)?));
+        programs.push((*client, client.program(kind, &args.peers)?));
     }
     let stage = Stage::start(args.on)?;
     eprintln!("serving: {}", stage.bootstrap());
@@ -93,9 +96,9 @@ fn main() -> Result<()> {
 
 /// A run that is not measured. It warms up the brokers' JVMs and all caches.
 fn warm_up(args: &Args, stage: &Stage) -> Result<()> {
-    let seconds = args.warm_up.unwrap_or(if args.on == On::Real { 20 } else { 3 });
+    let seconds = args.warm_up.unwrap_or(if args.on == ClusterKind::Real { 20 } else { 3 });
     let topic = Topic::create(stage, "warm-up")?;
-    let program = Client::Milena.program(Does::Produce, &args.peers)?;
+    let program = Client::Milena.program(ProgramKind::Produce, &args.peers)?;
     let run = Run { args, stage, client: Client::Milena, program: &program, topic: &topic };
     let records = args.rate() * seconds;
     run.start(records, None)?.wait(RECOVERY_TIMEOUT)?;

@@ -128,7 +128,11 @@ fn not_in_flight(marks: &Marks, timings: &[RecordTiming]) -> comfy_table::Table 
 }
 
 /// The time before the fault in comparison with the time across it, in the same run, for the records that `counts` selects.
-fn windows(marks: &Marks, timings: &[RecordTiming], counts: impl Fn(&RecordTiming) -> bool) -> comfy_table::Table {
+fn windows(
+    marks: &Marks,
+    timings: &[RecordTiming],
+    counts: impl Fn(&RecordTiming) -> bool,
+) -> comfy_table::Table {
     let heads = ["", "seconds", "records", "p50 ms", "p99.9 ms", "max ms", "acks/s", "in the worst second"];
     let (before, across) = (marks.before(timings, &counts), marks.across(timings, &counts));
     let row = |name: &str, window: &crate::windows::Window| {
@@ -160,5 +164,9 @@ fn windows(marks: &Marks, timings: &[RecordTiming], counts: impl Fn(&RecordTimin
 
 /// The result of the check for both runs. Printed once if both are the same.
 fn describe(before: Verdict, across: Verdict) -> String {
-    if before == across { across.describe() } else { format!("{}, then {}", before.describe(), across.describe()) }
+    if before == across {
+        across.describe()
+    } else {
+        format!("{}, then {}", before.describe(), across.describe())
+    }
 }

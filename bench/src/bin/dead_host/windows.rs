@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use milena_bench::{RecordTiming, Pace, Process, Waits, monotonic};
+use milena_bench::{Pace, Process, RecordTiming, Waits, monotonic};
 
 use crate::SICK;
 
@@ -74,14 +74,16 @@ impl Marks {
     /// The results before the fault, for the records that `counts` selects.
     pub fn before(&self, timings: &[RecordTiming], counts: impl Fn(&RecordTiming) -> bool) -> Window {
         let (from, to) = (self.settled.at, self.fault.at);
-        let inside = |timing: &&RecordTiming| timing.sent >= from && timing.acknowledged < to && counts(timing);
+        let inside =
+            |timing: &&RecordTiming| timing.sent >= from && timing.acknowledged < to && counts(timing);
         Window::of(timings.iter().filter(inside), from, to)
     }
 
     /// The results after the fault, for the records that `counts` selects. They were sent before `end` and acknowledged after the fault.
     pub fn across(&self, timings: &[RecordTiming], counts: impl Fn(&RecordTiming) -> bool) -> Window {
         let (from, to) = (self.fault.at, self.end.at);
-        let inside = |timing: &&RecordTiming| timing.acknowledged >= from && timing.sent < to && counts(timing);
+        let inside =
+            |timing: &&RecordTiming| timing.acknowledged >= from && timing.sent < to && counts(timing);
         Window::of(timings.iter().filter(inside), from, to)
     }
 
@@ -139,8 +141,12 @@ mod tests {
 
     #[test]
     fn delayed_record_counts_as_across_the_fault() {
-        let timings =
-            [timing(4_999, 9, 1, 1), timing(5_000, 3, 1, 1), timing(14_999, 11, 1, 1), timing(20_000, 5, 2, 1)];
+        let timings = [
+            timing(4_999, 9, 1, 1),
+            timing(5_000, 3, 1, 1),
+            timing(14_999, 11, 1, 1),
+            timing(20_000, 5, 2, 1),
+        ];
         let before = marks().before(&timings, is_healthy);
         assert_eq!((before.waits.count, before.waits.max, before.seconds), (1, 3.0, 10.0));
         let across = marks().across(&timings, is_healthy);

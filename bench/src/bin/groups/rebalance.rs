@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const SETTINGS: [(&str, &str); 2] =
     [("partition.assignment.strategy", "cooperative-sticky"), ("group.protocol", "consumer")];
 
-/// What all members have seen.
+/// The assignments and records that the members have received.
 #[derive(Default)]
 struct Observations {
     /// The number of the member that owns each partition.
