@@ -192,9 +192,9 @@ async fn is_handled_on_the_runtime(
 ) -> bool {
     let handled_on = Arc::new(Mutex::new(None));
     let seen = handled_on.clone();
-    let look =
+    let inspect =
         InterceptAction::change::<MetadataRequest>(move |_| *seen.lock() = Some(thread::current().id()));
-    let _intercept = cluster.intercept(Intercept::on(ApiKey::Metadata), look).unwrap();
+    let _intercept = cluster.intercept(Intercept::on(ApiKey::Metadata), inspect).unwrap();
     let mut client = connect(address(cluster, 1)).await;
     client.call(12, &MetadataRequest { topics, ..Default::default() }).await.unwrap();
     let handled_on = handled_on.lock().unwrap();

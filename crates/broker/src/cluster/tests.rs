@@ -235,10 +235,10 @@ async fn start_waits_while_another_process_checks_the_directory() {
     let fs = RealFileSystem::shared();
     let held_lock = DataDir::lock(&fs, dir.path()).unwrap();
     let start = EmbeddedCluster::builder().brokers(1).data_dir(dir.path()).start();
-    let end_of_look = async {
+    let release_lock = async {
         tokio::task::yield_now().await;
         drop(held_lock);
     };
-    let (started, ()) = tokio::join!(start, end_of_look);
+    let (started, ()) = tokio::join!(start, release_lock);
     started.unwrap().shutdown().await.unwrap();
 }

@@ -37,7 +37,7 @@ impl LinkState {
         Self { network, id, link, direction, version, effect, has_waited: false, timer: Timer::default() }
     }
 
-    fn look(&mut self) -> &FaultEffect {
+    fn current_effect(&mut self) -> &FaultEffect {
         if self.network.version() != self.version {
             (self.version, self.effect) = self.network.effect(self.link, self.direction);
         }
@@ -45,13 +45,13 @@ impl LinkState {
     }
 
     fn has_no_effect(&mut self) -> bool {
-        self.look().has_no_effect()
+        self.current_effect().has_no_effect()
     }
 
     /// Whether the connection is cut. If so, the task is woken when the faults change.
     pub(super) fn is_cut_off(&mut self, context: &Context<'_>) -> bool {
         loop {
-            if !self.look().is_cut {
+            if !self.current_effect().is_cut {
                 return false;
             }
             if self.wake_on_change(context) {
@@ -69,7 +69,8 @@ impl LinkState {
     /// The number of bytes that can be transferred now. Pending while the line is busy.
     fn poll_allowance(&mut self, context: &mut Context<'_>) -> Poll<usize> {
         loop {
-            let Some(allowance) = self.look().throttles.iter().map(|throttle| throttle.chunk_size()).min()
+            let Some(allowance) =
+                self.current_effect().throttles.iter().map(|throttle| throttle.chunk_size()).min()
             else {
                 return Poll::Ready(usize::MAX);
             };
@@ -249,7 +250,7 @@ impl Inbound {
     fn poll_held(&mut self, context: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<()> {
         loop {
             let Some((arrived, _)) = self.held.front() else { return Poll::Pending };
-            let due = *arrived + self.link_state.look().delay;
+            let due = *arrived + self.link_state.current_effect().delay;
             if due <= Instant::now() {
                 break;
             }

@@ -50,7 +50,7 @@ pub(super) async fn handle(
 }
 
 fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) -> Coordinator {
-    let none = |key, error_code, message: &str| Coordinator {
+    let no_coordinator = |key, error_code, message: &str| Coordinator {
         key,
         node_id: NO_LEADER,
         port: NO_LEADER,
@@ -61,15 +61,19 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
     let resource =
         if key_type == TRANSACTION { Resource::TransactionalId(&key) } else { Resource::Group(&key) };
     if let Err(denied) = rights.authorize(AclOperation::Describe, resource) {
-        return none(key.clone(), denied.code(), &denied.to_string());
+        return no_coordinator(key.clone(), denied.code(), &denied.to_string());
     }
     match key_type {
         GROUP => {}
         TRANSACTION => {
-            return none(key, ErrorCode::UNSUPPORTED_VERSION, "This broker does not serve transactions.");
+            return no_coordinator(
+                key,
+                ErrorCode::UNSUPPORTED_VERSION,
+                "This broker does not serve transactions.",
+            );
         }
         _ => {
-            return none(
+            return no_coordinator(
                 key,
                 ErrorCode::UNSUPPORTED_VERSION,
                 "This broker does not serve this kind of group.",
@@ -91,7 +95,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
             error_code: ErrorCode::NONE,
             error_message: None,
         },
-        None => none(
+        None => no_coordinator(
             key,
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
             "The partition of __consumer_offsets that the group belongs to has no leader now.",

@@ -115,7 +115,7 @@ fn try_to_bring_back(node: &BrokerContext, state: OfflineDirState) -> OfflineDir
         return OfflineDirState::Failed;
     }
     if node.controller.is_alone() {
-        node.controller.look_at_registry(node.control_requests.broker_epoch());
+        node.controller.check_registry(node.control_requests.broker_epoch());
         if !node.controller.is_active() {
             return OfflineDirState::Failed;
         }

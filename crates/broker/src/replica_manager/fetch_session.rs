@@ -567,8 +567,8 @@ mod tests {
     fn finish(fetch: FetchContext, found: Vec<(PartitionData, bool)>) -> Vec<i32> {
         let indexes: Vec<_> = fetch.partitions.due().map(|(index, _)| index).collect();
         assert_eq!(indexes.len(), found.len());
-        let look = |(index, (data, is_idle))| PartitionRead { index, data, is_idle };
-        let responses = fetch.finish(indexes.into_iter().zip(found).map(look).collect());
+        let to_partition_read = |(index, (data, is_idle))| PartitionRead { index, data, is_idle };
+        let responses = fetch.finish(indexes.into_iter().zip(found).map(to_partition_read).collect());
         responses.iter().flat_map(|topic| &topic.partitions).map(|data| data.partition_index).collect()
     }
 

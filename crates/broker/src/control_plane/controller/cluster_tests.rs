@@ -500,7 +500,7 @@ fn elections_21_auto_rebalance_restores_preferred_leaders() {
 
 #[test]
 fn elections_21_auto_rebalance_ignores_small_imbalances() {
-    let look = |cluster: &mut Cluster| {
+    let check_balance = |cluster: &mut Cluster| {
         cluster.engine.handle_time(Duration::ZERO);
         cluster.engine.handle_time(Duration::from_secs(300));
         cluster.requests()
@@ -509,14 +509,14 @@ fn elections_21_auto_rebalance_ignores_small_imbalances() {
     let mut cluster = unbalanced(100, 0);
     cluster.alter_partition(&[2, 1]).unwrap();
     cluster.requests();
-    assert!(look(&mut cluster).is_empty(), "100 % does not exceed the limit of 100 %");
+    assert!(check_balance(&mut cluster).is_empty(), "100 % does not exceed the limit of 100 %");
 
     let mut cluster = unbalanced(10, 0);
     cluster.alter_partition(&[2, 1]).unwrap();
     cluster.join([3]);
     cluster.engine.handle_alter_reassignment(TOPIC, 0, Some(vec![1, 3]), false).unwrap();
     cluster.requests();
-    assert!(look(&mut cluster).is_empty(), "a reassignment is in progress");
+    assert!(check_balance(&mut cluster).is_empty(), "a reassignment is in progress");
 }
 
 #[test]

@@ -123,7 +123,7 @@ impl Controller {
 
     /// Like [`registry_changed`](Self::registry_changed), with the current state of the registry. A state from before an election would end
     /// the new controller.
-    pub(crate) fn look_at_registry(&self, broker_epoch: i64) {
+    pub(crate) fn check_registry(&self, broker_epoch: i64) {
         let active = self.active.lock();
         let view = self.registry.watch().borrow().clone();
         self.apply_view(active, &view, broker_epoch);
@@ -182,8 +182,9 @@ impl Controller {
         loop {
             let event = self.events.notified();
             let controller = self.clone();
-            let look = move || controller.active.lock().as_ref().map(|active| active.engine.next_timeout());
-            let Ok(next) = blocking(look).await else { return };
+            let read_state =
+                move || controller.active.lock().as_ref().map(|active| active.engine.next_timeout());
+            let Ok(next) = blocking(read_state).await else { return };
             let due = match next {
                 None => None,
                 // The controller was just elected.
@@ -243,7 +244,7 @@ impl Controller {
     }
 
     /// Whether this is a single broker. It has no task that watches the registry, so code that changes the registry must call
-    /// [`look_at_registry`](Self::look_at_registry).
+    /// [`check_registry`](Self::check_registry).
     pub(crate) fn is_alone(&self) -> bool {
         matches!(self.delivery, ControlTransport::Local(_))
     }
@@ -428,7 +429,7 @@ impl Controller {
         if let ControlTransport::Local(broker) = &self.delivery
             && !self.is_active()
         {
-            self.look_at_registry(broker.broker_epoch());
+            self.check_registry(broker.broker_epoch());
         }
     }
 
@@ -543,7 +544,7 @@ impl Controller {
     /// Removes topics from the end of the list that all live brokers have. If this broker is no longer the controller, all topics count as
     /// complete: the next controller sends everything again.
     async fn incomplete_topics(self: Arc<Self>, mut topics: Vec<String>) -> Vec<String> {
-        let look = move || {
+        let read_state = move || {
             let active = self.active.lock();
             let is_complete =
                 |topic: &String| active.as_ref().is_none_or(|active| active.engine.is_complete(topic));
@@ -551,7 +552,7 @@ impl Controller {
             topics
         };
         // The task was cancelled: the broker is stopping.
-        blocking(look).await.unwrap_or_default()
+        blocking(read_state).await.unwrap_or_default()
     }
 }
 

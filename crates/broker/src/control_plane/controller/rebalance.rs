@@ -7,7 +7,7 @@ use super::ElectionKind;
 use super::engine::ControllerEngine;
 
 /// Time from the election of a controller to its first check.
-const FIRST_LOOK: Duration = Duration::from_secs(5);
+const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 
 impl ControllerEngine {
     /// The time of the next rebalance. `None` before the first call of [`handle_time`](Self::handle_time), or if it is disabled.
@@ -20,7 +20,7 @@ impl ControllerEngine {
     pub fn handle_time(&mut self, now: Duration) {
         let Some(rebalance) = self.config.leader_rebalance else { return };
         // The first check is early, because the old controller often led partitions when it died.
-        let first = FIRST_LOOK.min(rebalance.check_interval);
+        let first = FIRST_CHECK_DELAY.min(rebalance.check_interval);
         let due = *self.next_rebalance.get_or_insert(now.saturating_add(first));
         if now < due {
             return;

@@ -1,7 +1,7 @@
 //! [`RegistryStore`]: saves the state of the registry as a snapshot in JSON, a copy of it, and a log of the later changes.
 //!
-//! A change costs one append and one sync. A new snapshot replaces the log when the log has outgrown the old one, and after any doubt about
-//! the log's end.
+//! A change costs one append and one sync. A new snapshot replaces the log when the log has outgrown the old one, and when the end of
+//! the log may be damaged.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ const COPY_SUFFIX: &str = ".copy";
 const VERSION: u32 = 2;
 const VERSION_WITHOUT_LOG: u32 = 1;
 
-/// The log can always have this size. Otherwise a small cluster would write a snapshot for nearly each change.
+/// The log may always grow to this size. Otherwise a small cluster would write a snapshot for nearly each change.
 const MIN_LOG_LIMIT: usize = 256 * 1024;
 
 /// The files of the registry.
@@ -205,7 +205,7 @@ impl RegistryStore {
             state: &state.cluster,
             settings: &state.settings,
         })?;
-        // The log comes first, so that a missing log is always a lost one. The snapshot syncs the directory for both.
+        // The log comes first, so a snapshot without a log means data loss. The snapshot syncs the directory for both.
         if !self.fs.exists(&self.log) {
             self.fs.open(&self.log, OpenMode::CreatePrivate)?;
         }

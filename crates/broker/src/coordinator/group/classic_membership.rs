@@ -42,7 +42,7 @@ pub(super) fn check_join(context: &mut GroupContext<'_>, join: &JoinGroup) -> Re
         ErrorCode::GROUP_MAX_SIZE_REACHED
     } else if !context.transient.memory.has_room(held_bytes(join)) {
         // The client retries this error, and there may be room by then.
-        look_for_silent_members(context);
+        schedule_silent_member_removal(context);
         ErrorCode::COORDINATOR_NOT_AVAILABLE
     } else {
         return Ok(());
@@ -101,7 +101,7 @@ pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncAnswer>, sy
         None => context.answer(to, Err(ErrorCode::UNKNOWN_MEMBER_ID)),
         // Kafka answers the same when the group's record is too large.
         Some(_) if !has_room => {
-            look_for_silent_members(context);
+            schedule_silent_member_removal(context);
             context.answer(to, Err(ErrorCode::UNKNOWN_SERVER_ERROR));
         }
         Some(group) => {
@@ -178,7 +178,7 @@ pub(super) fn handle_timeout(context: &mut GroupContext<'_>, group_id: &str) {
 
 /// Schedules the removal of silent members, because the memory for members is full. It checks all groups, so it runs
 /// at most once per [`SILENT_CHECK_INTERVAL`].
-fn look_for_silent_members(context: &mut GroupContext<'_>) {
+fn schedule_silent_member_removal(context: &mut GroupContext<'_>) {
     let at = context.transient.silent_removed_at.map_or(context.now, |last| last + SILENT_CHECK_INTERVAL);
     context.set_timer(GroupTimer::SilentMembers, at.max(context.now));
 }

@@ -26,12 +26,12 @@ const RECORDS_AT_ONCE: usize = 10_000;
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
 /// Starts a cleanup of the offsets of deleted topics.
-pub(super) fn look_for_deleted_topics(context: &mut GroupContext<'_>) {
+pub(super) fn schedule_deleted_topics_check(context: &mut GroupContext<'_>) {
     context.set_timer(GroupTimer::Cleanup(Cleanup::DeletedTopics, None), context.now);
 }
 
 /// Schedules the next cleanup of expired offsets (offsets.retention.check.interval.ms).
-pub(super) fn look_for_expired_offsets(context: &mut GroupContext<'_>) {
+pub(super) fn schedule_offset_expiry(context: &mut GroupContext<'_>) {
     let at = context.now + context.config.broker.offsets_retention_check_interval.min(MAX_TIMEOUT);
     context.set_timer(GroupTimer::Cleanup(Cleanup::Expiry, None), at);
 }
@@ -51,7 +51,7 @@ pub(super) fn clean_up(context: &mut GroupContext<'_>, cleanup: Cleanup, after: 
     if checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
         context.set_timer(GroupTimer::Cleanup(cleanup, last.cloned()), context.now);
     } else if cleanup == Cleanup::Expiry {
-        look_for_expired_offsets(context);
+        schedule_offset_expiry(context);
     }
     if records.is_empty() {
         return;

@@ -25,8 +25,8 @@ impl CoordinatorShard for GroupShard {
         classic_membership::load(context);
         consumer_membership::load(context);
         // Topics may have been deleted while the groups had no coordinator.
-        expiry::look_for_deleted_topics(context);
-        expiry::look_for_expired_offsets(context);
+        expiry::schedule_deleted_topics_check(context);
+        expiry::schedule_offset_expiry(context);
     }
 
     fn on_timer(context: &mut GroupContext<'_>, timer: GroupTimer) {
@@ -42,6 +42,6 @@ impl CoordinatorShard for GroupShard {
     }
 
     fn on_topics_deleted(context: &mut GroupContext<'_>) {
-        expiry::look_for_deleted_topics(context);
+        expiry::schedule_deleted_topics_check(context);
     }
 }

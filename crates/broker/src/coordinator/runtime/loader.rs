@@ -7,7 +7,7 @@ use milena_storage::StorageError;
 use super::{CoordinatorRecord, CoordinatorShard};
 use crate::replica_manager::Partition;
 
-const READ_AT_ONCE: usize = 4 * 1024 * 1024;
+const READ_CHUNK_BYTES: usize = 4 * 1024 * 1024;
 /// The largest decompressed batch. Brokers do not accept batches near this size.
 const MAX_BATCH_INFLATED: usize = 64 * 1024 * 1024;
 
@@ -30,7 +30,7 @@ pub(super) fn load<S: CoordinatorShard>(partition: &Partition) -> Result<(S::Sta
     let (mut offset, end) = (reader.log_start_offset(), reader.log_end_offset());
     let mut loading = Loading::<S>::default();
     while offset < end {
-        let read = reader.read(offset, READ_AT_ONCE, end, true);
+        let read = reader.read(offset, READ_CHUNK_BYTES, end, true);
         let read = read.map_err(|source| LoadError::Log { offset, source })?;
         if read.next_offset <= offset {
             return Err(LoadError::Short { offset, end });
