@@ -17,7 +17,7 @@ use tokio::{sync::Mutex, task::JoinHandle, time::sleep};
 use crate::{args::Global, settings::SettingsFile};
 
 /// How often to check whether the command that runs the embedded broker still runs.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The file in the data directory with the content of [`Lent`].
 const LENT_FILE: &str = "milena-command";
 
@@ -216,7 +216,7 @@ impl Lent {
 async fn succeed(dir: PathBuf, bootstrap: String, own: Own) {
     let port = bootstrap.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     loop {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         // Compare the port, not the process: other commands may have started and ended since the last check.
         let is_lent = || Lent::last(&dir).is_some_and(|lent| Some(lent.port) == port);
         if !matches!(DataDirState::of(&dir), Ok(DataDirState::Free)) || !is_lent() {

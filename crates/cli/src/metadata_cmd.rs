@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How often --watch checks for failed refreshes, which do not change the version.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
@@ -72,7 +72,7 @@ async fn watch(metadata: &MetadataWatch, args: &MetadataArgs) -> anyhow::Result<
     let mut last_printed = String::new();
     let mut version = 0;
     loop {
-        let _ = tokio::time::timeout(LOOK, metadata.changed(version)).await;
+        let _ = tokio::time::timeout(POLL_INTERVAL, metadata.changed(version)).await;
         let refreshes = metadata.take_refreshes();
         let view = metadata.view();
         version = view.version;

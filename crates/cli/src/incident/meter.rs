@@ -28,10 +28,10 @@ pub(super) struct Sample {
 
 /// The longest wait within a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Worst {
+pub(super) struct LongestWait {
     pub(super) wait: Duration,
     /// Whether the record is still waiting.
-    pub(super) waits_still: bool,
+    pub(super) is_waiting: bool,
 }
 
 /// The waits of a producer's records. Shared by the senders and the display.
@@ -49,7 +49,7 @@ struct State {
     /// The number of the next record.
     next: u64,
     done: Vec<Sample>,
-    worst_since_look: Option<Duration>,
+    worst_since_report: Option<Duration>,
 }
 
 impl Meter {
@@ -71,15 +71,15 @@ impl Meter {
         let Some((due, partition)) = state.waiting.remove(&number) else { return };
         let wait = now.saturating_sub(due);
         state.done.push(Sample { due, wait, partition, status });
-        state.worst_since_look = state.worst_since_look.max(Some(wait));
+        state.worst_since_report = state.worst_since_report.max(Some(wait));
     }
 
     /// The longest wait of the records that have finished since the last call or are still waiting. `None` if there are none.
-    pub(super) fn look(&self, now: Duration) -> Option<Worst> {
+    pub(super) fn take_longest_wait(&self, now: Duration) -> Option<LongestWait> {
         let mut state = self.lock();
-        let ended = state.worst_since_look.take().map(|wait| Worst { wait, waits_still: false });
+        let ended = state.worst_since_report.take().map(|wait| LongestWait { wait, is_waiting: false });
         let oldest = state.waiting.values().next();
-        let waiting = oldest.map(|(due, _)| Worst { wait: now.saturating_sub(*due), waits_still: true });
+        let waiting = oldest.map(|(due, _)| LongestWait { wait: now.saturating_sub(*due), is_waiting: true });
         ended.into_iter().chain(waiting).max_by_key(|worst| worst.wait)
     }
 
@@ -118,10 +118,13 @@ mod tests {
     #[test]
     fn waiting_records_count() {
         let meter = Meter::new(Instant::now());
-        assert_eq!(meter.look(SECOND), None);
+        assert_eq!(meter.take_longest_wait(SECOND), None);
         meter.begin(0, SECOND, 0);
         meter.begin(1, SECOND * 2, 1);
-        assert_eq!(meter.look(SECOND * 5), Some(Worst { wait: SECOND * 4, waits_still: true }));
+        assert_eq!(
+            meter.take_longest_wait(SECOND * 5),
+            Some(LongestWait { wait: SECOND * 4, is_waiting: true })
+        );
         assert!(!meter.is_idle());
         // Two records per second, starting at 0 s. So records 2 to 5 were due, but were not sent.
         let schedule = Schedule::new("t", 2, 2, Instant::now(), SECOND * 10);
@@ -142,9 +145,9 @@ mod tests {
         meter.begin(0, Duration::ZERO, 3);
         meter.end(0, RecordStatus::Failed);
         meter.end(0, RecordStatus::Acknowledged);
-        let seen = meter.look(SECOND).unwrap();
-        assert!(!seen.waits_still);
-        assert_eq!(meter.look(SECOND), None);
+        let seen = meter.take_longest_wait(SECOND).unwrap();
+        assert!(!seen.is_waiting);
+        assert_eq!(meter.take_longest_wait(SECOND), None);
         let samples = meter.samples(SECOND, &Schedule::new("t", 1, 1, Instant::now(), SECOND));
         assert_eq!((samples.len(), samples[0].status, samples[0].partition), (1, RecordStatus::Failed, 3));
         assert!(meter.is_idle());

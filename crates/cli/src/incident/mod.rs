@@ -190,7 +190,7 @@ impl<'a> Play<'a> {
             tokio::select! {
                 biased;
                 Some(event) = events.recv() => self.print_event(event)?,
-                Some(seen) = views.recv() => self.look(&seen)?,
+                Some(seen) = views.recv() => self.on_view(&seen)?,
                 () = sleep_until(fault_at), if self.fault.is_none() => {
                     self.fault = Some(self.start.elapsed());
                     let text = stage.strike(sender.clone())?;
@@ -236,7 +236,7 @@ impl<'a> Play<'a> {
         self.print(&text)
     }
 
-    fn look(&mut self, (at, view): &Seen) -> anyhow::Result<()> {
+    fn on_view(&mut self, (at, view): &Seen) -> anyhow::Result<()> {
         if self.fault.is_none() || self.moved.is_some() {
             return Ok(());
         }
@@ -254,7 +254,7 @@ impl<'a> Play<'a> {
 
     fn second(&mut self) -> anyhow::Result<()> {
         let now = self.start.elapsed();
-        let (old, new) = (self.old.look(now), self.new.look(now));
+        let (old, new) = (self.old.take_longest_wait(now), self.new.take_longest_wait(now));
         self.print(&time_line::second(now, old, new))
     }
 

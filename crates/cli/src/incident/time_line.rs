@@ -7,7 +7,7 @@ use std::{
 
 use milena_old_producer::{MetadataAttempt, RefreshReport};
 
-use super::meter::Worst;
+use super::meter::LongestWait;
 
 /// An event. Times are relative to the start of the run.
 #[derive(Clone, Debug)]
@@ -26,11 +26,11 @@ pub(super) fn line(at: Duration, text: &str) -> String {
 }
 
 /// Formats the longest waits of the last second.
-pub(super) fn second(at: Duration, old: Option<Worst>, new: Option<Worst>) -> String {
-    let show = |worst: Option<Worst>| {
+pub(super) fn second(at: Duration, old: Option<LongestWait>, new: Option<LongestWait>) -> String {
+    let show = |worst: Option<LongestWait>| {
         worst.map_or_else(
             || "-".to_owned(),
-            |worst| format!("{}{}", wait(worst.wait), if worst.waits_still { " …" } else { "" }),
+            |worst| format!("{}{}", wait(worst.wait), if worst.is_waiting { " …" } else { "" }),
         )
     };
     line(at, format!("  longest wait   old {:<12} new {}", show(old), show(new)).trim_end())
@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn second_shows_the_longest_waits() {
-        let worst = |millis, waits_still| Some(Worst { wait: Duration::from_millis(millis), waits_still });
+        let worst =
+            |millis, is_waiting| Some(LongestWait { wait: Duration::from_millis(millis), is_waiting });
         let text = second(Duration::from_secs(12), worst(3_400, true), worst(2, false));
         assert_eq!(text, "  12.0 s    longest wait   old 3.4 s …      new 2.0 ms\n");
         assert!(second(Duration::ZERO, None, None).ends_with("old -            new -\n"));

@@ -12,7 +12,7 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(super) struct Progress {
     bar: ProgressBar,
-    drawn: Instant,
+    drawn_at: Instant,
 }
 
 impl Progress {
@@ -31,15 +31,15 @@ impl Progress {
         if source.is_typed() {
             bar.set_draw_target(ProgressDrawTarget::hidden());
         }
-        Self { bar, drawn: Instant::now() }
+        Self { bar, drawn_at: Instant::now() }
     }
 
     /// Updates the bar, unless it was updated recently.
     pub(super) fn show(&mut self, bytes_read: u64, acknowledged: u64, outstanding: usize, failed: u64) {
-        if self.bar.is_hidden() || self.drawn.elapsed() < INTERVAL {
+        if self.bar.is_hidden() || self.drawn_at.elapsed() < INTERVAL {
             return;
         }
-        self.drawn = Instant::now();
+        self.drawn_at = Instant::now();
         self.bar.set_position(bytes_read);
         let failures = if failed > 0 { format!(", {} failed", count(failed)) } else { String::new() };
         let (acknowledged, outstanding) = (count(acknowledged), count(outstanding as u64));
