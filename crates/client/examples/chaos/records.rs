@@ -20,7 +20,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(180);
 /// The maximum number of deliveries before a sender waits for the oldest one.
 const WINDOW: usize = 20_000;
 /// The number of records to send before the results are checked again.
-const LOOK_EVERY: u64 = 64;
+const SENDS_PER_CHECK: u64 = 64;
 const VALUE_LEN: usize = 64;
 
 /// The records that one producer has sent to one partition.
@@ -86,7 +86,7 @@ pub(crate) async fn send(
         let delivery = tokio::time::timeout(LIMIT, producer.send(record)).await??;
         under_way.push_back((sent.count, delivery));
         sent.count += 1;
-        if sent.count.is_multiple_of(LOOK_EVERY) {
+        if sent.count.is_multiple_of(SENDS_PER_CHECK) {
             while let Some((number, delivery)) = under_way.front_mut()
                 && let Some(outcome) = delivery.result()
             {
