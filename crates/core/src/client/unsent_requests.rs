@@ -154,8 +154,8 @@ impl UnsentRequests {
         }
         let mut stranded = Vec::new();
         for submitted in requests.values_mut() {
-            let look_again_at = self.advance(submitted, metadata, network, coordinators, now);
-            self.wake_at = self.wake_at.min(submitted.request.deadline).min(look_again_at);
+            let check_again_at = self.advance(submitted, metadata, network, coordinators, now);
+            self.wake_at = self.wake_at.min(submitted.request.deadline).min(check_again_at);
             match watch_coordinator(submitted, network, coordinators, now) {
                 Ok(watch_at) => self.wake_at = self.wake_at.min(watch_at),
                 Err(former) => stranded.extend(submitted.attempts.tokens().map(|token| (token, former))),

@@ -115,12 +115,12 @@ impl OffsetQuery {
         client: &mut ClientCore,
         now: Instant,
     ) -> Instant {
-        let mut look_again_at = Instant::FAR_FUTURE;
+        let mut check_again_at = Instant::FAR_FUTURE;
         let mut by_leader: BTreeMap<NodeId, Vec<LeaderQuestion>> = BTreeMap::new();
         for (partition, queried) in self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
         {
             if now < queried.retry_at {
-                look_again_at = look_again_at.min(queried.retry_at);
+                check_again_at = check_again_at.min(queried.retry_at);
                 continue;
             }
             let cluster = client.metadata.cluster();
@@ -132,7 +132,7 @@ impl OffsetQuery {
                 client.metadata.add_topic(&partition.topic, now);
                 queried.retry_at = now + backoff(queried.failures).max(RETRY_MIN);
                 queried.failures = queried.failures.saturating_add(1);
-                look_again_at = look_again_at.min(queried.retry_at);
+                check_again_at = check_again_at.min(queried.retry_at);
                 continue;
             };
             let known = cluster.partition(&partition.topic, partition.partition);
@@ -141,7 +141,7 @@ impl OffsetQuery {
         }
         for (node, partitions) in by_leader {
             if !client.network.ready(node, now) {
-                look_again_at = look_again_at.min(client.network.poll_delay(node, now));
+                check_again_at = check_again_at.min(client.network.poll_delay(node, now));
                 continue;
             }
             let request = request_for(&partitions, isolation_level, request_timeout);
@@ -153,7 +153,7 @@ impl OffsetQuery {
                 }
             }
         }
-        look_again_at
+        check_again_at
     }
 
     /// Handles the result of a request. Returns the partitions with a final result.

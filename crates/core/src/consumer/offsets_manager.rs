@@ -161,9 +161,9 @@ impl RequestManager<ConsumerState> for OffsetsManager {
             if !query.is_wanted(turn) {
                 return false;
             }
-            let look_again_at =
+            let check_again_at =
                 query.asked.poll(config.isolation_level, timeout, &mut pause, turn.client, turn.now);
-            poll_at = poll_at.min(look_again_at);
+            poll_at = poll_at.min(check_again_at);
             if let Purpose::Call(call) = &query.purpose {
                 poll_at = poll_at.min(call.deadline);
             }

@@ -3,7 +3,7 @@
 /// Marks the records that the sticky partitioner has placed. They may go to another partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Placement {
-    last: bool,
+    is_last_movable: bool,
     /// The indices at which the mark changes, starting with "fixed". Empty if all records are fixed, `[0]` if all may move.
     changes: Vec<u32>,
 }
@@ -16,7 +16,7 @@ impl Placement {
     /// Adds the mark of the next record.
     #[inline]
     pub(crate) fn note(&mut self, index: u32, sticky: bool) {
-        if sticky != self.last {
+        if sticky != self.is_last_movable {
             self.change(index, sticky);
         }
     }
@@ -26,13 +26,13 @@ impl Placement {
         // When the limit is reached, treat the remaining records as fixed.
         if !sticky || self.changes.len() < CHANGES_MAX {
             self.changes.push(index);
-            self.last = sticky;
+            self.is_last_movable = sticky;
         }
     }
 
     /// The marks of a batch in which all records may move.
     pub(super) fn sticky() -> Self {
-        Self { last: true, changes: vec![0] }
+        Self { is_last_movable: true, changes: vec![0] }
     }
 
     /// Whether any record may go to another partition.

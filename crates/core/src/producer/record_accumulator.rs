@@ -235,7 +235,7 @@ impl RecordAccumulator {
                 return moved;
             };
             let Some((place, batch)) = from.take_movable() else { return moved };
-            let RescueSplit { stay, mut go } = match batch.part(&self.pool) {
+            let RescueSplit { stay, mut go } = match batch.split_movable(&self.pool) {
                 Ok(parted) => parted,
                 Err(mut whole) => {
                     whole.placement = Placement::default();

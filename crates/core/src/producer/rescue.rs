@@ -17,11 +17,11 @@ impl OpenBatch {
     ///
     /// # Errors
     /// Returns the unchanged batch if it cannot be decoded. That would be a bug.
-    pub(crate) fn part(self, pool: &Arc<BufferPool>) -> Result<RescueSplit, Box<Self>> {
+    pub(crate) fn split_movable(self, pool: &Arc<BufferPool>) -> Result<RescueSplit, Box<Self>> {
         if self.placement.all_movable() {
             return Ok(RescueSplit { stay: None, go: self });
         }
-        let Ok(([stay, go], runs)) = self.part_records() else { return Err(Box::new(self)) };
+        let Ok(([stay, go], runs)) = self.split_records() else { return Err(Box::new(self)) };
         let Self { mut memory, completer, created_at, .. } = self;
         let go = Self {
             memory: pool.force(go.len(), memory.account()),
@@ -47,7 +47,7 @@ impl OpenBatch {
     }
 
     /// Builds the two parts, and the list of where each record went.
-    fn part_records(&self) -> Result<([BatchBuilder; 2], Vec<Run>), RecordsError> {
+    fn split_records(&self) -> Result<([BatchBuilder; 2], Vec<Run>), RecordsError> {
         let bytes = Bytes::from(self.builder.clone().seal(Seal::default()));
         let batch =
             RecordBatches::new(bytes).next().ok_or(RecordsError::Malformed { what: "no batch" })??;

@@ -107,7 +107,7 @@ impl Caller {
     }
 
     /// Continues if the memory is available.
-    fn look(&mut self, now: Instant) {
+    fn poll_memory(&mut self, now: Instant) {
         let Some(wait) = &mut self.waits else { return };
         if let Poll::Ready(memory) = Pin::new(wait).poll(&mut Context::from_waker(Waker::noop())) {
             self.memory = Some(memory.expect("the producer is open"));
@@ -154,7 +154,7 @@ impl FullSpeed {
             let new_batches = u32::try_from(counted.get().1 - batches).expect("a small number");
             let new_checks = u32::try_from(work::checked_items() - checked_items).expect("a small number");
             driver_free_at = harness.now + DRIVER_BATCH_TIME * new_batches + CHECK_TIME * new_checks;
-            caller.look(driver_free_at);
+            caller.poll_memory(driver_free_at);
         }
         let (requests, batches) = counted.get();
         let (checked_items, took) = (work::checked_items() - checked_before, harness.now - begun);

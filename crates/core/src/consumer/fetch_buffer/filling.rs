@@ -96,11 +96,11 @@ impl FetchBuffer {
                 return Some(read_ahead);
             }
             let share = state.nodes.entry(node).or_default();
-            if share.bytes >= read_ahead && share.wake_at.replace(read_ahead / 2).is_none() {
+            if share.bytes >= read_ahead && share.wake_at_bytes.replace(read_ahead / 2).is_none() {
                 // If the reader waits, the records are those of paused partitions, and the reader drops them.
                 state.wakers.extend(state.reader.waker.take());
             }
-            share.wake_at.is_none().then(|| limit - share.bytes)
+            share.wake_at_bytes.is_none().then(|| limit - share.bytes)
         })
     }
 

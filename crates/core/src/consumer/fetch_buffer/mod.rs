@@ -75,7 +75,7 @@ struct SharedReader {
     /// The partitions that may have unread records. They take turns.
     ready: VecDeque<TopicPartition>,
     /// The partition of the last poll. The application may not have handled its records yet.
-    in_hand: Option<TopicPartition>,
+    last_polled: Option<TopicPartition>,
     stream: StreamLease,
     waker: Option<Waker>,
 }
@@ -95,7 +95,7 @@ struct StreamLease {
 struct NodeShare {
     bytes: usize,
     /// The driver waits until at most this many bytes are left.
-    wake_at: Option<usize>,
+    wake_at_bytes: Option<usize>,
 }
 
 impl FetchBuffer {
@@ -151,7 +151,7 @@ impl BufferState {
         let share = self.nodes.entry(*node).or_default();
         share.bytes = share.bytes.saturating_sub(fetched.size);
         let bytes = share.bytes;
-        self.wakes_driver |= share.wake_at.take_if(|wake_at| bytes <= *wake_at).is_some();
+        self.wakes_driver |= share.wake_at_bytes.take_if(|wake_at_bytes| bytes <= *wake_at_bytes).is_some();
     }
 
     /// Drops the queued records of a partition, and marks it as changed.

@@ -34,8 +34,8 @@ impl FetchBuffer {
     /// Marks the records of the last poll as handled. `of` is the partition, if a partition reader polls.
     pub(in crate::consumer) fn mark_handled(&self, of: Option<&TopicPartition>) {
         self.with(|state| {
-            let in_hand = state.reader.in_hand.take();
-            let partition = of.or(in_hand.as_ref()).filter(|_| !state.stores_offsets);
+            let last_polled = state.reader.last_polled.take();
+            let partition = of.or(last_polled.as_ref()).filter(|_| !state.stores_offsets);
             if let Some(buffered) = partition.and_then(|partition| state.partitions.get_mut(partition)) {
                 buffered.progress.handled = buffered.progress.position;
             }
@@ -43,9 +43,9 @@ impl FetchBuffer {
     }
 
     /// Whether the last poll of the shared reader has returned records of one of these partitions.
-    pub(in crate::consumer) fn is_in_hand(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+    pub(in crate::consumer) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         self.with(|state| {
-            state.reader.in_hand.as_ref().is_some_and(|partition| partitions.contains(partition))
+            state.reader.last_polled.as_ref().is_some_and(|partition| partitions.contains(partition))
         })
     }
 

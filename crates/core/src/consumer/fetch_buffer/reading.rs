@@ -65,7 +65,7 @@ impl FetchBuffer {
     pub(in crate::consumer) fn split(&self) {
         self.with(|state| {
             state.is_split = true;
-            state.reader.in_hand = None;
+            state.reader.last_polled = None;
         });
     }
 
@@ -134,7 +134,7 @@ impl BufferState {
             } else {
                 buffered.progress.position = Some(part.end());
             }
-            self.reader.in_hand = (!self.is_split).then(|| partition.clone());
+            self.reader.last_polled = (!self.is_split).then(|| partition.clone());
             return Some(NextRead::Outcome(Ok(part)));
         }
         if buffered.unread.current.take().is_some() && !self.is_split {
@@ -168,7 +168,7 @@ impl BufferState {
 
     /// Drops the queued records of paused partitions if they keep the driver from fetching others. The log still has them.
     fn evict_paused(&mut self) {
-        let is_full = self.nodes.values().any(|share| share.wake_at.is_some());
+        let is_full = self.nodes.values().any(|share| share.wake_at_bytes.is_some());
         if !is_full || !self.partitions.values().any(BufferedPartition::is_readable) {
             return;
         }

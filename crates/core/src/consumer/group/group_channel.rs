@@ -205,14 +205,14 @@ impl GroupChannel {
     }
 
     /// Whether the application may have unhandled records of these partitions. If so, its next poll wakes the driver.
-    pub(super) fn is_in_hand(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+    pub(super) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         let mut state = self.lock();
         if let Some(readers) = &state.readers {
             return partitions.iter().any(|partition| readers.right(partition) == Some(ReaderRight::Commit));
         }
-        let is_in_hand = self.buffer.is_in_hand(partitions);
-        state.polls.wakes_driver |= is_in_hand;
-        is_in_hand
+        let is_being_handled = self.buffer.is_being_handled(partitions);
+        state.polls.wakes_driver |= is_being_handled;
+        is_being_handled
     }
 
     pub(super) fn has_events(&self) -> bool {

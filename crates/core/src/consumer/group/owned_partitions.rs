@@ -9,7 +9,7 @@ use crate::{cluster::TopicPartition, time::Instant};
 #[derive(Clone, Copy, Debug)]
 enum ChangeStep {
     /// The application may still handle records of the revoked partitions.
-    InHand(Instant),
+    AwaitHandling(Instant),
     /// Their last offsets are being committed.
     Committing(Instant),
     /// The `revoked` callback runs.
@@ -48,9 +48,11 @@ impl OwnedPartitions {
     /// Returns when [`advance`](Self::advance) must be called at the latest.
     pub(super) fn next_timeout(&self) -> Instant {
         match self.step {
-            Some(ChangeStep::InHand(until) | ChangeStep::Committing(until) | ChangeStep::Flushing(until)) => {
-                until
-            }
+            Some(
+                ChangeStep::AwaitHandling(until)
+                | ChangeStep::Committing(until)
+                | ChangeStep::Flushing(until),
+            ) => until,
             _ => Instant::FAR_FUTURE,
         }
     }
@@ -87,7 +89,7 @@ impl OwnedPartitions {
         self.channel.revoke(&partitions);
         turn.state.group.is_revoking = true;
         self.changing = partitions;
-        self.step = Some(ChangeStep::InHand(turn.now + self.config.max_poll_interval));
+        self.step = Some(ChangeStep::AwaitHandling(turn.now + self.config.max_poll_interval));
     }
 
     fn add(&mut self, partitions: BTreeSet<TopicPartition>, turn: &ConsumerTurn<'_>) -> ChangeStep {
@@ -134,7 +136,9 @@ impl OwnedPartitions {
         while let Some(step) = self.step {
             let is_committing = turn.state.group.released.is_some();
             self.step = match step {
-                ChangeStep::InHand(until) if turn.now < until && self.channel.is_in_hand(&self.changing) => {
+                ChangeStep::AwaitHandling(until)
+                    if turn.now < until && self.channel.is_being_handled(&self.changing) =>
+                {
                     return false;
                 }
                 ChangeStep::Committing(until) | ChangeStep::Flushing(until)
@@ -145,7 +149,7 @@ impl OwnedPartitions {
                 ChangeStep::Revoking { .. } | ChangeStep::Adding if self.channel.has_events() => {
                     return false;
                 }
-                ChangeStep::InHand(_) => Some(ChangeStep::Committing(self.release(turn))),
+                ChangeStep::AwaitHandling(_) => Some(ChangeStep::Committing(self.release(turn))),
                 ChangeStep::Committing(_) => {
                     self.push_event(RebalanceEvent::Revoked, turn);
                     Some(ChangeStep::Revoking { has_commit_timed_out: is_committing })
