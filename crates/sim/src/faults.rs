@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::chance::Chance;
 use crate::history::Disturbance;
 use crate::host::{Ending, Host};
-use crate::network::Place;
+use crate::network::MachineId;
 use crate::note;
 use crate::sim::Sim;
 
@@ -58,9 +58,9 @@ pub enum Fault {
     /// Packets from one machine to another are lost.
     OneWay {
         /// The sender.
-        from: Place,
+        from: MachineId,
         /// The receiver.
-        to: Place,
+        to: MachineId,
     },
     /// All packets to and from a broker are lost.
     Silence {
@@ -132,7 +132,7 @@ impl Fault {
             6 => Self::Leave { broker },
             7 | 8 => Self::Pause { broker },
             9 => {
-                let (from, to) = (some_place(sim, chance), some_place(sim, chance));
+                let (from, to) = (random_machine(sim, chance), random_machine(sim, chance));
                 Self::OneWay { from, to }
             }
             10 if chance.percent(50) => Self::Unplug { broker },
@@ -156,7 +156,7 @@ impl Fault {
     fn disturbs(self) -> Vec<i32> {
         match self {
             Self::OneWay { from, to } => {
-                let broker = |place| if let Place::Broker(id) = place { Some(id) } else { None };
+                let broker = |machine| if let MachineId::Broker(id) = machine { Some(id) } else { None };
                 [from, to].into_iter().filter_map(broker).collect()
             }
             Self::Breaks { .. } => Vec::new(),
@@ -179,7 +179,7 @@ impl Fault {
     }
 
     /// Applies the fault for the time `lasts`, then heals it.
-    pub(crate) async fn happen(self, sim: Arc<Sim>, lasts: Duration) {
+    pub(crate) async fn inject(self, sim: Arc<Sim>, lasts: Duration) {
         let from = sim.now();
         self.apply(&sim, lasts).await;
         let until = sim.now();
@@ -218,9 +218,9 @@ impl Fault {
                 }
             }
             Self::Slow { broker, factor } => {
-                sim.network.slow_down(Place::Broker(broker), factor);
+                sim.network.slow_down(MachineId::Broker(broker), factor);
                 sleep(lasts).await;
-                sim.network.slow_down(Place::Broker(broker), 1);
+                sim.network.slow_down(MachineId::Broker(broker), 1);
             }
             Self::SlowDisk { broker } => {
                 with(sim, broker, |host| host.slow_disk(ms(500)));
@@ -254,26 +254,26 @@ impl Fault {
     }
 }
 
-fn some_place(sim: &Sim, chance: &mut Chance) -> Place {
-    let places: Vec<Place> = brokers(sim).chain(clients(sim)).collect();
-    chance.pick(&places)
+fn random_machine(sim: &Sim, chance: &mut Chance) -> MachineId {
+    let machines: Vec<MachineId> = brokers(sim).chain(clients(sim)).collect();
+    chance.pick(&machines)
 }
 
-fn brokers(sim: &Sim) -> impl Iterator<Item = Place> + '_ {
-    sim.plan.brokers.iter().map(|id| Place::Broker(*id))
+fn brokers(sim: &Sim) -> impl Iterator<Item = MachineId> + '_ {
+    sim.plan.brokers.iter().map(|id| MachineId::Broker(*id))
 }
 
-fn clients(sim: &Sim) -> impl Iterator<Item = Place> + use<> {
-    (0..sim.plan.member_ids().end).map(Place::Client)
+fn clients(sim: &Sim) -> impl Iterator<Item = MachineId> + use<> {
+    (0..sim.plan.member_ids().end).map(MachineId::Client)
 }
 
 /// The links between a broker and other machines in both directions.
-fn around(broker: i32, others: impl Iterator<Item = Place>) -> Vec<(Place, Place)> {
-    let own = Place::Broker(broker);
+fn around(broker: i32, others: impl Iterator<Item = MachineId>) -> Vec<(MachineId, MachineId)> {
+    let own = MachineId::Broker(broker);
     others.filter(|other| *other != own).flat_map(|other| [(own, other), (other, own)]).collect()
 }
 
-pub(crate) async fn blocked(sim: &Sim, links: Vec<(Place, Place)>, lasts: Duration) {
+pub(crate) async fn blocked(sim: &Sim, links: Vec<(MachineId, MachineId)>, lasts: Duration) {
     for (from, to) in &links {
         sim.network.block(*from, *to);
     }
@@ -321,7 +321,7 @@ async fn leave(sim: &Arc<Sim>, broker: i32, lasts: Duration) {
 }
 
 /// Applies random faults until `until`, then heals all of them.
-pub async fn happen(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
+pub async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     let mut under_way = JoinSet::new();
     let pace = chance.pick(&[ms(300), ms(1_000), ms(3_000)]);
     loop {
@@ -334,7 +334,7 @@ pub async fn happen(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         let fault = Fault::random(sim, &mut chance);
         let longest = chance.pick(&[ms(200), ms(3_000), ms(12_000)]);
         let lasts = chance.time(ms(1), longest).min(until - Instant::now());
-        under_way.spawn(fault.happen(sim.clone(), lasts));
+        under_way.spawn(fault.inject(sim.clone(), lasts));
     }
     while under_way.join_next().await.is_some() {}
     heal(sim).await;

@@ -17,7 +17,7 @@ use tokio::task::{AbortHandle, yield_now};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::history::Disturbance;
-use crate::network::{Accepted, CLIENT_PORT, INTERNAL_PORT, Place, SimStream};
+use crate::network::{Accepted, CLIENT_PORT, INTERNAL_PORT, MachineId, SimStream};
 use crate::note;
 use crate::plan::{Plan, rack_of};
 use crate::sim::Sim;
@@ -130,10 +130,10 @@ impl Host {
         self.is_in_use.store(is_in_use, Ordering::Relaxed);
     }
 
-    /// The machine's place in the network.
+    /// The machine's id in the network.
     #[must_use]
-    pub fn place(&self) -> Place {
-        Place::Broker(self.id)
+    pub fn machine(&self) -> MachineId {
+        MachineId::Broker(self.id)
     }
 
     /// The difference of the broker's clock.
@@ -176,9 +176,9 @@ impl Host {
         self.start_count.load(Ordering::Relaxed)
     }
 
-    /// Calls `look` with the broker, if it is running.
-    pub fn with_broker<T>(&self, look: impl FnOnce(&SimulatedBroker) -> T) -> Option<T> {
-        self.process().broker.as_ref().map(look)
+    /// Calls `inspect` with the broker, if it is running.
+    pub fn with_broker<T>(&self, inspect: impl FnOnce(&SimulatedBroker) -> T) -> Option<T> {
+        self.process().broker.as_ref().map(inspect)
     }
 
     /// The replicas of a broker that is running and not paused.
@@ -199,7 +199,7 @@ impl Host {
             self.restore_disk(sim);
         }
         if std::mem::take(&mut process.lost_power) {
-            sim.network.host_returns(self.place());
+            sim.network.host_returns(self.machine());
         }
         match SimulatedBroker::start(self.config.clone(), &sim.registry) {
             Ok(broker) => {
@@ -207,7 +207,7 @@ impl Host {
                 self.start_count.fetch_add(1, Ordering::Relaxed);
                 note!(sim.trace, "b{} starts", self.id);
                 let (listener, arrivals) = unbounded_channel();
-                sim.network.listen(self.place(), listener);
+                sim.network.listen(self.machine(), listener);
                 let (news, notifications) = unbounded_channel();
                 // Notify the broker, because it may have missed a change.
                 let _listens = news.send(());
@@ -236,8 +236,8 @@ impl Host {
         let disturbance = Disturbance { broker: self.id, from: sim.now(), until: Duration::MAX };
         sim.history().disturbances.push(disturbance);
         match ending {
-            Ending::Killed { is_abrupt } => sim.network.process_ends(self.place(), is_abrupt),
-            Ending::PowerCut | Ending::Unplugged => sim.network.host_dies(self.place()),
+            Ending::Killed { is_abrupt } => sim.network.process_ends(self.machine(), is_abrupt),
+            Ending::PowerCut | Ending::Unplugged => sim.network.host_dies(self.machine()),
         }
         for task in tasks {
             task.abort();
@@ -401,7 +401,7 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
 
 async fn write_answers(
     sim: &Sim,
-    (id, peer): (i32, Place),
+    (id, peer): (i32, MachineId),
     out: SimStream,
     mut queue: UnboundedReceiver<(Option<Seen>, Answering)>,
 ) {

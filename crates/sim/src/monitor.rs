@@ -12,7 +12,7 @@ use crate::note;
 use crate::plan::TOPIC;
 use crate::sim::{Phase, Sim};
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum time until a machine restarts after losing power during a write.
 const DOWN_MAX: Duration = Duration::from_secs(5);
 
@@ -30,16 +30,16 @@ pub(crate) async fn watch_brokers(sim: Arc<Sim>) {
                     host.start(&sim).await;
                 });
             } else if host.is_active() {
-                look(&sim, host, &mut known);
+                check_host(&sim, host, &mut known);
             }
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 type Known = std::collections::BTreeMap<(i32, Uuid, i32), (bool, i32, i64)>;
 
-fn look(sim: &Sim, host: &Host, known: &mut Known) {
+fn check_host(sim: &Sim, host: &Host, known: &mut Known) {
     let start_count = host.start_count();
     for replica in host.replicas().into_iter().filter(|replica| replica.topic == TOPIC) {
         let now = (replica.leads, replica.leader_epoch, replica.high_watermark);

@@ -132,7 +132,7 @@ impl Plan {
     #[must_use]
     pub fn member_ids(&self) -> Range<u32> {
         let (first, count) =
-            (self.consumer_ids().end, self.group.as_ref().map_or(0, |group| group.seats.len()));
+            (self.consumer_ids().end, self.group.as_ref().map_or(0, |group| group.machines.len()));
         first..first + u32::try_from(count).unwrap_or(0)
     }
 

@@ -28,7 +28,7 @@ const fn ms(millis: u64) -> Duration {
 }
 
 /// Runs until `until`, then heals the faults and makes sure that the topic exists.
-pub(crate) async fn happen(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
+pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     let mut under_way = JoinSet::new();
     let mut partitions = sim.plan.partitions;
     while Instant::now() < until {
@@ -38,7 +38,7 @@ pub(crate) async fn happen(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
             let fault = trouble(sim, &mut chance);
             let longest = until.saturating_duration_since(Instant::now());
             let lasts = chance.time(ms(50), sim.plan.session_timeout * 3).min(longest);
-            under_way.spawn(fault.happen(sim.clone(), lasts));
+            under_way.spawn(fault.inject(sim.clone(), lasts));
         }
         // Between "no broker has noticed the fault" and "all have noticed it".
         sleep(chance.time(Duration::ZERO, sim.plan.session_timeout + ms(500))).await;

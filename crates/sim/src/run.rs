@@ -19,7 +19,7 @@ use crate::chance::Chance;
 use crate::checkers;
 use crate::client::{start_consumer, start_producer};
 use crate::defect::Defect;
-use crate::groups::seat;
+use crate::groups::member_machine;
 use crate::history::{FinalLog, Held, History, Logged, RecordId};
 use crate::host::Host;
 use crate::monitor::watch_brokers;
@@ -116,11 +116,11 @@ async fn play(seed: u64, options: Options) -> Report {
     let sim = Sim::new(plan, trace, network, registry, hosts, chance.fork());
     let entered = enter(Rc::new(Surroundings(sim.clone())));
     let scenario = options.scenario;
-    let mut story =
-        Story { sim: sim.clone(), scenario, chance, producers: JoinSet::new(), others: JoinSet::new() };
-    story.play().await;
+    let mut scenario_run =
+        ScenarioRun { sim: sim.clone(), scenario, chance, producers: JoinSet::new(), others: JoinSet::new() };
+    scenario_run.play().await;
     let mut history = std::mem::take(&mut *sim.history());
-    story.end().await;
+    scenario_run.end().await;
     drop(entered);
     let violations = checkers::check(&mut history);
     for violation in &violations {
@@ -129,7 +129,7 @@ async fn play(seed: u64, options: Options) -> Report {
     Report { seed, violations, hash: sim.trace.hash(), history, lasted: sim.now() }
 }
 
-struct Story {
+struct ScenarioRun {
     sim: Arc<Sim>,
     scenario: Scenario,
     chance: Chance,
@@ -137,7 +137,7 @@ struct Story {
     others: JoinSet<()>,
 }
 
-impl Story {
+impl ScenarioRun {
     async fn play(&mut self) {
         let sim = self.sim.clone();
         self.others.spawn(tell_of_changes(sim.clone()));
@@ -153,10 +153,16 @@ impl Story {
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
-        for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.seats)) {
-            self.others.spawn(seat::run(Arc::clone(&sim), id, plan.clone(), self.chance.fork(), until));
+        for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.machines)) {
+            self.others.spawn(member_machine::run(
+                Arc::clone(&sim),
+                id,
+                plan.clone(),
+                self.chance.fork(),
+                until,
+            ));
         }
-        self.scenario.happen(&sim, self.chance.fork(), until).await;
+        self.scenario.inject(&sim, self.chance.fork(), until).await;
         // A pending power cut must not happen after all faults are healed.
         sim.hosts.iter().for_each(|host| host.disk.cancel_power_cut());
         sim.history().healed_at = sim.now();

@@ -11,7 +11,7 @@ use crate::chance::Chance;
 use crate::faults::{self, Fault};
 use crate::groups::coordinator_faults;
 use crate::host::Ending;
-use crate::network::Place;
+use crate::network::MachineId;
 use crate::note;
 use crate::plan::TOPIC;
 use crate::recreation;
@@ -84,12 +84,12 @@ impl Scenario {
     }
 
     /// Runs the scenario until `until`, then heals its faults.
-    pub(crate) async fn happen(self, sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
+    pub(crate) async fn inject(self, sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         match self {
-            Self::Random => return faults::happen(sim, chance, until).await,
+            Self::Random => return faults::inject(sim, chance, until).await,
             Self::AllReplaced => replace_all(sim, until).await,
-            Self::TopicRecreated => return recreation::happen(sim, chance, until).await,
-            Self::Groups => return coordinator_faults::happen(sim, chance, until).await,
+            Self::TopicRecreated => return recreation::inject(sim, chance, until).await,
+            Self::Groups => return coordinator_faults::inject(sim, chance, until).await,
             _ => {
                 while Instant::now() < until {
                     let pause = chance.time(ms(100), ms(3_000));
@@ -111,7 +111,7 @@ impl Scenario {
             Self::SlowBroker => Fault::Slow { broker, factor: 100 },
             Self::Asymmetric => {
                 let others: Vec<i32> = sim.plan.brokers.iter().copied().filter(|id| *id != broker).collect();
-                let (own, other) = (Place::Broker(broker), Place::Broker(chance.pick(&others)));
+                let (own, other) = (MachineId::Broker(broker), MachineId::Broker(chance.pick(&others)));
                 let (from, to) = if chance.percent(50) { (own, other) } else { (other, own) };
                 Fault::OneWay { from, to }
             }
@@ -129,7 +129,7 @@ impl Scenario {
             Self::LeadersFlip => chance.time(ms(10), session * 2),
             _ => chance.time(session / 2, session * 4),
         };
-        fault.happen(sim.clone(), lasts.min(until.saturating_duration_since(Instant::now()))).await;
+        fault.inject(sim.clone(), lasts.min(until.saturating_duration_since(Instant::now()))).await;
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::chance::Chance;
 use crate::history::History;
 use crate::host::Host;
-use crate::network::{Network, Place};
+use crate::network::{MachineId, Network};
 use crate::plan::Plan;
 use crate::trace::Trace;
 
@@ -127,7 +127,7 @@ impl World for Surroundings {
         let to = broker_named(host);
         Box::pin(async move {
             let to = to.ok_or(io::ErrorKind::NotFound)?;
-            let stream = network.connect(Place::Broker(from), Place::Broker(to), port).await?;
+            let stream = network.connect(MachineId::Broker(from), MachineId::Broker(to), port).await?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }

@@ -13,13 +13,13 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 use super::witness::Witness;
-use crate::network::{Network, Place};
+use crate::network::{MachineId, Network};
 use crate::sim::{Sim, broker_named};
 
 /// Executes the commands of an engine.
 pub(super) struct Wire {
     sim: Arc<Sim>,
-    place: Place,
+    machine: MachineId,
     events: UnboundedSender<Event>,
     connections: BTreeMap<ConnectionId, Line>,
     witness: Witness,
@@ -41,8 +41,8 @@ impl Wire {
     pub(super) fn new(sim: Arc<Sim>, client: u32) -> (Self, UnboundedReceiver<Event>) {
         let (events, inbox) = unbounded_channel();
         let witness = Witness::new(Arc::clone(&sim), client);
-        let place = Place::Client(client);
-        (Self { sim, place, events, connections: BTreeMap::new(), witness }, inbox)
+        let machine = MachineId::Client(client);
+        (Self { sim, machine, events, connections: BTreeMap::new(), witness }, inbox)
     }
 
     /// The witness, which observes requests and responses.
@@ -69,8 +69,8 @@ impl Wire {
                 let (frames, queue) = unbounded_channel();
                 let to = broker_named(&address.ip().to_string()).unwrap_or(-1);
                 self.witness.connect(connection, to);
-                let (network, from) = (self.sim.network.clone(), self.place);
-                let line = connection_task(network, from, Place::Broker(to), address.port(), queue);
+                let (network, from) = (self.sim.network.clone(), self.machine);
+                let line = connection_task(network, from, MachineId::Broker(to), address.port(), queue);
                 let events = self.events.clone();
                 let task = tokio::spawn(async move {
                     let reason = line.run(connection, &events).await;
@@ -99,16 +99,16 @@ impl Wire {
 
 struct ConnectionTask {
     network: Network,
-    from: Place,
-    to: Place,
+    from: MachineId,
+    to: MachineId,
     port: u16,
     queue: UnboundedReceiver<(Bytes, bool)>,
 }
 
 fn connection_task(
     network: Network,
-    from: Place,
-    to: Place,
+    from: MachineId,
+    to: MachineId,
     port: u16,
     queue: UnboundedReceiver<(Bytes, bool)>,
 ) -> ConnectionTask {

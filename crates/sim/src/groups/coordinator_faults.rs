@@ -22,9 +22,9 @@ const REQUESTS: [ApiKey; 7] = [
 ];
 
 /// Runs until `until`, then heals the faults. Some runs have faults of all brokers instead.
-pub(crate) async fn happen(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
+pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     if chance.one_in(5) {
-        return faults::happen(sim, chance, until).await;
+        return faults::inject(sim, chance, until).await;
     }
     let mut under_way = JoinSet::new();
     let mut former = None;
@@ -54,7 +54,7 @@ pub(crate) async fn happen(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
             .time(ms(10), sim.plan.session_timeout * 2)
             .min(until.saturating_duration_since(Instant::now()));
         sim.history().group.coordinator_faults.insert(state);
-        under_way.spawn(fault.happen(Arc::clone(sim), lasts));
+        under_way.spawn(fault.inject(Arc::clone(sim), lasts));
         former = chance.one_in(4).then_some(broker);
         if former.is_none() {
             sleep(lasts + chance.time(ms(0), secs(2))).await;

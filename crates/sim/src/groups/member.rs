@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{CommitStyle, SeatPlan, Tenure};
+use super::{CommitStyle, MemberMachinePlan, Tenure};
 use crate::chance::Chance;
 use crate::client::{now, records_of};
 use crate::note;
@@ -24,7 +24,7 @@ use crate::sim::{Phase, Sim};
 pub(super) struct Member {
     sim: Arc<Sim>,
     client: u32,
-    plan: SeatPlan,
+    plan: MemberMachinePlan,
     handle: GroupHandle,
     chance: Mutex<Chance>,
     stalled_until: Mutex<Instant>,
@@ -35,7 +35,7 @@ impl Member {
     pub(super) fn new(
         sim: &Arc<Sim>,
         client: u32,
-        plan: &SeatPlan,
+        plan: &MemberMachinePlan,
         handle: GroupHandle,
         chance: Chance,
     ) -> Arc<Self> {

@@ -4,15 +4,15 @@
 //! |---|---|
 //! | `plan.rs` | [`GroupPlan`]: the protocols and the applications of the members |
 //! | `history.rs` | [`GroupHistory`]: what the applications and the network have seen |
-//! | `seat.rs` | starts one member after the other on a machine, and disturbs them |
+//! | `member_machine.rs` | starts one member after the other on a machine, and disturbs them |
 //! | `member.rs` | the application of a member |
 //! | `coordinator_faults.rs` | faults that hit the coordinator during a chosen request |
 
 pub(crate) mod coordinator_faults;
 mod history;
 mod member;
+pub(crate) mod member_machine;
 mod plan;
-pub(crate) mod seat;
 
 pub use history::{CommitAnswer, GroupHistory, SentCommit, Tenure};
-pub use plan::{CommitStyle, GroupPlan, SeatPlan};
+pub use plan::{CommitStyle, GroupPlan, MemberMachinePlan};

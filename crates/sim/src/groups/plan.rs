@@ -24,7 +24,7 @@ pub enum CommitStyle {
 
 /// A machine on which one member after the other runs.
 #[derive(Debug, Clone)]
-pub struct SeatPlan {
+pub struct MemberMachinePlan {
     /// The members' configuration.
     pub config: GroupConfig,
     /// When they commit.
@@ -39,7 +39,7 @@ pub struct SeatPlan {
 #[derive(Debug, Clone)]
 pub struct GroupPlan {
     /// The machines of the members.
-    pub seats: Vec<SeatPlan>,
+    pub machines: Vec<MemberMachinePlan>,
     /// The session timeout of both protocols.
     pub session_timeout: Duration,
     /// How long the coordinator collects changes before it assigns partitions.
@@ -58,7 +58,7 @@ impl GroupPlan {
         // Like Kafka's, the coordinator does not convert a group whose assignor has user data.
         let assignor =
             if classic_percent < 100 && assignor == Assignor::Sticky { Assignor::Range } else { assignor };
-        let seats = (0..chance.range(2, 4)).map(|index| {
+        let machines = (0..chance.range(2, 4)).map(|index| {
             let style = chance.pick(&[
                 CommitStyle::Automatic,
                 CommitStyle::Sync,
@@ -85,9 +85,14 @@ impl GroupPlan {
                 config.protocol = GroupProtocol::Consumer;
                 config.remote_assignor = chance.one_in(4).then(|| "range".to_owned());
             }
-            SeatPlan { config, style, is_split: chance.one_in(4), pause: ms(chance.pick(&[0, 10, 100])) }
+            MemberMachinePlan {
+                config,
+                style,
+                is_split: chance.one_in(4),
+                pause: ms(chance.pick(&[0, 10, 100])),
+            }
         });
-        Self { seats: seats.collect(), session_timeout, assignment_delay: ms(chance.pick(&[0, 500])) }
+        Self { machines: machines.collect(), session_timeout, assignment_delay: ms(chance.pick(&[0, 500])) }
     }
 
     pub(crate) fn configure(&self, broker: &mut BrokerConfig) {

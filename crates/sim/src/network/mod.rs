@@ -27,14 +27,14 @@ pub const INTERNAL_PORT: u16 = 9093;
 
 /// A machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum MachineId {
     /// The machine of a broker.
     Broker(i32),
     /// The machine of a client.
     Client(u32),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for MachineId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Broker(id) => write!(f, "b{id}"),
@@ -49,7 +49,7 @@ pub struct Accepted {
     /// The broker's end.
     pub stream: SimStream,
     /// The machine at the other end.
-    pub peer: Place,
+    pub peer: MachineId,
     /// The port that the client has connected to.
     pub port: u16,
 }
@@ -81,7 +81,7 @@ impl Network {
     ///
     /// # Errors
     /// The host refuses the connection.
-    pub async fn connect(&self, from: Place, to: Place, port: u16) -> io::Result<SimStream> {
+    pub async fn connect(&self, from: MachineId, to: MachineId, port: u16) -> io::Result<SimStream> {
         loop {
             let changed = self.0.changed.notified();
             let round_trip = self.state().round_trip(from, to);
@@ -111,46 +111,46 @@ impl Network {
     }
 
     /// Accepts connections for the broker on a machine.
-    pub fn listen(&self, place: Place, listener: UnboundedSender<Accepted>) {
-        self.state().listen(place, listener);
+    pub fn listen(&self, machine: MachineId, listener: UnboundedSender<Accepted>) {
+        self.state().listen(machine, listener);
         self.0.changed.notify_waiters();
     }
 
     /// Ends the process on a machine. The system closes its connections: immediately if `is_abrupt`, otherwise after sending the written
     /// bytes.
-    pub fn process_ends(&self, place: Place, is_abrupt: bool) {
-        self.state().process_ends(place, is_abrupt);
+    pub fn process_ends(&self, machine: MachineId, is_abrupt: bool) {
+        self.state().process_ends(machine, is_abrupt);
     }
 
     /// Turns a machine off. It sends nothing any more, not even resets.
-    pub fn host_dies(&self, place: Place) {
-        self.state().host_dies(place);
+    pub fn host_dies(&self, machine: MachineId) {
+        self.state().host_dies(machine);
     }
 
     /// Turns a machine on again. It does not know its old connections.
-    pub fn host_returns(&self, place: Place) {
-        self.state().host_returns(place);
+    pub fn host_returns(&self, machine: MachineId) {
+        self.state().host_returns(machine);
         self.0.changed.notify_waiters();
     }
 
     /// Blocks all packets from one machine to another until [`heal`](Self::heal).
-    pub fn block(&self, from: Place, to: Place) {
+    pub fn block(&self, from: MachineId, to: MachineId) {
         self.state().block(from, to);
     }
 
     /// Reverts one call of [`block`](Self::block).
-    pub fn heal(&self, from: Place, to: Place) {
+    pub fn heal(&self, from: MachineId, to: MachineId) {
         self.state().heal(from, to);
         self.0.changed.notify_waiters();
     }
 
     /// Multiplies the delays of all packets from and to a machine by `factor`.
-    pub fn slow_down(&self, place: Place, factor: u32) {
-        self.state().slow_down(place, factor);
+    pub fn slow_down(&self, machine: MachineId, factor: u32) {
+        self.state().slow_down(machine, factor);
     }
 
     /// Breaks an existing connection. Returns its ends, or `None` if there is no connection.
-    pub fn break_one(&self, pick: u64) -> Option<(Place, Place)> {
+    pub fn break_one(&self, pick: u64) -> Option<(MachineId, MachineId)> {
         self.state().break_one(pick)
     }
 }

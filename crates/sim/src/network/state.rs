@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
-use super::{Accepted, Place};
+use super::{Accepted, MachineId};
 use crate::chance::Chance;
 
 /// The maximum time between two attempts to send lost packets again.
@@ -21,10 +21,10 @@ pub(super) struct State {
     fastest: Duration,
     slowest: Duration,
     /// How often each link is currently blocked.
-    blocked: BTreeMap<(Place, Place), u32>,
-    dead: BTreeSet<Place>,
-    slow: BTreeMap<Place, u32>,
-    listeners: BTreeMap<Place, UnboundedSender<Accepted>>,
+    blocked: BTreeMap<(MachineId, MachineId), u32>,
+    dead: BTreeSet<MachineId>,
+    slow: BTreeMap<MachineId, u32>,
+    listeners: BTreeMap<MachineId, UnboundedSender<Accepted>>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
 }
@@ -32,7 +32,7 @@ pub(super) struct State {
 #[derive(Debug)]
 struct Connection {
     /// The machine that has connected, and the one that has accepted.
-    ends: [Place; 2],
+    ends: [MachineId; 2],
     /// The bytes that each end has written and the other one has not read yet.
     written: [Direction; 2],
     closed: [bool; 2],
@@ -102,14 +102,14 @@ impl State {
         }
     }
 
-    pub(super) fn is_open(&self, from: Place, to: Place) -> bool {
+    pub(super) fn is_open(&self, from: MachineId, to: MachineId) -> bool {
         !self.blocked.contains_key(&(from, to)) && !self.dead.contains(&from) && !self.dead.contains(&to)
     }
 
-    fn latency(&mut self, from: Place, to: Place) -> Duration {
+    fn latency(&mut self, from: MachineId, to: MachineId) -> Duration {
         let base = self.chance.time(self.fastest, self.slowest);
         let spike = if self.chance.one_in(100) { 10 } else { 1 };
-        let factor = |place| self.slow.get(place).copied().unwrap_or(1);
+        let factor = |machine| self.slow.get(machine).copied().unwrap_or(1);
         base * spike * factor(&from).max(factor(&to))
     }
 
@@ -117,20 +117,20 @@ impl State {
         self.chance.time(Duration::ZERO, RETRANSMISSION_MAX)
     }
 
-    pub(super) fn round_trip(&mut self, from: Place, to: Place) -> Option<Duration> {
+    pub(super) fn round_trip(&mut self, from: MachineId, to: MachineId) -> Option<Duration> {
         let is_open = self.is_open(from, to) && self.is_open(to, from);
         is_open.then(|| self.latency(from, to) + self.latency(to, from))
     }
 
-    pub(super) fn listen(&mut self, place: Place, listener: UnboundedSender<Accepted>) {
-        self.listeners.insert(place, listener);
+    pub(super) fn listen(&mut self, machine: MachineId, listener: UnboundedSender<Accepted>) {
+        self.listeners.insert(machine, listener);
     }
 
-    pub(super) fn listener(&self, place: Place) -> Option<UnboundedSender<Accepted>> {
-        self.listeners.get(&place).cloned()
+    pub(super) fn listener(&self, machine: MachineId) -> Option<UnboundedSender<Accepted>> {
+        self.listeners.get(&machine).cloned()
     }
 
-    pub(super) fn connect(&mut self, from: Place, to: Place) -> u64 {
+    pub(super) fn connect(&mut self, from: MachineId, to: MachineId) -> u64 {
         let (id, now) = (self.next_connection, Instant::now());
         self.next_connection += 1;
         let connection = Connection {
@@ -256,24 +256,24 @@ impl State {
         direction.wake();
     }
 
-    fn of(&self, place: Place) -> Vec<(u64, usize)> {
+    fn of(&self, machine: MachineId) -> Vec<(u64, usize)> {
         let sides = |(id, connection): (&u64, &Connection)| {
             let id = *id;
             let ends = connection.ends;
-            (0..2).filter(move |side| ends[*side] == place).map(move |side| (id, side))
+            (0..2).filter(move |side| ends[*side] == machine).map(move |side| (id, side))
         };
         self.connections.iter().flat_map(sides).collect()
     }
 
-    pub(super) fn process_ends(&mut self, place: Place, is_abrupt: bool) {
-        self.listeners.remove(&place);
+    pub(super) fn process_ends(&mut self, machine: MachineId, is_abrupt: bool) {
+        self.listeners.remove(&machine);
         if !is_abrupt {
             // The connections are closed when their streams are dropped.
             return;
         }
-        for (id, side) in self.of(place) {
+        for (id, side) in self.of(machine) {
             let other = self.connections[&id].ends[1 - side];
-            let at = Instant::now() + self.latency(place, other);
+            let at = Instant::now() + self.latency(machine, other);
             if let Some(connection) = self.connections.get_mut(&id) {
                 connection.forgotten[side] = true;
                 connection.written[1 - side].chunks.clear();
@@ -282,10 +282,10 @@ impl State {
         }
     }
 
-    pub(super) fn host_dies(&mut self, place: Place) {
-        self.listeners.remove(&place);
-        self.dead.insert(place);
-        for (id, side) in self.of(place) {
+    pub(super) fn host_dies(&mut self, machine: MachineId) {
+        self.listeners.remove(&machine);
+        self.dead.insert(machine);
+        for (id, side) in self.of(machine) {
             if let Some(connection) = self.connections.get_mut(&id) {
                 connection.forgotten[side] = true;
                 connection.written[side].chunks.clear();
@@ -294,9 +294,9 @@ impl State {
         }
     }
 
-    pub(super) fn host_returns(&mut self, place: Place) {
-        self.dead.remove(&place);
-        for (id, side) in self.of(place) {
+    pub(super) fn host_returns(&mut self, machine: MachineId) {
+        self.dead.remove(&machine);
+        for (id, side) in self.of(machine) {
             let Some(connection) = self.connections.get(&id).filter(|found| found.forgotten[side]) else {
                 continue;
             };
@@ -305,7 +305,7 @@ impl State {
                 continue;
             }
             let other = connection.ends[1 - side];
-            let at = Instant::now() + self.retransmission() + self.latency(place, other);
+            let at = Instant::now() + self.retransmission() + self.latency(machine, other);
             if let Some(connection) = self.connections.get_mut(&id) {
                 connection.written[1 - side].chunks.clear();
                 connection.written[side].reset(at);
@@ -313,11 +313,11 @@ impl State {
         }
     }
 
-    pub(super) fn block(&mut self, from: Place, to: Place) {
+    pub(super) fn block(&mut self, from: MachineId, to: MachineId) {
         *self.blocked.entry((from, to)).or_default() += 1;
     }
 
-    pub(super) fn heal(&mut self, from: Place, to: Place) {
+    pub(super) fn heal(&mut self, from: MachineId, to: MachineId) {
         match self.blocked.get_mut(&(from, to)) {
             Some(count) if *count > 1 => *count -= 1,
             Some(_) => {
@@ -339,15 +339,15 @@ impl State {
         }
     }
 
-    pub(super) fn slow_down(&mut self, place: Place, factor: u32) {
+    pub(super) fn slow_down(&mut self, machine: MachineId, factor: u32) {
         if factor <= 1 {
-            self.slow.remove(&place);
+            self.slow.remove(&machine);
         } else {
-            self.slow.insert(place, factor);
+            self.slow.insert(machine, factor);
         }
     }
 
-    pub(super) fn break_one(&mut self, pick: u64) -> Option<(Place, Place)> {
+    pub(super) fn break_one(&mut self, pick: u64) -> Option<(MachineId, MachineId)> {
         let open: Vec<u64> = self.connections.keys().copied().collect();
         let id = *open.get(usize::try_from(pick % (open.len().max(1) as u64)).unwrap_or(0))?;
         let ends = self.connections[&id].ends;

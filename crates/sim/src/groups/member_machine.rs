@@ -6,12 +6,12 @@ use milena_core::consumer::ConsumerEngine;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::SeatPlan;
+use super::MemberMachinePlan;
 use super::member::Member;
 use crate::chance::Chance;
 use crate::client::{now, run_client, wall_clock};
 use crate::faults::blocked;
-use crate::network::Place;
+use crate::network::MachineId;
 use crate::note;
 use crate::plan::{ms, secs};
 use crate::sim::Sim;
@@ -31,11 +31,21 @@ enum MemberFault {
 }
 
 /// Runs members on a machine. The one that runs at `until` stays.
-pub(crate) async fn run(sim: Arc<Sim>, client: u32, plan: SeatPlan, mut chance: Chance, until: Instant) {
+pub(crate) async fn run(
+    sim: Arc<Sim>,
+    client: u32,
+    plan: MemberMachinePlan,
+    mut chance: Chance,
+    until: Instant,
+) {
     sim.history().group.clients.insert(client);
     let protocol = plan.config.protocol;
-    sim.history().group.is_mixed =
-        sim.plan.group.iter().flat_map(|group| &group.seats).any(|seat| seat.config.protocol != protocol);
+    sim.history().group.is_mixed = sim
+        .plan
+        .group
+        .iter()
+        .flat_map(|group| &group.machines)
+        .any(|member_machine| member_machine.config.protocol != protocol);
     loop {
         let longest = secs(chance.pick(&[0, 1, 8])).min(until.saturating_duration_since(Instant::now()));
         sleep(chance.time(ms(1), longest)).await;
@@ -87,7 +97,7 @@ async fn disturb(
             Stall => member.stall_until(Instant::now() + lasts),
             CutOff => {
                 let (own, brokers) =
-                    (Place::Client(client), sim.plan.brokers.iter().copied().map(Place::Broker));
+                    (MachineId::Client(client), sim.plan.brokers.iter().copied().map(MachineId::Broker));
                 blocked(sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
                     .await;
             }
