@@ -73,10 +73,10 @@ impl LogReader {
         self.shared.log_end_offset()
     }
 
-    /// Passes consistent values of leader epochs and log end offset to `look`. It must be fast: appends may wait for it.
-    pub fn with_leader_epochs<T>(&self, look: impl FnOnce(&LeaderEpochFileCache, i64) -> T) -> T {
+    /// Passes consistent values of leader epochs and log end offset to `inspect`. It must be fast: appends may wait for it.
+    pub fn with_leader_epochs<T>(&self, inspect: impl FnOnce(&LeaderEpochFileCache, i64) -> T) -> T {
         let epochs = self.shared.leader_epochs.read();
-        look(&epochs, self.log_end_offset())
+        inspect(&epochs, self.log_end_offset())
     }
 
     /// An upper bound for the size of the data from `offset` on, if all of it is in the active segment: it was written recently, so it is
