@@ -15,7 +15,7 @@ use crate::{assert_error, path, read, ssl};
 
 const CHAIN: &[&str] = &["leaf.pem", "intermediate.pem", "leaf.key"];
 
-/// A clock that stands in this year.
+/// A clock that is fixed at the given year.
 #[derive(Debug)]
 struct Year(u64);
 
