@@ -91,7 +91,7 @@ pub struct ReplicaView {
 }
 
 /// A response, or a future for it. The futures of one connection must be awaited in order.
-pub enum Answering {
+pub enum SimulatedReply {
     /// The response; `None` if the client expects none.
     Now(Option<Frame>),
     /// The response comes later. An error closes the connection.
@@ -308,9 +308,9 @@ impl SimulatedBroker {
 
     /// Ends the broker's own tasks. The caller must abort the tasks that it has spawned.
     #[must_use]
-    pub fn kill(self) -> Remains {
+    pub fn kill(self) -> KilledBroker {
         let Self { background, session, apis } = self;
-        let remains = Remains(Arc::downgrade(&session.node));
+        let remains = KilledBroker(Arc::downgrade(&session.node));
         drop((background, session, apis));
         remains
     }
@@ -318,9 +318,9 @@ impl SimulatedBroker {
 
 /// Tracks whether tasks of a killed broker are still running.
 #[derive(Debug)]
-pub struct Remains(Weak<BrokerContext>);
+pub struct KilledBroker(Weak<BrokerContext>);
 
-impl Remains {
+impl KilledBroker {
     /// Whether all tasks have ended, so that the broker can start again.
     #[must_use]
     pub fn are_gone(&self) -> bool {
@@ -341,7 +341,7 @@ impl RequestEntry {
         client: SocketAddr,
         listener: &Arc<str>,
         frame: Bytes,
-    ) -> Result<Answering, String> {
+    ) -> Result<SimulatedReply, String> {
         // The streams of the simulation count as logged in.
         let is_broker = !self.apis.node.config.is_for_clients(listener);
         let session = Arc::new(ConnectionSession {
@@ -349,13 +349,11 @@ impl RequestEntry {
             ..ConnectionSession::anonymous(client, listener.clone())
         });
         match self.apis.handle(session, frame).await {
-            Ok(Reply::Now(frame)) => Ok(Answering::Now(frame)),
-            Ok(Reply::Later(later)) => {
-                Ok(Answering::Later(Box::pin(
-                    async move { later.await.map_err(|reason| reason.to_string()) },
-                )))
-            }
-            Ok(Reply::InTurn(later)) => Ok(Answering::Later(Box::pin(async move {
+            Ok(Reply::Now(frame)) => Ok(SimulatedReply::Now(frame)),
+            Ok(Reply::Later(later)) => Ok(SimulatedReply::Later(Box::pin(async move {
+                later.await.map_err(|reason| reason.to_string())
+            }))),
+            Ok(Reply::InTurn(later)) => Ok(SimulatedReply::Later(Box::pin(async move {
                 let (frame, _room) = later.await.map_err(|reason| reason.to_string())?;
                 Ok(Some(frame))
             }))),

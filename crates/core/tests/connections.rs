@@ -379,7 +379,7 @@ fn connections_21_slow_connect_starts_a_parallel_one() {
     harness.poll();
     let found = harness.engine.network.least_loaded_node(now).expect("connecting");
     assert_eq!(
-        (found.node, found.readiness, found.look_again_at),
+        (found.node, found.readiness, found.check_again_at),
         (1, NodeReadiness::Connecting, now + ms(5))
     );
     let found = harness.engine.network.least_loaded_node(now + ms(5)).expect("another");

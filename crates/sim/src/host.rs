@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use milena_broker::simulation::{
-    Answering, Remains, ReplicaView, RequestEntry, SimulatedBroker, SimulatedMembership,
+    KilledBroker, ReplicaView, RequestEntry, SimulatedBroker, SimulatedMembership, SimulatedReply,
 };
 use milena_broker::{BrokerConfig, ListenerConfig, ReplicaSelector};
 use milena_protocol::Frame;
@@ -305,7 +305,7 @@ impl Host {
     }
 }
 
-async fn gone(remains: &Remains) -> bool {
+async fn gone(remains: &KilledBroker) -> bool {
     for _ in 0..TURNS_TO_DIE {
         if remains.are_gone() {
             return true;
@@ -403,12 +403,12 @@ async fn write_answers(
     sim: &Sim,
     (id, peer): (i32, MachineId),
     out: SimStream,
-    mut queue: UnboundedReceiver<(Option<Seen>, Answering)>,
+    mut queue: UnboundedReceiver<(Option<Seen>, SimulatedReply)>,
 ) {
     while let Some((seen, answer)) = queue.recv().await {
         let answer: Result<Option<Frame>, String> = match answer {
-            Answering::Now(frame) => Ok(frame),
-            Answering::Later(later) => later.await,
+            SimulatedReply::Now(frame) => Ok(frame),
+            SimulatedReply::Later(later) => later.await,
         };
         let Ok(answer) = answer else { return };
         let Some(frame) = answer.map(|frame| frame.to_bytes()) else { continue };

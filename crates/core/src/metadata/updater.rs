@@ -140,9 +140,9 @@ impl MetadataUpdater {
             Some(LeastLoaded { node, readiness: NodeReadiness::CanConnect, .. }) => {
                 network.ready(node, now);
                 // The node is connecting now. Select again when the connection attempt takes too long.
-                self.wake_at = network.least_loaded_node(now).map_or(now, |found| found.look_again_at);
+                self.wake_at = network.least_loaded_node(now).map_or(now, |found| found.check_again_at);
             }
-            Some(connecting) => self.wake_at = connecting.look_again_at,
+            Some(connecting) => self.wake_at = connecting.check_again_at,
             None => self.wake_at = network.next_candidate_at(now),
         }
         false

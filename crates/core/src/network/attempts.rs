@@ -68,7 +68,7 @@ impl Attempts {
                 network.ready(node, now);
                 Err(Instant::FAR_FUTURE)
             }
-            Some(LeastLoaded { look_again_at, .. }) => Err(look_again_at),
+            Some(LeastLoaded { check_again_at, .. }) => Err(check_again_at),
             None => Err(network.next_candidate_at(now)),
         }
     }

@@ -23,7 +23,7 @@ pub struct LeastLoaded {
     /// Whether the node is connected.
     pub readiness: NodeReadiness,
     /// When to select again, if no event comes before. Now, unless the node is connecting.
-    pub look_again_at: Instant,
+    pub check_again_at: Instant,
 }
 
 /// Whether a request can be sent to a node.
@@ -58,19 +58,19 @@ impl NetworkClient {
         let next_attempt_at = self.next_attempt_at();
         let rank = |(place, (node, state)): (usize, (NodeId, &NodeConnection))| {
             let (rank, readiness) = self.rank(state, next_attempt_at, now)?;
-            let look_again_at = match readiness {
+            let check_again_at = match readiness {
                 NodeReadiness::Connecting if next_attempt_at > now => next_attempt_at,
                 NodeReadiness::Connecting => Instant::FAR_FUTURE,
                 _ => now,
             };
-            Some(((rank, state.in_flight(), place), LeastLoaded { node, readiness, look_again_at }))
+            Some(((rank, state.in_flight(), place), LeastLoaded { node, readiness, check_again_at }))
         };
         let rotated = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
         let allowed = rotated.filter(|(node, _)| !avoid(*node)).enumerate();
         let mut found = allowed.filter_map(rank).min_by_key(|(rank, _)| *rank).map(|(_, found)| found)?;
-        if found.look_again_at == Instant::FAR_FUTURE {
+        if found.check_again_at == Instant::FAR_FUTURE {
             // Leave out the avoided nodes: the caller would not accept them later either.
-            found.look_again_at = self.next_candidate_but(now, avoid);
+            found.check_again_at = self.next_candidate_but(now, avoid);
         }
         Some(found)
     }
