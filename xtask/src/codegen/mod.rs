@@ -27,9 +27,13 @@ const KAFKA_WITH_ZOOKEEPER: &str = "3.9.1";
 const APIS: &[&str] = &[
     "AddOffsetsToTxn",
     "AddPartitionsToTxn",
+    "AddRaftVoter",
     "AlterClientQuotas",
+    "AlterConfigs",
     "AlterPartition",
     "AlterPartitionReassignments",
+    "AlterReplicaLogDirs",
+    "AlterShareGroupOffsets",
     "AlterUserScramCredentials",
     "ApiVersions",
     "ConsumerGroupDescribe",
@@ -41,6 +45,7 @@ const APIS: &[&str] = &[
     "DeleteAcls",
     "DeleteGroups",
     "DeleteRecords",
+    "DeleteShareGroupOffsets",
     "DeleteTopics",
     "DescribeAcls",
     "DescribeClientQuotas",
@@ -50,32 +55,45 @@ const APIS: &[&str] = &[
     "DescribeGroups",
     "DescribeLogDirs",
     "DescribeProducers",
+    "DescribeQuorum",
+    "DescribeShareGroupOffsets",
     "DescribeTopicPartitions",
+    "DescribeTransactions",
     "DescribeUserScramCredentials",
     "ElectLeaders",
     "EndTxn",
     "ExpireDelegationToken",
     "Fetch",
     "FindCoordinator",
+    "GetTelemetrySubscriptions",
     "Heartbeat",
     "IncrementalAlterConfigs",
     "InitProducerId",
     "JoinGroup",
     "LeaveGroup",
+    "ListConfigResources",
     "ListGroups",
     "ListOffsets",
     "ListPartitionReassignments",
+    "ListTransactions",
     "Metadata",
     "OffsetCommit",
     "OffsetDelete",
     "OffsetFetch",
     "OffsetForLeaderEpoch",
     "Produce",
+    "PushTelemetry",
+    "RemoveRaftVoter",
     "RenewDelegationToken",
     "SaslAuthenticate",
     "SaslHandshake",
+    "ShareGroupDescribe",
+    "StreamsGroupDescribe",
     "SyncGroup",
     "TxnOffsetCommit",
+    "UnregisterBroker",
+    "UnregisterController",
+    "UpdateFeatures",
     "WriteTxnMarkers",
 ];
 /// APIs whose schemas are empty in [`KAFKA`]. They come from [`KAFKA_WITH_ZOOKEEPER`].
@@ -90,7 +108,10 @@ const CONTROL_SEQUENCE_TAG: u32 = 1000;
 const DATA: &[&str] =
     &["ConsumerProtocolAssignment", "ConsumerProtocolSubscription", "RequestHeader", "ResponseHeader"];
 
-/// The records of `__consumer_offsets` whose key and value are generated, from the jar of Kafka's group coordinator.
+/// The records of internal topics whose key and value are generated, by the jar that has their schemas.
+const COORDINATOR_RECORDS: &[(&str, &[&str])] =
+    &[("kafka-group-coordinator", GROUP_RECORDS), ("kafka-transaction-coordinator", &["TransactionLog"])];
+/// The records of `__consumer_offsets`.
 const GROUP_RECORDS: &[&str] = &[
     "ConsumerGroupCurrentMemberAssignment",
     "ConsumerGroupMemberMetadata",
@@ -120,7 +141,6 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let work = root.join("target/codegen");
     let new = Jar::fetch("kafka-clients", KAFKA, &work)?;
     let old = Jar::fetch("kafka-clients", KAFKA_WITH_ZOOKEEPER, &work)?;
-    let group_coordinator = Jar::fetch("kafka-group-coordinator", KAFKA, &work)?;
 
     let mut messages = Vec::new();
     for (jar, apis) in [(&new, APIS), (&old, APIS_WITH_ZOOKEEPER)] {
@@ -137,9 +157,12 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     for name in DATA {
         messages.push(Message::new(&new.schema(name)?)?);
     }
-    for record in GROUP_RECORDS {
-        for part in ["Key", "Value"] {
-            messages.push(Message::new(&group_coordinator.schema(&format!("{record}{part}"))?)?);
+    for (artifact, records) in COORDINATOR_RECORDS {
+        let jar = Jar::fetch(artifact, KAFKA, &work)?;
+        for record in *records {
+            for part in ["Key", "Value"] {
+                messages.push(Message::new(&jar.schema(&format!("{record}{part}"))?)?);
+            }
         }
     }
     messages.sort_by(|a, b| a.name.cmp(&b.name));

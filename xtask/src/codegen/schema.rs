@@ -37,6 +37,7 @@ pub(super) struct CommonStruct {
 pub(super) struct Field {
     pub(super) name: String,
     pub(super) r#type: String,
+    #[serde(default)]
     pub(super) versions: String,
     pub(super) nullable_versions: Option<String>,
     pub(super) tagged_versions: Option<String>,
@@ -53,7 +54,12 @@ pub(super) struct Field {
 impl Schema {
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
         let json: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-        Ok(serde_json::from_str(&json.join("\n"))?)
+        let mut schema: Self = serde_json::from_str(&json.join("\n"))?;
+        // A tagged field can leave out its versions.
+        for field in schema.fields.iter_mut().filter(|field| field.versions.is_empty()) {
+            field.versions = field.tagged_versions.clone().context("a field has no versions")?;
+        }
+        Ok(schema)
     }
 }
 

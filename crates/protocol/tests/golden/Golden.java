@@ -41,8 +41,9 @@ public class Golden {
 
     static Class<?> type(String name) throws ClassNotFoundException {
         String message = "org.apache.kafka.common.message." + name;
-        String record = "org.apache.kafka.coordinator.group.generated." + name;
-        for (String candidate : new String[] {message + "Data", message, record}) {
+        String group = "org.apache.kafka.coordinator.group.generated." + name;
+        String transaction = "org.apache.kafka.coordinator.transaction.generated." + name;
+        for (String candidate : new String[] {message + "Data", message, group, transaction}) {
             try {
                 return Class.forName(candidate);
             } catch (ClassNotFoundException e) {

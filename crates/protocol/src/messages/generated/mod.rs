@@ -8,10 +8,18 @@ pub mod add_offsets_to_txn_response;
 pub mod add_partitions_to_txn_request;
 /// `AddPartitionsToTxnResponse`, versions 0-5.
 pub mod add_partitions_to_txn_response;
+/// `AddRaftVoterRequest`, versions 0-1.
+pub mod add_raft_voter_request;
+/// `AddRaftVoterResponse`, versions 0-1.
+pub mod add_raft_voter_response;
 /// `AlterClientQuotasRequest`, versions 0-1.
 pub mod alter_client_quotas_request;
 /// `AlterClientQuotasResponse`, versions 0-1.
 pub mod alter_client_quotas_response;
+/// `AlterConfigsRequest`, versions 0-2.
+pub mod alter_configs_request;
+/// `AlterConfigsResponse`, versions 0-2.
+pub mod alter_configs_response;
 /// `AlterPartitionReassignmentsRequest`, versions 0-1.
 pub mod alter_partition_reassignments_request;
 /// `AlterPartitionReassignmentsResponse`, versions 0-1.
@@ -20,6 +28,14 @@ pub mod alter_partition_reassignments_response;
 pub mod alter_partition_request;
 /// `AlterPartitionResponse`, versions 2-3.
 pub mod alter_partition_response;
+/// `AlterReplicaLogDirsRequest`, versions 1-2.
+pub mod alter_replica_log_dirs_request;
+/// `AlterReplicaLogDirsResponse`, versions 1-2.
+pub mod alter_replica_log_dirs_response;
+/// `AlterShareGroupOffsetsRequest`, versions 0.
+pub mod alter_share_group_offsets_request;
+/// `AlterShareGroupOffsetsResponse`, versions 0.
+pub mod alter_share_group_offsets_response;
 /// `AlterUserScramCredentialsRequest`, versions 0.
 pub mod alter_user_scram_credentials_request;
 /// `AlterUserScramCredentialsResponse`, versions 0.
@@ -101,6 +117,10 @@ pub mod delete_groups_response;
 pub mod delete_records_request;
 /// `DeleteRecordsResponse`, versions 0-2.
 pub mod delete_records_response;
+/// `DeleteShareGroupOffsetsRequest`, versions 0.
+pub mod delete_share_group_offsets_request;
+/// `DeleteShareGroupOffsetsResponse`, versions 0.
+pub mod delete_share_group_offsets_response;
 /// `DeleteTopicsRequest`, versions 1-6.
 pub mod delete_topics_request;
 /// `DeleteTopicsResponse`, versions 1-6.
@@ -137,10 +157,22 @@ pub mod describe_log_dirs_response;
 pub mod describe_producers_request;
 /// `DescribeProducersResponse`, versions 0.
 pub mod describe_producers_response;
+/// `DescribeQuorumRequest`, versions 0-2.
+pub mod describe_quorum_request;
+/// `DescribeQuorumResponse`, versions 0-2.
+pub mod describe_quorum_response;
+/// `DescribeShareGroupOffsetsRequest`, versions 0-1.
+pub mod describe_share_group_offsets_request;
+/// `DescribeShareGroupOffsetsResponse`, versions 0-1.
+pub mod describe_share_group_offsets_response;
 /// `DescribeTopicPartitionsRequest`, versions 0.
 pub mod describe_topic_partitions_request;
 /// `DescribeTopicPartitionsResponse`, versions 0.
 pub mod describe_topic_partitions_response;
+/// `DescribeTransactionsRequest`, versions 0.
+pub mod describe_transactions_request;
+/// `DescribeTransactionsResponse`, versions 0.
+pub mod describe_transactions_response;
 /// `DescribeUserScramCredentialsRequest`, versions 0.
 pub mod describe_user_scram_credentials_request;
 /// `DescribeUserScramCredentialsResponse`, versions 0.
@@ -165,6 +197,10 @@ pub mod fetch_response;
 pub mod find_coordinator_request;
 /// `FindCoordinatorResponse`, versions 0-6.
 pub mod find_coordinator_response;
+/// `GetTelemetrySubscriptionsRequest`, versions 0.
+pub mod get_telemetry_subscriptions_request;
+/// `GetTelemetrySubscriptionsResponse`, versions 0.
+pub mod get_telemetry_subscriptions_response;
 /// `GroupMetadataKey`, versions 0.
 pub mod group_metadata_key;
 /// `GroupMetadataValue`, versions 0-4.
@@ -193,6 +229,10 @@ pub mod leader_and_isr_response;
 pub mod leave_group_request;
 /// `LeaveGroupResponse`, versions 0-5.
 pub mod leave_group_response;
+/// `ListConfigResourcesRequest`, versions 0-1.
+pub mod list_config_resources_request;
+/// `ListConfigResourcesResponse`, versions 0-1.
+pub mod list_config_resources_response;
 /// `ListGroupsRequest`, versions 0-5.
 pub mod list_groups_request;
 /// `ListGroupsResponse`, versions 0-5.
@@ -205,6 +245,10 @@ pub mod list_offsets_response;
 pub mod list_partition_reassignments_request;
 /// `ListPartitionReassignmentsResponse`, versions 0.
 pub mod list_partition_reassignments_response;
+/// `ListTransactionsRequest`, versions 0-2.
+pub mod list_transactions_request;
+/// `ListTransactionsResponse`, versions 0-2.
+pub mod list_transactions_response;
 /// `MetadataRequest`, versions 0-13.
 pub mod metadata_request;
 /// `MetadataResponse`, versions 0-13.
@@ -233,6 +277,14 @@ pub mod offset_for_leader_epoch_response;
 pub mod produce_request;
 /// `ProduceResponse`, versions 3-13.
 pub mod produce_response;
+/// `PushTelemetryRequest`, versions 0.
+pub mod push_telemetry_request;
+/// `PushTelemetryResponse`, versions 0.
+pub mod push_telemetry_response;
+/// `RemoveRaftVoterRequest`, versions 0.
+pub mod remove_raft_voter_request;
+/// `RemoveRaftVoterResponse`, versions 0.
+pub mod remove_raft_voter_response;
 /// `RenewDelegationTokenRequest`, versions 1-2.
 pub mod renew_delegation_token_request;
 /// `RenewDelegationTokenResponse`, versions 1-2.
@@ -249,18 +301,42 @@ pub mod sasl_authenticate_response;
 pub mod sasl_handshake_request;
 /// `SaslHandshakeResponse`, versions 0-1.
 pub mod sasl_handshake_response;
+/// `ShareGroupDescribeRequest`, versions 1.
+pub mod share_group_describe_request;
+/// `ShareGroupDescribeResponse`, versions 1.
+pub mod share_group_describe_response;
 /// `StopReplicaRequest`, versions 0-4.
 pub mod stop_replica_request;
 /// `StopReplicaResponse`, versions 0-4.
 pub mod stop_replica_response;
+/// `StreamsGroupDescribeRequest`, versions 0-1.
+pub mod streams_group_describe_request;
+/// `StreamsGroupDescribeResponse`, versions 0-1.
+pub mod streams_group_describe_response;
 /// `SyncGroupRequest`, versions 0-5.
 pub mod sync_group_request;
 /// `SyncGroupResponse`, versions 0-5.
 pub mod sync_group_response;
+/// `TransactionLogKey`, versions 0.
+pub mod transaction_log_key;
+/// `TransactionLogValue`, versions 0-1.
+pub mod transaction_log_value;
 /// `TxnOffsetCommitRequest`, versions 0-6.
 pub mod txn_offset_commit_request;
 /// `TxnOffsetCommitResponse`, versions 0-6.
 pub mod txn_offset_commit_response;
+/// `UnregisterBrokerRequest`, versions 0.
+pub mod unregister_broker_request;
+/// `UnregisterBrokerResponse`, versions 0.
+pub mod unregister_broker_response;
+/// `UnregisterControllerRequest`, versions 0.
+pub mod unregister_controller_request;
+/// `UnregisterControllerResponse`, versions 0.
+pub mod unregister_controller_response;
+/// `UpdateFeaturesRequest`, versions 0-2.
+pub mod update_features_request;
+/// `UpdateFeaturesResponse`, versions 0-2.
+pub mod update_features_response;
 /// `UpdateMetadataRequest`, versions 0-8.
 pub mod update_metadata_request;
 /// `UpdateMetadataResponse`, versions 0-8.
@@ -279,8 +355,12 @@ pub use add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
     AddPartitionsToTxnTopicResult,
 };
+pub use add_raft_voter_request::AddRaftVoterRequest;
+pub use add_raft_voter_response::AddRaftVoterResponse;
 pub use alter_client_quotas_request::{AlterClientQuotasRequest, OpData};
 pub use alter_client_quotas_response::AlterClientQuotasResponse;
+pub use alter_configs_request::AlterConfigsRequest;
+pub use alter_configs_response::AlterConfigsResponse;
 pub use alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -289,6 +369,19 @@ pub use alter_partition_reassignments_response::{
 };
 pub use alter_partition_request::{AlterPartitionRequest, BrokerState};
 pub use alter_partition_response::AlterPartitionResponse;
+pub use alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
+pub use alter_replica_log_dirs_response::{
+    AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsResponse,
+};
+pub use alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+pub use alter_share_group_offsets_response::{
+    AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition,
+    AlterShareGroupOffsetsResponseTopic,
+};
 pub use alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -300,7 +393,7 @@ pub use api_versions_response::{ApiVersion, ApiVersionsResponse, FinalizedFeatur
 pub use consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
 pub use consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
 pub use consumer_group_describe_request::ConsumerGroupDescribeRequest;
-pub use consumer_group_describe_response::{ConsumerGroupDescribeResponse, Member};
+pub use consumer_group_describe_response::ConsumerGroupDescribeResponse;
 pub use consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 pub use consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 pub use consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
@@ -339,6 +432,12 @@ pub use delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, D
 pub use delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
+pub use delete_share_group_offsets_request::{
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
+};
+pub use delete_share_group_offsets_response::{
+    DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
+};
 pub use delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 pub use delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
 pub use describe_acls_request::DescribeAclsRequest;
@@ -365,11 +464,23 @@ pub use describe_producers_request::DescribeProducersRequest;
 pub use describe_producers_response::{
     DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
 };
+pub use describe_quorum_request::DescribeQuorumRequest;
+pub use describe_quorum_response::{DescribeQuorumResponse, Node};
+pub use describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsRequestTopic,
+};
+pub use describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
+    DescribeShareGroupOffsetsResponsePartition, DescribeShareGroupOffsetsResponseTopic,
+};
 pub use describe_topic_partitions_request::DescribeTopicPartitionsRequest;
 pub use describe_topic_partitions_response::{
     DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
 };
+pub use describe_transactions_request::DescribeTransactionsRequest;
+pub use describe_transactions_response::DescribeTransactionsResponse;
 pub use describe_user_scram_credentials_request::{DescribeUserScramCredentialsRequest, UserName};
 pub use describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
@@ -380,18 +491,18 @@ pub use end_txn_request::EndTxnRequest;
 pub use end_txn_response::EndTxnResponse;
 pub use expire_delegation_token_request::ExpireDelegationTokenRequest;
 pub use expire_delegation_token_response::ExpireDelegationTokenResponse;
-pub use fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
+pub use fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 pub use fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, SnapshotId};
 pub use find_coordinator_request::FindCoordinatorRequest;
 pub use find_coordinator_response::{Coordinator, FindCoordinatorResponse};
+pub use get_telemetry_subscriptions_request::GetTelemetrySubscriptionsRequest;
+pub use get_telemetry_subscriptions_response::GetTelemetrySubscriptionsResponse;
 pub use group_metadata_key::GroupMetadataKey;
 pub use group_metadata_value::GroupMetadataValue;
 pub use heartbeat_request::HeartbeatRequest;
 pub use heartbeat_response::HeartbeatResponse;
-pub use incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-pub use incremental_alter_configs_response::{AlterConfigsResourceResponse, IncrementalAlterConfigsResponse};
+pub use incremental_alter_configs_request::IncrementalAlterConfigsRequest;
+pub use incremental_alter_configs_response::IncrementalAlterConfigsResponse;
 pub use init_producer_id_request::InitProducerIdRequest;
 pub use init_producer_id_response::InitProducerIdResponse;
 pub use join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
@@ -402,6 +513,8 @@ pub use leader_and_isr_request::{
 pub use leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrResponse, LeaderAndIsrTopicError};
 pub use leave_group_request::{LeaveGroupRequest, MemberIdentity};
 pub use leave_group_response::{LeaveGroupResponse, MemberResponse};
+pub use list_config_resources_request::ListConfigResourcesRequest;
+pub use list_config_resources_response::{ConfigResource, ListConfigResourcesResponse};
 pub use list_groups_request::ListGroupsRequest;
 pub use list_groups_response::{ListGroupsResponse, ListedGroup};
 pub use list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -414,6 +527,8 @@ pub use list_partition_reassignments_request::{
 pub use list_partition_reassignments_response::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment, OngoingTopicReassignment,
 };
+pub use list_transactions_request::ListTransactionsRequest;
+pub use list_transactions_response::ListTransactionsResponse;
 pub use metadata_request::{MetadataRequest, MetadataRequestTopic};
 pub use metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -447,6 +562,10 @@ pub use produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData
 pub use produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
+pub use push_telemetry_request::PushTelemetryRequest;
+pub use push_telemetry_response::PushTelemetryResponse;
+pub use remove_raft_voter_request::RemoveRaftVoterRequest;
+pub use remove_raft_voter_response::RemoveRaftVoterResponse;
 pub use renew_delegation_token_request::RenewDelegationTokenRequest;
 pub use renew_delegation_token_response::RenewDelegationTokenResponse;
 pub use request_header::RequestHeader;
@@ -455,19 +574,35 @@ pub use sasl_authenticate_request::SaslAuthenticateRequest;
 pub use sasl_authenticate_response::SaslAuthenticateResponse;
 pub use sasl_handshake_request::SaslHandshakeRequest;
 pub use sasl_handshake_response::SaslHandshakeResponse;
+pub use share_group_describe_request::ShareGroupDescribeRequest;
+pub use share_group_describe_response::ShareGroupDescribeResponse;
 pub use stop_replica_request::{
     StopReplicaPartitionState, StopReplicaPartitionV0, StopReplicaRequest, StopReplicaTopicState,
     StopReplicaTopicV1,
 };
 pub use stop_replica_response::{StopReplicaPartitionError, StopReplicaResponse};
+pub use streams_group_describe_request::StreamsGroupDescribeRequest;
+pub use streams_group_describe_response::{
+    Endpoint, KeyValue, StreamsGroupDescribeResponse, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
+    TopologyDescription, TopologyDescriptionGlobalStore, TopologyDescriptionNode,
+    TopologyDescriptionSubtopology,
+};
 pub use sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 pub use sync_group_response::SyncGroupResponse;
+pub use transaction_log_key::TransactionLogKey;
+pub use transaction_log_value::TransactionLogValue;
 pub use txn_offset_commit_request::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 pub use txn_offset_commit_response::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
+pub use unregister_broker_request::UnregisterBrokerRequest;
+pub use unregister_broker_response::UnregisterBrokerResponse;
+pub use unregister_controller_request::UnregisterControllerRequest;
+pub use unregister_controller_response::UnregisterControllerResponse;
+pub use update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+pub use update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
 pub use update_metadata_request::{
     UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState, UpdateMetadataRequest,
     UpdateMetadataTopicState,
@@ -488,12 +623,20 @@ macro_rules! for_each_message {
         (add_offsets_to_txn_response AddOffsetsToTxnResponse)
         (add_partitions_to_txn_request AddPartitionsToTxnRequest)
         (add_partitions_to_txn_response AddPartitionsToTxnResponse)
+        (add_raft_voter_request AddRaftVoterRequest)
+        (add_raft_voter_response AddRaftVoterResponse)
         (alter_client_quotas_request AlterClientQuotasRequest)
         (alter_client_quotas_response AlterClientQuotasResponse)
+        (alter_configs_request AlterConfigsRequest)
+        (alter_configs_response AlterConfigsResponse)
         (alter_partition_reassignments_request AlterPartitionReassignmentsRequest)
         (alter_partition_reassignments_response AlterPartitionReassignmentsResponse)
         (alter_partition_request AlterPartitionRequest)
         (alter_partition_response AlterPartitionResponse)
+        (alter_replica_log_dirs_request AlterReplicaLogDirsRequest)
+        (alter_replica_log_dirs_response AlterReplicaLogDirsResponse)
+        (alter_share_group_offsets_request AlterShareGroupOffsetsRequest)
+        (alter_share_group_offsets_response AlterShareGroupOffsetsResponse)
         (alter_user_scram_credentials_request AlterUserScramCredentialsRequest)
         (alter_user_scram_credentials_response AlterUserScramCredentialsResponse)
         (api_versions_request ApiVersionsRequest)
@@ -534,6 +677,8 @@ macro_rules! for_each_message {
         (delete_groups_response DeleteGroupsResponse)
         (delete_records_request DeleteRecordsRequest)
         (delete_records_response DeleteRecordsResponse)
+        (delete_share_group_offsets_request DeleteShareGroupOffsetsRequest)
+        (delete_share_group_offsets_response DeleteShareGroupOffsetsResponse)
         (delete_topics_request DeleteTopicsRequest)
         (delete_topics_response DeleteTopicsResponse)
         (describe_acls_request DescribeAclsRequest)
@@ -552,8 +697,14 @@ macro_rules! for_each_message {
         (describe_log_dirs_response DescribeLogDirsResponse)
         (describe_producers_request DescribeProducersRequest)
         (describe_producers_response DescribeProducersResponse)
+        (describe_quorum_request DescribeQuorumRequest)
+        (describe_quorum_response DescribeQuorumResponse)
+        (describe_share_group_offsets_request DescribeShareGroupOffsetsRequest)
+        (describe_share_group_offsets_response DescribeShareGroupOffsetsResponse)
         (describe_topic_partitions_request DescribeTopicPartitionsRequest)
         (describe_topic_partitions_response DescribeTopicPartitionsResponse)
+        (describe_transactions_request DescribeTransactionsRequest)
+        (describe_transactions_response DescribeTransactionsResponse)
         (describe_user_scram_credentials_request DescribeUserScramCredentialsRequest)
         (describe_user_scram_credentials_response DescribeUserScramCredentialsResponse)
         (elect_leaders_request ElectLeadersRequest)
@@ -566,6 +717,8 @@ macro_rules! for_each_message {
         (fetch_response FetchResponse)
         (find_coordinator_request FindCoordinatorRequest)
         (find_coordinator_response FindCoordinatorResponse)
+        (get_telemetry_subscriptions_request GetTelemetrySubscriptionsRequest)
+        (get_telemetry_subscriptions_response GetTelemetrySubscriptionsResponse)
         (group_metadata_key GroupMetadataKey)
         (group_metadata_value GroupMetadataValue)
         (heartbeat_request HeartbeatRequest)
@@ -580,12 +733,16 @@ macro_rules! for_each_message {
         (leader_and_isr_response LeaderAndIsrResponse)
         (leave_group_request LeaveGroupRequest)
         (leave_group_response LeaveGroupResponse)
+        (list_config_resources_request ListConfigResourcesRequest)
+        (list_config_resources_response ListConfigResourcesResponse)
         (list_groups_request ListGroupsRequest)
         (list_groups_response ListGroupsResponse)
         (list_offsets_request ListOffsetsRequest)
         (list_offsets_response ListOffsetsResponse)
         (list_partition_reassignments_request ListPartitionReassignmentsRequest)
         (list_partition_reassignments_response ListPartitionReassignmentsResponse)
+        (list_transactions_request ListTransactionsRequest)
+        (list_transactions_response ListTransactionsResponse)
         (metadata_request MetadataRequest)
         (metadata_response MetadataResponse)
         (offset_commit_key OffsetCommitKey)
@@ -600,6 +757,10 @@ macro_rules! for_each_message {
         (offset_for_leader_epoch_response OffsetForLeaderEpochResponse)
         (produce_request ProduceRequest)
         (produce_response ProduceResponse)
+        (push_telemetry_request PushTelemetryRequest)
+        (push_telemetry_response PushTelemetryResponse)
+        (remove_raft_voter_request RemoveRaftVoterRequest)
+        (remove_raft_voter_response RemoveRaftVoterResponse)
         (renew_delegation_token_request RenewDelegationTokenRequest)
         (renew_delegation_token_response RenewDelegationTokenResponse)
         (request_header RequestHeader)
@@ -608,12 +769,24 @@ macro_rules! for_each_message {
         (sasl_authenticate_response SaslAuthenticateResponse)
         (sasl_handshake_request SaslHandshakeRequest)
         (sasl_handshake_response SaslHandshakeResponse)
+        (share_group_describe_request ShareGroupDescribeRequest)
+        (share_group_describe_response ShareGroupDescribeResponse)
         (stop_replica_request StopReplicaRequest)
         (stop_replica_response StopReplicaResponse)
+        (streams_group_describe_request StreamsGroupDescribeRequest)
+        (streams_group_describe_response StreamsGroupDescribeResponse)
         (sync_group_request SyncGroupRequest)
         (sync_group_response SyncGroupResponse)
+        (transaction_log_key TransactionLogKey)
+        (transaction_log_value TransactionLogValue)
         (txn_offset_commit_request TxnOffsetCommitRequest)
         (txn_offset_commit_response TxnOffsetCommitResponse)
+        (unregister_broker_request UnregisterBrokerRequest)
+        (unregister_broker_response UnregisterBrokerResponse)
+        (unregister_controller_request UnregisterControllerRequest)
+        (unregister_controller_response UnregisterControllerResponse)
+        (update_features_request UpdateFeaturesRequest)
+        (update_features_response UpdateFeaturesResponse)
         (update_metadata_request UpdateMetadataRequest)
         (update_metadata_response UpdateMetadataResponse)
         (write_txn_markers_request WriteTxnMarkersRequest)
@@ -629,9 +802,13 @@ macro_rules! for_each_request {
     ($callback:ident) => {
         $callback! { (AddOffsetsToTxn AddOffsetsToTxnRequest)
         (AddPartitionsToTxn AddPartitionsToTxnRequest)
+        (AddRaftVoter AddRaftVoterRequest)
         (AlterClientQuotas AlterClientQuotasRequest)
+        (AlterConfigs AlterConfigsRequest)
         (AlterPartitionReassignments AlterPartitionReassignmentsRequest)
         (AlterPartition AlterPartitionRequest)
+        (AlterReplicaLogDirs AlterReplicaLogDirsRequest)
+        (AlterShareGroupOffsets AlterShareGroupOffsetsRequest)
         (AlterUserScramCredentials AlterUserScramCredentialsRequest)
         (ApiVersions ApiVersionsRequest)
         (ConsumerGroupDescribe ConsumerGroupDescribeRequest)
@@ -644,6 +821,7 @@ macro_rules! for_each_request {
         (DeleteAcls DeleteAclsRequest)
         (DeleteGroups DeleteGroupsRequest)
         (DeleteRecords DeleteRecordsRequest)
+        (DeleteShareGroupOffsets DeleteShareGroupOffsetsRequest)
         (DeleteTopics DeleteTopicsRequest)
         (DescribeAcls DescribeAclsRequest)
         (DescribeClientQuotas DescribeClientQuotasRequest)
@@ -653,34 +831,47 @@ macro_rules! for_each_request {
         (DescribeGroups DescribeGroupsRequest)
         (DescribeLogDirs DescribeLogDirsRequest)
         (DescribeProducers DescribeProducersRequest)
+        (DescribeQuorum DescribeQuorumRequest)
+        (DescribeShareGroupOffsets DescribeShareGroupOffsetsRequest)
         (DescribeTopicPartitions DescribeTopicPartitionsRequest)
+        (DescribeTransactions DescribeTransactionsRequest)
         (DescribeUserScramCredentials DescribeUserScramCredentialsRequest)
         (ElectLeaders ElectLeadersRequest)
         (EndTxn EndTxnRequest)
         (ExpireDelegationToken ExpireDelegationTokenRequest)
         (Fetch FetchRequest)
         (FindCoordinator FindCoordinatorRequest)
+        (GetTelemetrySubscriptions GetTelemetrySubscriptionsRequest)
         (Heartbeat HeartbeatRequest)
         (IncrementalAlterConfigs IncrementalAlterConfigsRequest)
         (InitProducerId InitProducerIdRequest)
         (JoinGroup JoinGroupRequest)
         (LeaderAndIsr LeaderAndIsrRequest)
         (LeaveGroup LeaveGroupRequest)
+        (ListConfigResources ListConfigResourcesRequest)
         (ListGroups ListGroupsRequest)
         (ListOffsets ListOffsetsRequest)
         (ListPartitionReassignments ListPartitionReassignmentsRequest)
+        (ListTransactions ListTransactionsRequest)
         (Metadata MetadataRequest)
         (OffsetCommit OffsetCommitRequest)
         (OffsetDelete OffsetDeleteRequest)
         (OffsetFetch OffsetFetchRequest)
         (OffsetForLeaderEpoch OffsetForLeaderEpochRequest)
         (Produce ProduceRequest)
+        (PushTelemetry PushTelemetryRequest)
+        (RemoveRaftVoter RemoveRaftVoterRequest)
         (RenewDelegationToken RenewDelegationTokenRequest)
         (SaslAuthenticate SaslAuthenticateRequest)
         (SaslHandshake SaslHandshakeRequest)
+        (ShareGroupDescribe ShareGroupDescribeRequest)
         (StopReplica StopReplicaRequest)
+        (StreamsGroupDescribe StreamsGroupDescribeRequest)
         (SyncGroup SyncGroupRequest)
         (TxnOffsetCommit TxnOffsetCommitRequest)
+        (UnregisterBroker UnregisterBrokerRequest)
+        (UnregisterController UnregisterControllerRequest)
+        (UpdateFeatures UpdateFeaturesRequest)
         (UpdateMetadata UpdateMetadataRequest)
         (WriteTxnMarkers WriteTxnMarkersRequest)
          }

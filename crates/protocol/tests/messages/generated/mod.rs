@@ -128,6 +128,35 @@ impl Fill for messages::add_partitions_to_txn_response::AddPartitionsToTxnPartit
     }
 }
 
+impl Fill for messages::add_raft_voter_request::AddRaftVoterRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            cluster_id: random.option(|random| random.string()),
+            timeout_ms: random.int() as i32,
+            voter_id: random.int() as i32,
+            voter_directory_id: Uuid(random.bytes()),
+            listeners: random.vec(|random| messages::add_raft_voter_request::Listener::fill(random, version)),
+            ack_when_committed: if version == 1 { random.bool() } else { true },
+        }
+    }
+}
+
+impl Fill for messages::add_raft_voter_request::Listener {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { name: random.string(), host: random.string(), port: random.int() as u16 }
+    }
+}
+
+impl Fill for messages::add_raft_voter_response::AddRaftVoterResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
 impl Fill for messages::alter_client_quotas_request::AlterClientQuotasRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -184,6 +213,55 @@ impl Fill for messages::alter_client_quotas_response::EntryData {
 impl Fill for messages::alter_client_quotas_response::EntityData {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { entity_type: random.string(), entity_name: random.option(|random| random.string()) }
+    }
+}
+
+impl Fill for messages::alter_configs_request::AlterConfigsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            resources: random
+                .vec(|random| messages::alter_configs_request::AlterConfigsResource::fill(random, version)),
+            validate_only: random.bool(),
+        }
+    }
+}
+
+impl Fill for messages::alter_configs_request::AlterConfigsResource {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            resource_type: random.int() as i8,
+            resource_name: random.string(),
+            configs: random
+                .vec(|random| messages::alter_configs_request::AlterableConfig::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::alter_configs_request::AlterableConfig {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { name: random.string(), value: random.option(|random| random.string()) }
+    }
+}
+
+impl Fill for messages::alter_configs_response::AlterConfigsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            responses: random.vec(|random| {
+                messages::alter_configs_response::AlterConfigsResourceResponse::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_configs_response::AlterConfigsResourceResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            resource_type: random.int() as i8,
+            resource_name: random.string(),
+        }
     }
 }
 
@@ -331,6 +409,136 @@ impl Fill for messages::alter_partition_response::PartitionData {
             isr: random.vec(|random| random.int() as i32),
             leader_recovery_state: random.int() as i8,
             partition_epoch: random.int() as i32,
+        }
+    }
+}
+
+impl Fill for messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            dirs: random.vec(|random| {
+                messages::alter_replica_log_dirs_request::AlterReplicaLogDir::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_replica_log_dirs_request::AlterReplicaLogDir {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            path: random.string(),
+            topics: random.vec(|random| {
+                messages::alter_replica_log_dirs_request::AlterReplicaLogDirTopic::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_replica_log_dirs_request::AlterReplicaLogDirTopic {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { name: random.string(), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
+impl Fill for messages::alter_replica_log_dirs_response::AlterReplicaLogDirsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            results: random.vec(|random| {
+                messages::alter_replica_log_dirs_response::AlterReplicaLogDirTopicResult::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_replica_log_dirs_response::AlterReplicaLogDirTopicResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_name: random.string(),
+            partitions: random.vec(|random| {
+                messages::alter_replica_log_dirs_response::AlterReplicaLogDirPartitionResult::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_replica_log_dirs_response::AlterReplicaLogDirPartitionResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition_index: random.int() as i32, error_code: ErrorCode(random.int() as i16) }
+    }
+}
+
+impl Fill for messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_name: random.string(),
+            partitions: random.vec(|random| {
+                messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestPartition::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestPartition {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition_index: random.int() as i32, start_offset: random.int() }
+    }
+}
+
+impl Fill for messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            responses: random.vec(|random| {
+                messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponseTopic::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponseTopic {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_name: random.string(),
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
         }
     }
 }
@@ -1197,6 +1405,51 @@ impl Fill for messages::delete_records_response::DeleteRecordsPartitionResult {
     }
 }
 
+impl Fill for messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_name: random.string() }
+    }
+}
+
+impl Fill for messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            responses: random.vec(|random| {
+                messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            topic_name: random.string(),
+            topic_id: Uuid(random.bytes()),
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
 impl Fill for messages::delete_topics_request::DeleteTopicsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -1697,6 +1950,184 @@ impl Fill for messages::describe_producers_response::ProducerState {
     }
 }
 
+impl Fill for messages::describe_quorum_request::DescribeQuorumRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topics: random.vec(|random| messages::describe_quorum_request::TopicData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_quorum_request::TopicData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_name: random.string(),
+            partitions: random
+                .vec(|random| messages::describe_quorum_request::PartitionData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_quorum_request::PartitionData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition_index: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::describe_quorum_response::DescribeQuorumResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: if version == 2 {
+                random.option(|random| random.string())
+            } else {
+                Some(String::new())
+            },
+            topics: random.vec(|random| messages::describe_quorum_response::TopicData::fill(random, version)),
+            nodes: if version == 2 {
+                random.vec(|random| messages::describe_quorum_response::Node::fill(random, version))
+            } else {
+                Vec::new()
+            },
+        }
+    }
+}
+
+impl Fill for messages::describe_quorum_response::TopicData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_name: random.string(),
+            partitions: random
+                .vec(|random| messages::describe_quorum_response::PartitionData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_quorum_response::PartitionData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: if version == 2 {
+                random.option(|random| random.string())
+            } else {
+                Some(String::new())
+            },
+            leader_id: random.int() as i32,
+            leader_epoch: random.int() as i32,
+            high_watermark: random.int(),
+            current_voters: random
+                .vec(|random| messages::describe_quorum_response::ReplicaState::fill(random, version)),
+            observers: random
+                .vec(|random| messages::describe_quorum_response::ReplicaState::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_quorum_response::Node {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            node_id: random.int() as i32,
+            listeners: random
+                .vec(|random| messages::describe_quorum_response::Listener::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_quorum_response::Listener {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { name: random.string(), host: random.string(), port: random.int() as u16 }
+    }
+}
+
+impl Fill for messages::describe_quorum_response::ReplicaState {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            replica_id: random.int() as i32,
+            replica_directory_id: if version == 2 { Uuid(random.bytes()) } else { Uuid::ZERO },
+            log_end_offset: random.int(),
+            last_fetch_timestamp: if version >= 1 { random.int() } else { -1 },
+            last_caught_up_timestamp: if version >= 1 { random.int() } else { -1 },
+        }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            groups: random.vec(|random| {
+                messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self { group_id: random.string(),
+topics: random.option(|random| random.vec(|random| messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic::fill(random, version))),
+ }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_name: random.string(), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            groups: random.vec(|random| {
+                messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseTopic::fill(
+                    random, version,
+                )
+            }),
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseTopic {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self { topic_name: random.string(),
+topic_id: Uuid(random.bytes()),
+partitions: random.vec(|random| messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition::fill(random, version)),
+ }
+    }
+}
+
+impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            start_offset: random.int(),
+            leader_epoch: random.int() as i32,
+            lag: if version == 1 { random.int() } else { -1 },
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
 impl Fill for messages::describe_topic_partitions_request::DescribeTopicPartitionsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -1773,6 +2204,45 @@ impl Fill for messages::describe_topic_partitions_response::DescribeTopicPartiti
 impl Fill for messages::describe_topic_partitions_response::Cursor {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { topic_name: random.string(), partition_index: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::describe_transactions_request::DescribeTransactionsRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { transactional_ids: random.vec(|random| random.string()) }
+    }
+}
+
+impl Fill for messages::describe_transactions_response::DescribeTransactionsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            transaction_states: random.vec(|random| {
+                messages::describe_transactions_response::TransactionState::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::describe_transactions_response::TransactionState {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            transactional_id: random.string(),
+            transaction_state: random.string(),
+            transaction_timeout_ms: random.int() as i32,
+            transaction_start_time_ms: random.int(),
+            producer_id: random.int(),
+            producer_epoch: random.int() as i16,
+            topics: random
+                .vec(|random| messages::describe_transactions_response::TopicData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::describe_transactions_response::TopicData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic: random.string(), partitions: random.vec(|random| random.int() as i32) }
     }
 }
 
@@ -2118,6 +2588,28 @@ impl Fill for messages::find_coordinator_response::Coordinator {
             port: random.int() as i32,
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::get_telemetry_subscriptions_request::GetTelemetrySubscriptionsRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { client_instance_id: Uuid(random.bytes()) }
+    }
+}
+
+impl Fill for messages::get_telemetry_subscriptions_response::GetTelemetrySubscriptionsResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            client_instance_id: Uuid(random.bytes()),
+            subscription_id: random.int() as i32,
+            accepted_compression_types: random.vec(|random| random.int() as i8),
+            push_interval_ms: random.int() as i32,
+            telemetry_max_bytes: random.int() as i32,
+            delta_temporality: random.bool(),
+            requested_metrics: random.vec(|random| random.string()),
         }
     }
 }
@@ -2475,6 +2967,35 @@ impl Fill for messages::leave_group_response::MemberResponse {
     }
 }
 
+impl Fill for messages::list_config_resources_request::ListConfigResourcesRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            resource_types: if version == 1 { random.vec(|random| random.int() as i8) } else { Vec::new() },
+        }
+    }
+}
+
+impl Fill for messages::list_config_resources_response::ListConfigResourcesResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            config_resources: random.vec(|random| {
+                messages::list_config_resources_response::ConfigResource::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::list_config_resources_response::ConfigResource {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            resource_name: random.string(),
+            resource_type: if version == 1 { random.int() as i8 } else { 16 },
+        }
+    }
+}
+
 impl Fill for messages::list_groups_request::ListGroupsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -2627,6 +3148,43 @@ impl Fill for messages::list_partition_reassignments_response::OngoingPartitionR
             replicas: random.vec(|random| random.int() as i32),
             adding_replicas: random.vec(|random| random.int() as i32),
             removing_replicas: random.vec(|random| random.int() as i32),
+        }
+    }
+}
+
+impl Fill for messages::list_transactions_request::ListTransactionsRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            state_filters: random.vec(|random| random.string()),
+            producer_id_filters: random.vec(|random| random.int()),
+            duration_filter: if version >= 1 { random.int() } else { -1 },
+            transactional_id_pattern: if version == 2 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
+        }
+    }
+}
+
+impl Fill for messages::list_transactions_response::ListTransactionsResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            unknown_state_filters: random.vec(|random| random.string()),
+            transaction_states: random
+                .vec(|random| messages::list_transactions_response::TransactionState::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::list_transactions_response::TransactionState {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            transactional_id: random.string(),
+            producer_id: random.int(),
+            transaction_state: random.string(),
         }
     }
 }
@@ -3191,6 +3749,44 @@ impl Fill for messages::produce_response::NodeEndpoint {
     }
 }
 
+impl Fill for messages::push_telemetry_request::PushTelemetryRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            client_instance_id: Uuid(random.bytes()),
+            subscription_id: random.int() as i32,
+            terminating: random.bool(),
+            compression_type: random.int() as i8,
+            metrics: Bytes::from(random.payload()),
+        }
+    }
+}
+
+impl Fill for messages::push_telemetry_response::PushTelemetryResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { throttle_time_ms: random.int() as i32, error_code: ErrorCode(random.int() as i16) }
+    }
+}
+
+impl Fill for messages::remove_raft_voter_request::RemoveRaftVoterRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            cluster_id: random.option(|random| random.string()),
+            voter_id: random.int() as i32,
+            voter_directory_id: Uuid(random.bytes()),
+        }
+    }
+}
+
+impl Fill for messages::remove_raft_voter_response::RemoveRaftVoterResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
 impl Fill for messages::renew_delegation_token_request::RenewDelegationTokenRequest {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { hmac: Bytes::from(random.payload()), renew_period_ms: random.int() }
@@ -3250,6 +3846,73 @@ impl Fill for messages::sasl_handshake_request::SaslHandshakeRequest {
 impl Fill for messages::sasl_handshake_response::SaslHandshakeResponse {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { error_code: ErrorCode(random.int() as i16), mechanisms: random.vec(|random| random.string()) }
+    }
+}
+
+impl Fill for messages::share_group_describe_request::ShareGroupDescribeRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_ids: random.vec(|random| random.string()), include_authorized_operations: random.bool() }
+    }
+}
+
+impl Fill for messages::share_group_describe_response::ShareGroupDescribeResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            groups: random
+                .vec(|random| messages::share_group_describe_response::DescribedGroup::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_group_describe_response::DescribedGroup {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            group_id: random.string(),
+            group_state: random.string(),
+            group_epoch: random.int() as i32,
+            assignment_epoch: random.int() as i32,
+            assignor_name: random.string(),
+            members: random
+                .vec(|random| messages::share_group_describe_response::Member::fill(random, version)),
+            authorized_operations: random.int() as i32,
+        }
+    }
+}
+
+impl Fill for messages::share_group_describe_response::Member {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            member_id: random.string(),
+            rack_id: random.option(|random| random.string()),
+            member_epoch: random.int() as i32,
+            client_id: random.string(),
+            client_host: random.string(),
+            subscribed_topic_names: random.vec(|random| random.string()),
+            assignment: messages::share_group_describe_response::Assignment::fill(random, version),
+        }
+    }
+}
+
+impl Fill for messages::share_group_describe_response::TopicPartitions {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            topic_name: random.string(),
+            partitions: random.vec(|random| random.int() as i32),
+        }
+    }
+}
+
+impl Fill for messages::share_group_describe_response::Assignment {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_partitions: random.vec(|random| {
+                messages::share_group_describe_response::TopicPartitions::fill(random, version)
+            }),
+        }
     }
 }
 
@@ -3339,6 +4002,208 @@ impl Fill for messages::stop_replica_response::StopReplicaPartitionError {
     }
 }
 
+impl Fill for messages::streams_group_describe_request::StreamsGroupDescribeRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_ids: random.vec(|random| random.string()),
+            include_authorized_operations: random.bool(),
+            include_topology_description: if version == 1 { random.bool() } else { false },
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::StreamsGroupDescribeResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            groups: random.vec(|random| {
+                messages::streams_group_describe_response::DescribedGroup::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::DescribedGroup {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            group_id: random.string(),
+            group_state: random.string(),
+            group_epoch: random.int() as i32,
+            assignment_epoch: random.int() as i32,
+            topology: random
+                .option(|random| messages::streams_group_describe_response::Topology::fill(random, version)),
+            members: random
+                .vec(|random| messages::streams_group_describe_response::Member::fill(random, version)),
+            authorized_operations: random.int() as i32,
+            topology_description: if version == 1 {
+                random.option(|random| {
+                    messages::streams_group_describe_response::TopologyDescription::fill(random, version)
+                })
+            } else {
+                None
+            },
+            topology_description_status: if version == 1 { random.int() as i8 } else { 0 },
+            assignor_name: if version == 1 { random.option(|random| random.string()) } else { None },
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::Topology {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            epoch: random.int() as i32,
+            subtopologies: random.option(|random| {
+                random.vec(|random| {
+                    messages::streams_group_describe_response::Subtopology::fill(random, version)
+                })
+            }),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::Subtopology {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            subtopology_id: random.string(),
+            source_topics: random.vec(|random| random.string()),
+            repartition_sink_topics: random.vec(|random| random.string()),
+            state_changelog_topics: random
+                .vec(|random| messages::streams_group_describe_response::TopicInfo::fill(random, version)),
+            repartition_source_topics: random
+                .vec(|random| messages::streams_group_describe_response::TopicInfo::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::Member {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            member_id: random.string(),
+            member_epoch: random.int() as i32,
+            instance_id: random.option(|random| random.string()),
+            rack_id: random.option(|random| random.string()),
+            client_id: random.string(),
+            client_host: random.string(),
+            topology_epoch: random.int() as i32,
+            process_id: random.string(),
+            user_endpoint: random
+                .option(|random| messages::streams_group_describe_response::Endpoint::fill(random, version)),
+            client_tags: random
+                .vec(|random| messages::streams_group_describe_response::KeyValue::fill(random, version)),
+            task_offsets: random
+                .vec(|random| messages::streams_group_describe_response::TaskOffset::fill(random, version)),
+            task_end_offsets: random
+                .vec(|random| messages::streams_group_describe_response::TaskOffset::fill(random, version)),
+            assignment: messages::streams_group_describe_response::Assignment::fill(random, version),
+            target_assignment: messages::streams_group_describe_response::Assignment::fill(random, version),
+            is_classic: random.bool(),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::Endpoint {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { host: random.string(), port: random.int() as u16 }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TaskOffset {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { subtopology_id: random.string(), partition: random.int() as i32, offset: random.int() }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::Assignment {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            active_tasks: random
+                .vec(|random| messages::streams_group_describe_response::TaskIds::fill(random, version)),
+            standby_tasks: random
+                .vec(|random| messages::streams_group_describe_response::TaskIds::fill(random, version)),
+            warmup_tasks: random
+                .vec(|random| messages::streams_group_describe_response::TaskIds::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TaskIds {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { subtopology_id: random.string(), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::KeyValue {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { key: random.string(), value: random.string() }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TopicInfo {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            name: random.string(),
+            partitions: random.int() as i32,
+            replication_factor: random.int() as i16,
+            topic_configs: random
+                .vec(|random| messages::streams_group_describe_response::KeyValue::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TopologyDescription {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            subtopologies: random.vec(|random| {
+                messages::streams_group_describe_response::TopologyDescriptionSubtopology::fill(
+                    random, version,
+                )
+            }),
+            global_stores: random.vec(|random| {
+                messages::streams_group_describe_response::TopologyDescriptionGlobalStore::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TopologyDescriptionSubtopology {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            subtopology_id: random.string(),
+            nodes: random.vec(|random| {
+                messages::streams_group_describe_response::TopologyDescriptionNode::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TopologyDescriptionNode {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            name: random.string(),
+            node_type: random.int() as i8,
+            source_topics: random.vec(|random| random.string()),
+            sink_topic: random.option(|random| random.string()),
+            stores: random.vec(|random| random.string()),
+            successors: random.vec(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::streams_group_describe_response::TopologyDescriptionGlobalStore {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            source: messages::streams_group_describe_response::TopologyDescriptionNode::fill(random, version),
+            processor: messages::streams_group_describe_response::TopologyDescriptionNode::fill(
+                random, version,
+            ),
+        }
+    }
+}
+
 impl Fill for messages::sync_group_request::SyncGroupRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -3370,6 +4235,38 @@ impl Fill for messages::sync_group_response::SyncGroupResponse {
             protocol_name: if version == 5 { random.option(|random| random.string()) } else { None },
             assignment: Bytes::from(random.payload()),
         }
+    }
+}
+
+impl Fill for messages::transaction_log_key::TransactionLogKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { transactional_id: random.string() }
+    }
+}
+
+impl Fill for messages::transaction_log_value::TransactionLogValue {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            producer_id: random.int(),
+            previous_producer_id: if version == 1 { random.int() } else { -1 },
+            next_producer_id: if version == 1 { random.int() } else { -1 },
+            producer_epoch: random.int() as i16,
+            next_producer_epoch: if version == 1 { random.int() as i16 } else { -1 },
+            transaction_timeout_ms: random.int() as i32,
+            transaction_status: random.int() as i8,
+            transaction_partitions: random.option(|random| {
+                random.vec(|random| messages::transaction_log_value::PartitionsSchema::fill(random, version))
+            }),
+            transaction_last_update_timestamp_ms: random.int(),
+            transaction_start_timestamp_ms: random.int(),
+            client_transaction_version: if version == 1 { random.int() as i16 } else { 0 },
+        }
+    }
+}
+
+impl Fill for messages::transaction_log_value::PartitionsSchema {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic: random.string(), partition_ids: random.vec(|random| random.int() as i32) }
     }
 }
 
@@ -3439,6 +4336,87 @@ impl Fill for messages::txn_offset_commit_response::TxnOffsetCommitResponseTopic
 impl Fill for messages::txn_offset_commit_response::TxnOffsetCommitResponsePartition {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { partition_index: random.int() as i32, error_code: ErrorCode(random.int() as i16) }
+    }
+}
+
+impl Fill for messages::unregister_broker_request::UnregisterBrokerRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { broker_id: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::unregister_broker_response::UnregisterBrokerResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::unregister_controller_request::UnregisterControllerRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { controller_id: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::unregister_controller_response::UnregisterControllerResponse {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::update_features_request::UpdateFeaturesRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            timeout_ms: random.int() as i32,
+            feature_updates: random
+                .vec(|random| messages::update_features_request::FeatureUpdateKey::fill(random, version)),
+            validate_only: if version >= 1 { random.bool() } else { false },
+        }
+    }
+}
+
+impl Fill for messages::update_features_request::FeatureUpdateKey {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            feature: random.string(),
+            max_version_level: random.int() as i16,
+            allow_downgrade: if version == 0 { random.bool() } else { false },
+            upgrade_type: if version >= 1 { random.int() as i8 } else { 1 },
+        }
+    }
+}
+
+impl Fill for messages::update_features_response::UpdateFeaturesResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            results: if version <= 1 {
+                random.vec(|random| {
+                    messages::update_features_response::UpdatableFeatureResult::fill(random, version)
+                })
+            } else {
+                Vec::new()
+            },
+        }
+    }
+}
+
+impl Fill for messages::update_features_response::UpdatableFeatureResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            feature: random.string(),
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
     }
 }
 
