@@ -57,7 +57,7 @@ fn every_version_of_an_error_response_has_the_error() {
     assert!(check(&CreateTopicsRequest { topics, ..Default::default() }) > 2);
     let resources = vec![DescribeConfigsResource::default()];
     assert!(check(&DescribeConfigsRequest { resources, ..Default::default() }) > 2);
-    let resources = vec![AlterConfigsResource::default()];
+    let resources = vec![incremental_alter_configs_request::AlterConfigsResource::default()];
     assert!(check(&IncrementalAlterConfigsRequest { resources, ..Default::default() }) > 1);
     assert!(check(&DescribeGroupsRequest { groups: vec!["g".to_owned()], ..Default::default() }) > 2);
 }

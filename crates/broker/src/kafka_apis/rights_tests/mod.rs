@@ -166,8 +166,11 @@ fn delete_offsets(topic: &str) -> OffsetDeleteRequest {
 }
 
 fn set_retention(resource_type: i8, names: &[&str]) -> IncrementalAlterConfigsRequest {
-    let config = message!(AlterableConfig { name: "retention.ms".into(), value: Some("86400000".into()) });
-    let resource = |&name: &&str| AlterConfigsResource {
+    let config = message!(incremental_alter_configs_request::AlterableConfig {
+        name: "retention.ms".into(),
+        value: Some("86400000".into())
+    });
+    let resource = |&name: &&str| incremental_alter_configs_request::AlterConfigsResource {
         resource_type,
         resource_name: name.into(),
         configs: vec![config.clone()],
