@@ -99,7 +99,7 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
             }
         };
         let failed = || format!("cannot describe the settings of topic {}", topic.name);
-        let mut configs = admin.describe_configs(&topic.name).await.with_context(failed)?;
+        let mut configs = admin.describe_topic_configs(&topic.name).await.with_context(failed)?;
         configs.retain(|config| !config.is_default);
         if args.json {
             print_lines([description_as_json(&topic, &configs)])?;

@@ -5,7 +5,7 @@
 //! | send records | [`Producer`] |
 //! | read partitions | [`Consumer`] |
 //! | read topics as a member of a consumer group | [`GroupConsumer`] |
-//! | manage topics, groups, ACLs, quotas and users | [`Admin`] |
+//! | manage topics, settings, groups, transactions, ACLs, quotas and users | [`Admin`] |
 //! | use these clients without `async` | [`blocking`] |
 //!
 //! # Produce
@@ -175,9 +175,16 @@ mod security;
 mod transport;
 
 pub use admin::{
-    Admin, AdminBuilder, AdminFuture, AdminRequest, ConfigEntry, CreatedTopic, GroupDescription,
-    GroupListing, MemberDescription, NewTopic, OffsetSpec, PartitionDescription, PerItem, QuotaAlteration,
-    QuotaEntity, ScramAlteration, ScramCredentialInfo, ScramMechanism, TopicDescription,
+    Admin, AdminBuilder, AdminFuture, AdminRequest, AlterOptions, BrokerDescription, ClusterDescription,
+    ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, CreateTopicsOptions,
+    CreatedTopic, DelegationToken, DescribeClusterOptions, DescribeConfigsOptions, DescribeProducersOptions,
+    ElectionType, FeatureMetadata, FeatureUpdate, GroupDescription, GroupListing, ListOffsetsOptions,
+    LogDirDescription, MemberDescription, NewDelegationToken, NewPartitions, NewTopic, OffsetSpec,
+    PartitionDescription, PartitionReassignment, PerItem, ProducerDescription, QuorumInfo, QuorumReplica,
+    QuotaAlteration, QuotaEntity, RaftVoterEndpoint, ReassignmentOptions, ReplicaInfo, ScramAlteration,
+    ScramCredentialInfo, ScramMechanism, SharePartitionOffset, StreamsAssignment, StreamsGroupDescription,
+    StreamsMemberDescription, SubtopologyDescription, TopicDescription, TopicPartitionReplica,
+    TransactionDescription, TransactionFilter, TransactionListing,
 };
 pub use client_config::ClientConfig;
 pub use consumer::{

@@ -545,7 +545,10 @@ fn unsupported_version_fails_only_that_request() {
     harness.engine.network.send(1, RequestOwner::Manager(0), request, harness.now).expect("taken");
     harness.poll();
     let failure = harness.engine.completions[0].result.as_ref().expect_err("no version").to_string();
-    assert_eq!(failure, "Metadata: the broker speaks versions 0-4, this client 9-13");
+    assert!(
+        failure.starts_with("Metadata: the broker speaks versions 0-4, this client 9-13 (broker at "),
+        "{failure}"
+    );
     assert!(harness.engine.network.is_ready(1, harness.now));
 }
 

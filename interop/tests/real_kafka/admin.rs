@@ -35,7 +35,7 @@ async fn admin_client_and_topic_command_agree() -> Result<()> {
     assert_eq!(theirs.matches("Leader: ").count(), 6, "{theirs}");
     ensure!(theirs.contains("retention.ms=3600000"), "{theirs}");
     assert_eq!(described.get("ours").map(|topic| topic.id), Some(created.id));
-    let configs = admin.describe_configs("ours").await?;
+    let configs = admin.describe_topic_configs("ours").await?;
     let retention = configs.iter().find(|entry| entry.name == "retention.ms").context("no retention.ms")?;
     assert_eq!((retention.value.as_deref(), retention.is_default), (Some("3600000"), false));
 

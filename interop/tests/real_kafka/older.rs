@@ -28,7 +28,7 @@ async fn clients_work_with_kafka_3_9_1() -> Result<()> {
     ensure!(consumed.lines().eq(&wanted), "{consumed}");
 
     let admin = Admin::builder(&bootstrap).build()?;
-    ensure!(!admin.describe_configs(topic).await?.is_empty(), "a topic without settings");
+    ensure!(!admin.describe_topic_configs(topic).await?.is_empty(), "a topic without settings");
     admin.delete_topics([topic]).await?.all()?;
     admin.close().await;
     Ok(())

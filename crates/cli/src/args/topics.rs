@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
 
 use super::{Properties, Property};
@@ -75,14 +77,19 @@ pub(crate) struct DeleteArgs {
 
 impl DescribeArgs {
     pub(crate) fn topics(&self) -> Vec<&str> {
-        self.topics.iter().chain(&self.topic).map(String::as_str).collect()
+        distinct(&self.topics, &self.topic)
     }
 }
 
 impl DeleteArgs {
     pub(crate) fn topics(&self) -> Vec<&str> {
-        self.topics.iter().chain(&self.topic).map(String::as_str).collect()
+        distinct(&self.topics, &self.topic)
     }
+}
+
+fn distinct<'a>(names: &'a [String], more: &'a [String]) -> Vec<&'a str> {
+    let mut seen = BTreeSet::new();
+    names.iter().chain(more).map(String::as_str).filter(|name| seen.insert(*name)).collect()
 }
 
 #[cfg(test)]

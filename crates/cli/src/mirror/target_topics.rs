@@ -58,7 +58,7 @@ pub(super) async fn prepare(
             }
             Err(error) => return Err(error).context("cannot read the target"),
         }
-        let settings = retry_while_topic_unknown(async || match target.describe_configs(&name).await {
+        let settings = retry_while_topic_unknown(async || match target.describe_topic_configs(&name).await {
             // The copy works without this permission.
             Err(error) if error.kind() == ErrorKind::NotAuthorized => Ok(Vec::new()),
             settings => Ok(settings?),
@@ -82,7 +82,7 @@ pub(super) async fn prepare(
 
 async fn create(source: &Admin, target: &Admin, topic: &TopicDescription) -> anyhow::Result<()> {
     let mut settings =
-        source.describe_configs(&topic.name).await.context("cannot read its settings in the source")?;
+        source.describe_topic_configs(&topic.name).await.context("cannot read its settings in the source")?;
     settings.retain(|setting| !setting.is_default && COPIED_SETTINGS.contains(&setting.name.as_str()));
     let new = NewTopic::new(&topic.name)
         .partitions(topic.partitions.len().try_into()?)

@@ -1,23 +1,31 @@
 //! The calls of an [`Admin`] for groups and their offsets.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use milena_core::{
     admin::{
         AdminApiHandler, AlterGroupOffsetsHandler, AnyDescribedGroup, DeleteGroupOffsetsHandler,
-        DeleteGroupsHandler, DescribeGroupsHandler, ListGroupOffsetsHandler, ListGroupsHandler,
-        OffsetAndMetadata,
+        DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler, ListGroupsHandler,
+        OffsetAndMetadata, Target,
     },
     cluster::{NodeId, TopicPartition},
     consumer::group::decode_assignment,
 };
 use milena_protocol::{
     ErrorCode,
-    messages::{ListedGroup, consumer_group_describe_response, describe_groups_response},
+    messages::{
+        LeaveGroupRequest, ListedGroup, MemberIdentity, consumer_group_describe_response,
+        describe_groups_response,
+    },
 };
 
-use super::{Admin, AdminRequest, Call, PerItem, names, request::check_unique, topic_metadata};
-use crate::error::Error;
+use super::{
+    Admin, AdminRequest, Call, PerItem,
+    item_call::{ItemCall, ItemRoute, broker_subject, group_subject, partitions_in},
+    names,
+    request::check_unique,
+};
+use crate::error::{Error, Result, Subject};
 
 /// The protocol type of consumers, and the type of KIP-848 groups.
 const CONSUMER: &str = "consumer";
@@ -37,13 +45,13 @@ pub struct GroupListing {
     pub state: String,
 }
 
-/// A classic or KIP-848 group with its members.
+/// A classic, KIP-848 or share group with its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupDescription {
     /// The name of the group.
     pub group_id: String,
-    /// `classic`, or `consumer` (KIP-848).
+    /// `classic`, `consumer` (KIP-848) or `share`.
     pub group_type: String,
     /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
     pub protocol_type: String,
@@ -90,13 +98,8 @@ impl Admin {
     /// # }
     /// ```
     pub fn list_groups(&self) -> AdminRequest<PerItem<NodeId, Vec<GroupListing>>> {
-        AdminRequest::new(self, async move |mut call: Call| {
-            let started_at = call.admin.0.clock.now();
-            let metadata = topic_metadata(&call, Some(Vec::new())).await?;
-            call.timeout = call.timeout.saturating_sub(call.admin.0.clock.now() - started_at);
-            let mut brokers: Vec<_> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
-            brokers.sort_unstable();
-            let listed = call.send_items(ListGroupsHandler, brokers).await?;
+        AdminRequest::new(self, async move |call: Call| {
+            let listed = call.send_items(ListGroupsHandler, call.brokers().await?, broker_subject).await?;
             Ok(listed.map(|groups| groups.into_iter().map(listing).collect()))
         })
     }
@@ -107,15 +110,32 @@ impl Admin {
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, GroupDescription>> {
         let groups = names(groups);
+        AdminRequest::new(self, async move |call: Call| describe(&call, groups).await)
+    }
+
+    /// Removes static members by their group.instance.id, so that the group does not wait for their session timeout.
+    pub fn remove_members_from_group<T: AsRef<str>>(
+        &self,
+        group: &str,
+        instance_ids: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, ()>> {
+        remove_members(group.to_owned(), names(instance_ids).into_iter().map(|id| (id, true)))
+            .into_request(self)
+    }
+
+    /// Removes all members of a group. The items are instance ids of static members, and member ids of others. A running member joins again.
+    pub fn remove_all_members_from_group(&self, group: &str) -> AdminRequest<PerItem<String, ()>> {
+        let group = group.to_owned();
         AdminRequest::new(self, async move |call: Call| {
-            Ok(call.send_items(DescribeGroupsHandler, groups).await?.map(|group| match group {
-                AnyDescribedGroup::Classic(group) => classic_group(group),
-                AnyDescribedGroup::Consumer(group) => consumer_group(group),
-            }))
+            let members = describe(&call, vec![group.clone()]).await?.one()?.members.into_iter();
+            let ids: Vec<_> = members
+                .map(|member| member.instance_id.map_or((member.member_id, false), |id| (id, true)))
+                .collect();
+            remove_members(group, ids).send(&call).await
         })
     }
 
-    /// Deletes groups with their offsets. A group with members has the error NON_EMPTY_GROUP.
+    /// Deletes groups of any type with their offsets. A group with members has the error NON_EMPTY_GROUP.
     ///
     /// After a lost response the request is repeated, so GROUP_ID_NOT_FOUND can mean that this call has deleted the group.
     pub fn delete_groups<T: AsRef<str>>(
@@ -123,7 +143,9 @@ impl Admin {
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, ()>> {
         let groups = names(groups);
-        AdminRequest::new(self, async move |call: Call| call.send_items(DeleteGroupsHandler, groups).await)
+        AdminRequest::new(self, async move |call: Call| {
+            call.send_items(DeleteGroupsHandler, groups, group_subject).await
+        })
     }
 
     /// Returns all committed offsets of groups. A group that does not exist has none.
@@ -133,7 +155,7 @@ impl Admin {
     ) -> AdminRequest<PerItem<String, BTreeMap<TopicPartition, OffsetAndMetadata>>> {
         let groups = names(groups);
         AdminRequest::new(self, async move |call: Call| {
-            call.send_items(ListGroupOffsetsHandler, groups).await
+            call.send_items(ListGroupOffsetsHandler, groups, group_subject).await
         })
     }
 
@@ -170,8 +192,10 @@ impl Admin {
         let group = vec![group.to_owned()];
         AdminRequest::new(self, async move |call: Call| {
             check_unique(&partitions)?;
-            let sent: Vec<_> =
-                handlers.into_iter().map(|handler| call.send_items(handler, group.clone())).collect();
+            let sent: Vec<_> = handlers
+                .into_iter()
+                .map(|handler| call.send_items(handler, group.clone(), group_subject))
+                .collect();
             let mut results = Vec::new();
             for response in sent {
                 for (partition, code) in response.await?.all()?.into_iter().flatten() {
@@ -182,6 +206,48 @@ impl Admin {
             Ok(PerItem::in_order(partitions, results))
         })
     }
+}
+
+async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
+    Ok(call.send_items(DescribeGroupsHandler, groups, group_subject).await?.map(|group| match group {
+        AnyDescribedGroup::Classic(group) => classic_group(group),
+        AnyDescribedGroup::Consumer(group) => consumer_group(group),
+    }))
+}
+
+/// Each id comes with whether it is an instance id.
+fn remove_members(
+    group: String,
+    ids: impl IntoIterator<Item = (String, bool)>,
+) -> ItemCall<String, bool, (), LeaveGroupRequest> {
+    ItemCall::new(
+        ItemRoute::to(Target::group_coordinator(&group), |id| Subject::Other(format!("member `{id}`"))),
+        ids,
+        move |ids, _| {
+            let members = ids.into_iter().map(|(id, is_static)| {
+                let (member_id, group_instance_id) =
+                    if is_static { (String::new(), Some(id)) } else { (id, None) };
+                MemberIdentity {
+                    member_id,
+                    group_instance_id,
+                    reason: Some("removed by an admin client".to_owned()),
+                }
+            });
+            LeaveGroupRequest { group_id: group.clone(), members: members.collect(), ..Default::default() }
+        },
+        |_, response| {
+            ItemError::check(response.error_code, None)?;
+            let members = response.members.into_iter();
+            Ok(members
+                .map(|left| {
+                    (
+                        left.group_instance_id.unwrap_or(left.member_id),
+                        ItemError::check(left.error_code, None),
+                    )
+                })
+                .collect())
+        },
+    )
 }
 
 fn listing(group: ListedGroup) -> GroupListing {
@@ -245,9 +311,9 @@ fn consumer_group(group: consumer_group_describe_response::DescribedGroup) -> Gr
 }
 
 fn partitions_of(assignment: consumer_group_describe_response::Assignment) -> Vec<TopicPartition> {
-    let partitions = assignment.topic_partitions.into_iter().flat_map(|topic| {
-        let name: Arc<str> = topic.topic_name.into();
-        topic.partitions.into_iter().map(move |id| TopicPartition::new(Arc::clone(&name), id))
-    });
-    partitions.collect()
+    assignment
+        .topic_partitions
+        .into_iter()
+        .flat_map(|topic| partitions_in(topic.topic_name, topic.partitions))
+        .collect()
 }

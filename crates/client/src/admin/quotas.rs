@@ -2,14 +2,17 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use milena_core::admin::{RetryPolicy, Target};
+use milena_core::admin::{ItemError, Target};
 use milena_protocol::messages::{
     AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest, OpData,
     alter_client_quotas_request::{EntityData, EntryData},
 };
 
-use super::{Admin, AdminRequest, PerItem, request::Versioned};
-use crate::error::Error;
+use super::{
+    Admin, AdminRequest, AlterOptions, PerItem,
+    item_call::{ItemCall, ItemRoute},
+};
+use crate::error::{Error, Subject};
 
 /// Kafka's `DescribeClientQuotasRequest.MATCH_TYPE_*`.
 const MATCH_EXACT: i8 = 0;
@@ -120,7 +123,7 @@ impl Admin {
         });
         let request = DescribeClientQuotasRequest { components: components.collect(), strict: false };
         AdminRequest::new(self, async move |call| {
-            let response = call.send(Target::Any, Versioned::new(request), RetryPolicy::lost()).await?;
+            let response = call.ask_any(request).await?;
             Error::check_response(response.error_code, response.error_message)?;
             let entries = response.entries.into_iter().flatten().map(|entry| {
                 let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
@@ -146,17 +149,22 @@ impl Admin {
     pub fn alter_client_quotas(
         &self,
         alterations: impl IntoIterator<Item = QuotaAlteration>,
-    ) -> AdminRequest<PerItem<QuotaEntity, ()>> {
-        let (entities, entries) =
-            alterations.into_iter().map(|one| (one.entity.clone(), one.into_entry())).unzip();
-        let request = Versioned::new(AlterClientQuotasRequest { entries, validate_only: false });
-        AdminRequest::new(self, async move |call| {
-            let response = call.send(Target::Any, request, RetryPolicy::lost()).await?;
-            let results = response.entries.into_iter().map(|entry| {
-                let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
-                (QuotaEntity(parts.collect()), Error::check_response(entry.error_code, entry.error_message))
-            });
-            Ok(PerItem::in_order(entities, results))
-        })
+    ) -> AdminRequest<PerItem<QuotaEntity, ()>, AlterOptions> {
+        ItemCall::new(
+            ItemRoute::to(Target::Any, |entity: QuotaEntity| Subject::Other(entity.to_string())),
+            alterations.into_iter().map(|one| (one.entity.clone(), one.into_entry())),
+            |entries, options| AlterClientQuotasRequest {
+                entries: entries.into_iter().map(|(_, entry)| entry).collect(),
+                validate_only: options.validate_only,
+            },
+            |_, response| {
+                let results = response.entries.into_iter().map(|entry| {
+                    let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
+                    (QuotaEntity(parts.collect()), ItemError::check(entry.error_code, entry.error_message))
+                });
+                Ok(results.collect())
+            },
+        )
+        .into_request(self)
     }
 }

@@ -3,21 +3,26 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
+    marker::PhantomData,
     pin::Pin,
     time::Duration,
 };
 
 pub(super) use milena_core::admin::Versioned;
-use milena_core::admin::{AdminApiHandler, AdminKey as _, RetryPolicy, Target};
-use milena_protocol::Request;
+use milena_core::{
+    admin::{AdminApiHandler, RetryPolicy, Target, metadata_request},
+    cluster::NodeId,
+    time::Instant,
+};
+use milena_protocol::{ErrorCode, Request, messages::MetadataResponse};
 
-use super::Admin;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use super::{Admin, options::CallOptions};
+use crate::error::{Error, ErrorKind, Fault, Result, Subject};
 
 /// The future of an [`AdminRequest`].
 pub type AdminFuture<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
 
-/// A request of an [`Admin`] client. Set its options first; awaiting it sends the request.
+/// A request of an [`Admin`] client. Set its options first; awaiting it sends the request. `O` decides which options it has.
 ///
 /// If the future is dropped before it completes, the cluster may or may not have made the change.
 ///
@@ -28,9 +33,11 @@ pub type AdminFuture<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
 /// # }
 /// ```
 #[must_use = "an admin request is sent when it is awaited"]
-pub struct AdminRequest<T> {
+pub struct AdminRequest<T, O = ()> {
     admin: Admin,
     timeout: Duration,
+    pub(super) options: CallOptions,
+    kind: PhantomData<O>,
     call: Box<dyn FnOnce(Call) -> AdminFuture<T> + Send>,
 }
 
@@ -38,7 +45,9 @@ pub struct AdminRequest<T> {
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) admin: Admin,
-    pub(super) timeout: Duration,
+    pub(super) options: CallOptions,
+    started_at: Instant,
+    deadline: Instant,
 }
 
 impl Call {
@@ -50,7 +59,7 @@ impl Call {
         policy: RetryPolicy,
     ) -> impl Future<Output = Result<R::Response>> + Send + use<R> {
         let handle = self.admin.0.handle.clone();
-        let response = handle.submit(target, request, self.admin.0.clock.now() + self.timeout, policy);
+        let response = handle.submit(target, request, self.deadline, policy);
         async move {
             let response = response.await;
             let response = response.map_err(|error| Error::of_request(error, &handle.metadata().view()))?;
@@ -58,21 +67,51 @@ impl Call {
         }
     }
 
+    /// Sends a request to any broker, and repeats it after a lost response.
+    pub(super) async fn ask_any<R: Request>(&self, request: R) -> Result<R::Response> {
+        self.send(Target::Any, Versioned::new(request), RetryPolicy::lost()).await
+    }
+
+    /// Sends a request to the controller, and repeats it after a lost response or NOT_CONTROLLER.
+    pub(super) async fn ask_controller<R: Request>(
+        &self,
+        request: R,
+        code_of: fn(&R::Response) -> ErrorCode,
+    ) -> Result<R::Response> {
+        let policy = RetryPolicy::errors_of::<R>(move |response| match code_of(response) {
+            code @ (ErrorCode::NOT_CONTROLLER | ErrorCode::NOT_LEADER_OR_FOLLOWER) => code,
+            _ => ErrorCode::NONE,
+        });
+        self.send(Target::Controller, Versioned::new(request), policy).await
+    }
+
+    /// Returns the metadata of topics. `None` asks for all topics.
+    pub(super) async fn metadata(&self, topics: Option<Vec<String>>) -> Result<MetadataResponse> {
+        self.send(Target::Any, metadata_request(topics), RetryPolicy::lost()).await
+    }
+
+    /// Returns the ids of the live brokers, sorted.
+    pub(super) async fn brokers(&self) -> Result<Vec<NodeId>> {
+        let metadata = self.metadata(Some(Vec::new())).await?;
+        Ok(BTreeSet::from_iter(metadata.brokers.iter().map(|broker| broker.node_id)).into_iter().collect())
+    }
+
     /// Starts a call immediately, and returns the future of its results. Its items may belong to different brokers.
     pub(super) fn send_items<H: AdminApiHandler<Key: fmt::Display>>(
         &self,
         handler: H,
         keys: Vec<H::Key>,
+        subject: fn(H::Key) -> Subject,
     ) -> impl Future<Output = Result<PerItem<H::Key, H::Value>>> + Send + use<H> {
-        let (handle, now) = (self.admin.0.handle.clone(), self.admin.0.clock.now());
-        let pending =
-            check_unique(&keys).map(|()| handle.submit_items(handler, keys.clone(), now, now + self.timeout));
+        let handle = self.admin.0.handle.clone();
+        let pending = check_unique(&keys)
+            .map(|()| handle.submit_items(handler, keys.clone(), self.started_at, self.deadline));
         async move {
             let results = pending?.await;
             let view = handle.metadata().view();
             let results =
                 results.map_err(|error| Error::of_request(error, &view))?.into_iter().map(|(key, result)| {
-                    let result = result.map_err(|error| Error::of_item(&key.target(), error, &view));
+                    let result = result.map_err(|error| Error::of_item(subject(key.clone()), error, &view));
                     (key, result)
                 });
             Ok(PerItem::in_order(keys, results))
@@ -82,7 +121,8 @@ impl Call {
     /// The timeout for the broker in the request. It must not be longer than the client waits for the answer: otherwise the
     /// client would repeat a request that the broker is still executing, and get an error such as TOPIC_ALREADY_EXISTS.
     pub(super) fn timeout_ms(&self) -> i32 {
-        i32::try_from(self.timeout.min(self.admin.0.request_timeout).as_millis()).unwrap_or(i32::MAX)
+        i32::try_from((self.deadline - self.started_at).min(self.admin.0.request_timeout).as_millis())
+            .unwrap_or(i32::MAX)
     }
 }
 
@@ -97,13 +137,29 @@ pub(super) fn check_unique<K: Ord + fmt::Display>(items: &[K]) -> Result<()> {
     }
 }
 
-impl<T> AdminRequest<T> {
+impl<T, O> AdminRequest<T, O> {
     pub(super) fn new<F>(admin: &Admin, call: impl FnOnce(Call) -> F + Send + 'static) -> Self
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
         let call = Box::new(move |with| Box::pin(call(with)) as AdminFuture<T>);
-        Self { admin: admin.clone(), timeout: admin.0.timeout, call }
+        Self {
+            admin: admin.clone(),
+            timeout: admin.0.timeout,
+            options: CallOptions::default(),
+            kind: PhantomData,
+            call,
+        }
+    }
+
+    /// Converts the result.
+    pub(super) fn and_then<U>(self, convert: fn(T) -> Result<U>) -> AdminRequest<U, O>
+    where
+        T: 'static,
+        U: 'static,
+    {
+        let Self { admin, call, .. } = self;
+        AdminRequest::new(&admin, async move |with| convert(call(with).await?))
     }
 
     /// Sets the timeout, including retries, instead of default.api.timeout.ms.
@@ -113,16 +169,22 @@ impl<T> AdminRequest<T> {
     }
 }
 
-impl<T> IntoFuture for AdminRequest<T> {
+impl<T, O> IntoFuture for AdminRequest<T, O> {
     type Output = Result<T>;
     type IntoFuture = AdminFuture<T>;
 
     fn into_future(self) -> Self::IntoFuture {
-        (self.call)(Call { admin: self.admin, timeout: self.timeout })
+        let started_at = self.admin.0.clock.now();
+        (self.call)(Call {
+            admin: self.admin,
+            options: self.options,
+            started_at,
+            deadline: started_at + self.timeout,
+        })
     }
 }
 
-impl<T> fmt::Debug for AdminRequest<T> {
+impl<T, O> fmt::Debug for AdminRequest<T, O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AdminRequest").field("timeout", &self.timeout).finish_non_exhaustive()
     }
@@ -131,7 +193,7 @@ impl<T> fmt::Debug for AdminRequest<T> {
 /// The results of a request with several items, in the order of the request.
 #[derive(Clone, Debug)]
 #[must_use = "each item can fail: check the results, or call `all`"]
-pub struct PerItem<K, T>(Vec<(K, Result<T>)>);
+pub struct PerItem<K, T>(pub(super) Vec<(K, Result<T>)>);
 
 impl<K: Ord + fmt::Display, T> PerItem<K, T> {
     /// Sorts the results of a broker's answer into the order of the request.
@@ -172,6 +234,14 @@ impl<K, T> PerItem<K, T> {
     /// The error of the first item that has failed.
     pub fn all(self) -> Result<Vec<T>> {
         self.0.into_iter().map(|(_, outcome)| outcome).collect()
+    }
+
+    /// Returns the value of the first item, for a call with only one.
+    ///
+    /// # Errors
+    /// The error of that item, or the call has no items.
+    pub fn one(self) -> Result<T> {
+        self.0.into_iter().next().ok_or_else(|| Error::incomplete("an item"))?.1
     }
 
     pub(super) fn map<U>(self, convert: impl Fn(T) -> U) -> PerItem<K, U> {

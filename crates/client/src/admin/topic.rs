@@ -1,6 +1,9 @@
 //! Topics as an [`Admin`](super::Admin) client creates and describes them.
 
-use milena_protocol::{Uuid, messages::MetadataResponseTopic};
+use milena_protocol::{
+    Uuid,
+    messages::{DescribeTopicPartitionsResponsePartition, MetadataResponseTopic},
+};
 
 /// A topic to create.
 ///
@@ -62,6 +65,27 @@ impl NewTopic {
     }
 }
 
+/// More partitions for a topic. Records with a key go to other partitions afterwards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewPartitions {
+    pub(super) topic: String,
+    pub(super) total: i32,
+    pub(super) assignments: Option<Vec<Vec<i32>>>,
+}
+
+impl NewPartitions {
+    /// Grows a topic to `total` partitions.
+    pub fn new(topic: impl Into<String>, total: i32) -> Self {
+        Self { topic: topic.into(), total, assignments: None }
+    }
+
+    /// The brokers that hold each new partition, the preferred leader first.
+    #[must_use]
+    pub fn assignments(self, brokers: Vec<Vec<i32>>) -> Self {
+        Self { assignments: Some(brokers), ..self }
+    }
+}
+
 /// The controller's response for a created topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -104,20 +128,8 @@ pub struct PartitionDescription {
     pub isr: Vec<i32>,
     /// The ids of the offline replicas.
     pub offline_replicas: Vec<i32>,
-}
-
-/// A setting of a topic.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ConfigEntry {
-    /// Its Kafka name.
-    pub name: String,
-    /// Its value; none if it is secret.
-    pub value: Option<String>,
-    /// Whether it is Kafka's default, set nowhere.
-    pub is_default: bool,
-    /// Whether it can be changed.
-    pub read_only: bool,
+    /// The replicas outside the ISR that have all committed records (KIP-966). Only `describe_topics` returns them.
+    pub eligible_leader_replicas: Vec<i32>,
 }
 
 impl From<MetadataResponseTopic> for TopicDescription {
@@ -129,6 +141,7 @@ impl From<MetadataResponseTopic> for TopicDescription {
             replicas: partition.replica_nodes,
             isr: partition.isr_nodes,
             offline_replicas: partition.offline_replicas,
+            eligible_leader_replicas: Vec::new(),
         });
         let mut partitions: Vec<_> = partitions.collect();
         partitions.sort_by_key(|partition| partition.partition);
@@ -138,5 +151,19 @@ impl From<MetadataResponseTopic> for TopicDescription {
             is_internal: topic.is_internal,
             partitions,
         }
+    }
+}
+
+pub(super) fn described_partition(
+    partition: DescribeTopicPartitionsResponsePartition,
+) -> PartitionDescription {
+    PartitionDescription {
+        partition: partition.partition_index,
+        leader: super::known(partition.leader_id),
+        eligible_leader_replicas: partition.eligible_leader_replicas.unwrap_or_default(),
+        leader_epoch: partition.leader_epoch,
+        replicas: partition.replica_nodes,
+        isr: partition.isr_nodes,
+        offline_replicas: partition.offline_replicas,
     }
 }

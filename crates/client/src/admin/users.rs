@@ -3,7 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use bytes::Bytes;
-use milena_core::admin::{RetryPolicy, Target};
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ScramCredentialDeletion,
     ScramCredentialUpsertion, UserName,
@@ -18,8 +18,8 @@ use milena_security::{
 };
 
 use super::{
-    Admin, AdminRequest, PerItem, names, not_controller,
-    request::{Call, Versioned},
+    Admin, AdminRequest, PerItem, names,
+    request::{Call, check_unique},
 };
 use crate::error::{Error, ErrorKind, Fault, Result};
 
@@ -119,6 +119,7 @@ impl Admin {
     ) -> AdminRequest<PerItem<String, Vec<ScramCredentialInfo>>> {
         let users = names(users);
         AdminRequest::new(self, async move |call| {
+            check_unique(&users)?;
             let described =
                 describe(&call, Some(users.iter().cloned().map(|name| UserName { name }).collect())).await?;
             Ok(PerItem::in_order(users, described))
@@ -150,8 +151,7 @@ async fn describe(
     call: &Call,
     users: Option<Vec<UserName>>,
 ) -> Result<Vec<(String, Result<Vec<ScramCredentialInfo>>)>> {
-    let request = Versioned::new(DescribeUserScramCredentialsRequest { users });
-    let response = call.send(Target::Any, request, RetryPolicy::lost()).await?;
+    let response = call.ask_any(DescribeUserScramCredentialsRequest { users }).await?;
     Error::check_response(response.error_code, response.error_message)?;
     let described = response.results.into_iter().map(|result| {
         let infos = ScramMechanism::ALL.into_iter().filter_map(|mechanism| {
@@ -165,7 +165,8 @@ async fn describe(
 }
 
 async fn alter(call: &Call, alterations: Vec<ScramAlteration>) -> Result<PerItem<String, ()>> {
-    let users = alterations.iter().map(|alteration| alteration.user.clone()).collect();
+    let users: Vec<_> = alterations.iter().map(|alteration| alteration.user.clone()).collect();
+    check_unique(&users)?;
     // PBKDF2 takes milliseconds for each user, and the caller may have no tokio runtime.
     let (sender, derived) = tokio::sync::oneshot::channel();
     let failed = |error: &dyn fmt::Display| {
@@ -175,10 +176,11 @@ async fn alter(call: &Call, alterations: Vec<ScramAlteration>) -> Result<PerItem
         .spawn(move || drop(sender.send(to_request(alterations))))
         .map_err(|error| failed(&error))?;
     let request = derived.await.map_err(|error| failed(&error))??;
-    let policy = RetryPolicy::errors_of::<AlterUserScramCredentialsRequest>(|response| {
-        not_controller(response.results.iter().map(|result| result.error_code))
-    });
-    let response = call.send(Target::Controller, Versioned::new(request), policy).await?;
+    let response = call
+        .ask_controller(request, |response| {
+            response.results.first().map_or(ErrorCode::NONE, |user| user.error_code)
+        })
+        .await?;
     let answered = response.results.into_iter().map(|result| {
         let checked = Error::check_response(result.error_code, result.error_message);
         (result.user, checked)

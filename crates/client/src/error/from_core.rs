@@ -3,7 +3,7 @@
 use std::io;
 
 use milena_core::{
-    admin::{AdminError, ItemError, Target},
+    admin::{AdminError, ItemError},
     authentication::AuthenticationFailure,
     cluster::TopicPartition,
     config::ConfigError,
@@ -18,7 +18,7 @@ use milena_core::{
 use milena_protocol::{DecodeError, ErrorCode, records::RecordsError};
 use milena_security::SecurityError;
 
-use super::{Details, Error, ErrorKind, Fault};
+use super::{Details, Error, ErrorKind, Fault, Subject};
 
 impl From<ConfigError> for Error {
     fn from(error: ConfigError) -> Self {
@@ -137,20 +137,21 @@ impl Error {
         .into()
     }
 
-    /// The error of one item of an admin call. `target` is the item's broker.
-    pub(crate) fn of_item(target: &Target, error: ItemError, view: &MetadataView) -> Self {
-        let text = match target {
-            Target::Coordinator(key) => format!("group `{}`: {error}", key.id),
-            Target::Leader { topic, partition } => format!("{topic}-{partition}: {error}"),
-            broker => format!("{broker}: {error}"),
+    /// The error of one item of an admin call.
+    pub(crate) fn of_item(subject: Subject, error: ItemError, view: &MetadataView) -> Self {
+        let text = match &subject {
+            Subject::Topic(topic) => format!("topic `{topic}`: {error}"),
+            Subject::Partition(partition) => format!("{partition}: {error}"),
+            Subject::Other(name) => format!("{name}: {error}"),
         };
         let details = match error {
             ItemError::Refused { code, .. } => Details::of_code(code, text),
             ItemError::Request(failure) => Details { cause: text.into(), ..of_failure(failure, Some(view)) },
         };
-        match target {
-            Target::Leader { topic, partition } => details.partition(topic, *partition).into(),
-            _ => details.into(),
+        match subject {
+            Subject::Topic(topic) => details.topic(&topic.into()).into(),
+            Subject::Partition(partition) => details.at(&partition).into(),
+            Subject::Other(_) => details.into(),
         }
     }
 

@@ -113,6 +113,13 @@ impl ErrorKind {
     }
 }
 
+/// The item of an admin call that an error names.
+pub(crate) enum Subject {
+    Topic(String),
+    Partition(TopicPartition),
+    Other(String),
+}
+
 struct Details {
     kind: ErrorKind,
     fault: Fault,

@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
-use milena_protocol::ErrorCode;
+use milena_protocol::{DecodeError, ErrorCode};
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-use super::{AdminApiHandler, AdminError, AdminKey, ItemError, ItemResults, RequestForm, Slot};
+use super::{
+    AdminApiHandler, AdminError, ItemError, ItemResults, RequestForm, Slot,
+    lookups::{build_lookup, parse_lookup},
+};
 use crate::{
     backoff::ExponentialBackoff,
     client::{ClientCore, Completion, Target, UnsentRequest},
@@ -22,7 +25,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// and a closed connection. More would only delay the results of the other items.
 const SHORT_RETRIES: u32 = 3;
 
-type Lookup<H> = <<H as AdminApiHandler>::Key as AdminKey>::Lookup;
+/// The errors that are retried for a broker that is neither a leader nor a coordinator. Others, such as an unknown topic, are its answer.
+const TRANSIENT_ERRORS: [ErrorCode; 4] = [
+    ErrorCode::NOT_CONTROLLER,
+    ErrorCode::LEADER_NOT_AVAILABLE,
+    ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode::COORDINATOR_NOT_AVAILABLE,
+];
+const REPETITION: &str =
+    "the request was repeated after a lost response: the first attempt may have made this change";
 
 /// An [`AdminApiDriver`] of any API.
 pub(super) trait AnyApiDriver: Debug + Send {
@@ -55,25 +66,40 @@ struct Batch<K> {
     step: Step,
     failures: u32,
     last_error: Option<Arc<str>>,
+    /// Whether the current request changes the cluster.
+    is_change: bool,
+    /// Whether an earlier request may have made the change (admin_06).
+    is_repeated: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Step {
-    /// The broker of the items. `None` for the lookup.
-    node: Option<NodeId>,
+    stage: Stage,
     form: RequestForm,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Lookup,
+    AnyBroker,
+    Broker(NodeId),
+}
+
 impl Step {
-    const LOOKUP: Self = Self { node: None, form: RequestForm::Preferred };
+    fn first(target: &Target) -> Self {
+        Self {
+            stage: if *target == Target::Any { Stage::AnyBroker } else { Stage::Lookup },
+            form: RequestForm::Preferred,
+        }
+    }
 }
 
 /// What happens next to an item without a result.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum NextStep {
     Send(Step),
-    /// Look the broker up again after the backoff, because of this error.
-    Retry(String),
+    /// Start again after the backoff, because of this error.
+    Retry(Step, String),
 }
 
 impl<H: AdminApiHandler> AdminApiDriver<H> {
@@ -86,8 +112,14 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
         deadline: Instant,
         slot: Slot<ItemResults<H::Key, H::Value>>,
     ) -> Self {
-        let batch = Batch { keys, step: Step::LOOKUP, failures: 0, last_error: None };
-        let unsent = if batch.keys.is_empty() { Vec::new() } else { vec![(now, batch)] };
+        let mut by_step: BTreeMap<Step, Vec<H::Key>> = BTreeMap::new();
+        for key in keys {
+            by_step.entry(Step::first(&handler.target(&key))).or_default().push(key);
+        }
+        let batch = |(step, keys)| {
+            (now, Batch { keys, step, failures: 0, last_error: None, is_change: false, is_repeated: false })
+        };
+        let unsent = by_step.into_iter().map(batch).collect();
         Self {
             handler,
             unsent,
@@ -100,15 +132,22 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
         }
     }
 
-    fn submit(&mut self, batch: Batch<H::Key>, client: &mut ClientCore, now: Instant) {
-        let Step { node, form } = batch.step;
-        let request = match node {
-            Some(_) => self.handler.build_request(&batch.keys, form),
-            None => Lookup::<H>::default().build_request(&batch.keys, form),
+    fn targets(&self, batch: &Batch<H::Key>) -> Vec<Target> {
+        batch.keys.iter().map(|key| self.handler.target(key)).collect()
+    }
+
+    fn submit(&mut self, mut batch: Batch<H::Key>, client: &mut ClientCore, now: Instant) {
+        let Step { stage, form } = batch.step;
+        self.handler.set_time_left(self.deadline.max(now) - now);
+        let (target, request) = match stage {
+            Stage::Lookup => (Target::Any, build_lookup(&self.targets(&batch), form)),
+            Stage::AnyBroker => (Target::Any, self.handler.build_request(&batch.keys, form)),
+            Stage::Broker(node) => (Target::Node(node), self.handler.build_request(&batch.keys, form)),
         };
-        let request =
-            UnsentRequest { hedge_after: Some(CHECK_INTERVAL), ..UnsentRequest::new(request, self.deadline) };
-        let token = client.submit(node.map_or(Target::Any, Target::Node), request, now);
+        let mut request = UnsentRequest::new(request, self.deadline);
+        request.hedge_after = request.may_repeat.then_some(CHECK_INTERVAL);
+        batch.is_change = !request.may_repeat;
+        let token = client.submit(target, request, now);
         self.submitted.insert(token, (now + CHECK_INTERVAL, batch));
     }
 
@@ -120,7 +159,7 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             if is_due {
                 *check_at = now + CHECK_INTERVAL;
             }
-            let Some(node) = batch.step.node else { continue };
+            let Stage::Broker(node) = batch.step.stage else { continue };
             let has_left = is_due && client.metadata.cluster().node(node).is_none();
             if has_left
                 || (client.asked_node(*token).is_none() && client.network.connection_failed(node, now))
@@ -149,77 +188,94 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
         let Some((_, batch)) = self.submitted.remove(&token) else { return };
         let mut next: BTreeMap<NextStep, Vec<H::Key>> = BTreeMap::new();
         let mut errors = Vec::new();
-        if batch.step.node.is_some() {
-            let values = batch.parse(&self.handler, result, &mut errors);
-            self.results.extend(values.into_iter().map(|(key, value)| (key, Ok(value))));
-        } else {
-            for (key, node) in batch.parse(&Lookup::<H>::default(), result, &mut errors) {
-                next.entry(NextStep::Send(Step { node: Some(node), ..Step::LOOKUP })).or_default().push(key);
+        let form = batch.step.form;
+        if batch.step.stage == Stage::Lookup {
+            let parse = |response: &Response| {
+                Ok(batch
+                    .keys
+                    .iter()
+                    .cloned()
+                    .zip(parse_lookup(&self.targets(&batch), form, response)?)
+                    .collect())
+            };
+            for (key, node) in batch.parse(parse, result, &mut errors) {
+                let step = Step { stage: Stage::Broker(node), form: RequestForm::Preferred };
+                next.entry(NextStep::Send(step)).or_default().push(key);
             }
+        } else {
+            let values = batch.parse(
+                |response| self.handler.parse_response(&batch.keys, form, response),
+                result,
+                &mut errors,
+            );
+            self.results.extend(values.into_iter().map(|(key, value)| (key, Ok(value))));
         }
         for (key, error) in errors {
             if let ItemError::Request(RequestFailure::DeadlinePassed { cause, .. }) = &error {
                 self.time_out(key, batch.last_error.as_ref().unwrap_or(cause), now);
-            } else if let Some(step) = Self::step_after(&batch, &key, &error) {
+            } else if let Some(step) = self.step_after(&batch, &key, &error) {
                 next.entry(step).or_default().push(key);
             } else {
-                self.results.push((key, Err(error)));
+                self.results.push((key, Err(batch.mention_repetition(error))));
             }
         }
         let mut rng = SmallRng::seed_from_u64(token.number);
         for (step, keys) in next {
             match step {
                 NextStep::Send(step) => {
-                    let keys_max =
-                        Self::fallback_keys_max(step).filter(|_| step.form == RequestForm::Fallback);
-                    for keys in keys.chunks(keys_max.unwrap_or(usize::MAX)) {
+                    let keys_max = match (step.stage, step.form) {
+                        (Stage::Lookup, RequestForm::Preferred) => usize::MAX,
+                        (Stage::Lookup, RequestForm::Fallback) => 1,
+                        (_, RequestForm::Preferred) => self.handler.keys_max(),
+                        (_, RequestForm::Fallback) => H::FALLBACK_KEYS_MAX.unwrap_or(usize::MAX),
+                    };
+                    for keys in keys.chunks(keys_max) {
                         let last_error = batch.last_error.clone();
                         self.unsent.push((now, Batch { keys: keys.to_vec(), step, last_error, ..batch }));
                     }
                 }
-                NextStep::Retry(error) => {
+                NextStep::Retry(step, error) => {
                     let retry_at = now + self.backoff.after(batch.failures, &mut rng);
                     let (failures, last_error) = (batch.failures + 1, Some(error.into()));
-                    self.unsent.push((retry_at, Batch { keys, step: Step::LOOKUP, failures, last_error }));
+                    let is_repeated = batch.is_repeated || (batch.is_change && result.is_err());
+                    self.unsent
+                        .push((retry_at, Batch { keys, step, failures, last_error, is_repeated, ..batch }));
                 }
             }
         }
     }
 
-    fn fallback_keys_max(step: Step) -> Option<usize> {
-        if step.node.is_some() { H::FALLBACK_KEYS_MAX } else { Lookup::<H>::FALLBACK_KEYS_MAX }
-    }
-
     /// Returns `None` if the error is the result of the item.
-    fn step_after(batch: &Batch<H::Key>, key: &H::Key, error: &ItemError) -> Option<NextStep> {
+    fn step_after(&self, batch: &Batch<H::Key>, key: &H::Key, error: &ItemError) -> Option<NextStep> {
+        let (target, is_lookup) = (self.handler.target(key), batch.step.stage == Stage::Lookup);
+        let has_fallback =
+            if is_lookup { matches!(target, Target::Coordinator(_)) } else { H::FALLBACK_KEYS_MAX.is_some() };
         let needs_fallback = match error {
             ItemError::Refused { code, .. } => H::FALLBACK_ERRORS.contains(code),
             ItemError::Request(failure) => matches!(failure, RequestFailure::UnsupportedVersion { .. }),
         };
-        if needs_fallback
-            && batch.step.form == RequestForm::Preferred
-            && Self::fallback_keys_max(batch.step).is_some()
-        {
+        if needs_fallback && batch.step.form == RequestForm::Preferred && has_fallback {
             return Some(NextStep::Send(Step { form: RequestForm::Fallback, ..batch.step }));
         }
         let has_short_retry = batch.failures < SHORT_RETRIES;
         let is_retriable = match error {
-            ItemError::Refused { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }
-                if batch.step.node.is_none() =>
-            {
-                has_short_retry
-            }
-            ItemError::Refused { code, .. } => code.is_retriable(),
+            ItemError::Refused { code, .. } => match (*code, &target) {
+                (ErrorCode::THROTTLING_QUOTA_EXCEEDED, _) => self.handler.retries_on_quota_violation(),
+                (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, _) if is_lookup => has_short_retry,
+                (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Target::Coordinator(_)) => false,
+                (code, Target::Leader { .. } | Target::Coordinator(_)) => code.is_retriable(),
+                (code, _) => TRANSIENT_ERRORS.contains(&code),
+            },
             ItemError::Request(RequestFailure::Disconnected { .. } | RequestFailure::TimedOut { .. }) => {
-                has_short_retry || !matches!(key.target(), Target::Node(_))
+                has_short_retry || !matches!(target, Target::Node(_))
             }
             ItemError::Request(_) => false,
         };
-        is_retriable.then(|| NextStep::Retry(error.to_string()))
+        is_retriable.then(|| NextStep::Retry(Step::first(&target), error.to_string()))
     }
 
     fn time_out(&mut self, key: H::Key, cause: &Arc<str>, now: Instant) {
-        let (target, cause) = (key.target().to_string().into(), Arc::clone(cause));
+        let (target, cause) = (self.handler.target(&key).to_string().into(), Arc::clone(cause));
         let failure = RequestFailure::DeadlinePassed { target, waited: now - self.started_at, cause };
         self.results.push((key, Err(failure.into())));
     }
@@ -257,17 +313,24 @@ impl<H: AdminApiHandler> AnyApiDriver for AdminApiDriver<H> {
     }
 }
 
-impl<K: AdminKey> Batch<K> {
+impl<K: Clone + Ord> Batch<K> {
+    fn mention_repetition(&self, mut error: ItemError) -> ItemError {
+        if self.is_repeated
+            && let ItemError::Refused { code, message } = &mut error
+        {
+            *message = Some(format!("{} ({REPETITION})", message.as_deref().unwrap_or(code.message())));
+        }
+        error
+    }
+
     /// Returns the values in a response, and adds the other items to `errors`. Items that the response lacks get no result.
-    fn parse<H: AdminApiHandler<Key = K>>(
+    fn parse<V>(
         &self,
-        handler: &H,
+        parse: impl FnOnce(&Response) -> Result<ItemResults<K, V>, DecodeError>,
         result: Result<&Response, &RequestFailure>,
         errors: &mut Vec<(K, ItemError)>,
-    ) -> Vec<(K, H::Value)> {
-        let parse = |response| {
-            handler.parse_response(&self.keys, self.step.form, response).map_err(RequestFailure::Malformed)
-        };
+    ) -> Vec<(K, V)> {
+        let parse = |response| parse(response).map_err(RequestFailure::Malformed);
         let mut items = result.map_err(Clone::clone).and_then(parse).map(BTreeMap::from_iter);
         let mut values = Vec::new();
         for key in &self.keys {

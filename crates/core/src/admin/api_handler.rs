@@ -1,12 +1,12 @@
 //! [`AdminApiHandler`]: the requests and responses of an admin call with many items.
 
-use std::fmt::Debug;
+use std::{fmt::Debug, time::Duration};
 
 use milena_protocol::{DecodeError, ErrorCode};
 
 use crate::{
     client::Target,
-    cluster::{NodeId, TopicPartition},
+    cluster::TopicPartition,
     network::{RequestFailure, Response, SharedRequest},
 };
 
@@ -20,7 +20,7 @@ pub(super) type ParsedItems<H> =
 /// Builds the requests of a call and reads their responses. Kafka: `AdminApiHandler`.
 pub trait AdminApiHandler: Debug + Send + 'static {
     /// An item of the call, such as a group or a partition.
-    type Key: AdminKey;
+    type Key: Clone + Ord + Debug + Send;
     /// The result of an item.
     type Value: Debug + Send;
 
@@ -28,6 +28,22 @@ pub trait AdminApiHandler: Debug + Send + 'static {
     const FALLBACK_KEYS_MAX: Option<usize> = None;
     /// After these errors, an item is requested again in [`RequestForm::Fallback`].
     const FALLBACK_ERRORS: &[ErrorCode] = &[];
+
+    /// The role of an item's broker.
+    fn target(&self, key: &Self::Key) -> Target;
+
+    /// The maximum number of items in a request of [`RequestForm::Preferred`].
+    fn keys_max(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Whether an item is requested again after THROTTLING_QUOTA_EXCEEDED.
+    fn retries_on_quota_violation(&self) -> bool {
+        true
+    }
+
+    /// Receives the time until the deadline, before each request.
+    fn set_time_left(&mut self, _time_left: Duration) {}
 
     /// Builds the request for items of one broker. The keys are sorted, and there is at least one.
     fn build_request(&self, keys: &[Self::Key], form: RequestForm) -> SharedRequest;
@@ -38,15 +54,6 @@ pub trait AdminApiHandler: Debug + Send + 'static {
     /// The response cannot be decoded.
     fn parse_response(&self, keys: &[Self::Key], form: RequestForm, response: &Response)
     -> ParsedItems<Self>;
-}
-
-/// An item that belongs to one broker.
-pub trait AdminKey: Clone + Ord + Debug + Send + 'static {
-    /// Finds the brokers of such items. Kafka: `AdminApiLookupStrategy`.
-    type Lookup: AdminApiHandler<Key = Self, Value = NodeId> + Default;
-
-    /// The role of the item's broker.
-    fn target(&self) -> Target;
 }
 
 /// Which of the two requests of a handler is meant.
@@ -76,7 +83,10 @@ pub enum ItemError {
 
 impl ItemError {
     /// Returns the error of a broker, if `code` is one.
-    pub(super) fn check(code: ErrorCode, message: Option<String>) -> Result<(), Self> {
+    ///
+    /// # Errors
+    /// `code` is an error.
+    pub fn check(code: ErrorCode, message: Option<String>) -> Result<(), Self> {
         if code.is_ok() {
             Ok(())
         } else {
@@ -92,12 +102,12 @@ impl From<ErrorCode> for ItemError {
 }
 
 /// Returns the items of a response that has only one.
-pub(super) fn only_item<K: Clone, V>(keys: &[K], result: Result<V, ItemError>) -> ItemResults<K, V> {
+pub fn only_item<K: Clone, V>(keys: &[K], result: Result<V, ItemError>) -> ItemResults<K, V> {
     keys.iter().cloned().zip([result]).collect()
 }
 
 /// Groups the entries of a request by topic. The partitions must be sorted.
-pub(super) fn by_topic<'a, T>(
+pub fn by_topic<'a, T>(
     entries: impl Iterator<Item = (&'a TopicPartition, T)>,
 ) -> impl Iterator<Item = (String, Vec<T>)> {
     let mut topics: Vec<(String, Vec<T>)> = Vec::new();

@@ -13,6 +13,7 @@ use super::{
     api_handler::{ParsedItems, only_item},
 };
 use crate::{
+    client::Target,
     cluster::NodeId,
     network::{Response, SharedRequest},
 };
@@ -24,6 +25,10 @@ pub struct ListGroupsHandler;
 impl AdminApiHandler for ListGroupsHandler {
     type Key = NodeId;
     type Value = Vec<ListedGroup>;
+
+    fn target(&self, node: &NodeId) -> Target {
+        Target::Node(*node)
+    }
 
     fn build_request(&self, _: &[NodeId], _: RequestForm) -> SharedRequest {
         Versioned::new(ListGroupsRequest::default()).into()
@@ -54,6 +59,10 @@ impl AdminApiHandler for DescribeGroupsHandler {
 
     const FALLBACK_KEYS_MAX: Option<usize> = Some(usize::MAX);
     const FALLBACK_ERRORS: &[ErrorCode] = &[ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::UNSUPPORTED_VERSION];
+
+    fn target(&self, group: &String) -> Target {
+        Target::group_coordinator(group)
+    }
 
     fn build_request(&self, groups: &[String], form: RequestForm) -> SharedRequest {
         let groups = groups.to_vec();
@@ -96,6 +105,10 @@ pub struct DeleteGroupsHandler;
 impl AdminApiHandler for DeleteGroupsHandler {
     type Key = String;
     type Value = ();
+
+    fn target(&self, group: &String) -> Target {
+        Target::group_coordinator(group)
+    }
 
     fn build_request(&self, groups: &[String], _: RequestForm) -> SharedRequest {
         Versioned::new(DeleteGroupsRequest { groups_names: groups.to_vec() }).into()

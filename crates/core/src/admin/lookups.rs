@@ -1,19 +1,16 @@
-//! Finds the brokers of groups and partitions, with one request for all items of a call.
+//! Finds the brokers of the items of a call, with one request for all of them. Kafka: `AdminApiLookupStrategy`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::{
-    ErrorCode,
-    messages::{FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic},
+    DecodeError, ErrorCode,
+    messages::{FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse},
 };
 
-use super::{
-    AdminApiHandler, AdminKey, ItemError, RequestForm, Versioned,
-    api_handler::{ParsedItems, by_topic, only_item},
-};
+use super::{ItemError, RequestForm, Versioned};
 use crate::{
-    client::{CoordinatorKey, CoordinatorType, Target},
-    cluster::{NodeId, TopicPartition},
+    client::Target,
+    cluster::NodeId,
     network::{Response, SharedRequest},
 };
 
@@ -30,121 +27,77 @@ pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataReques
         .at_least(METADATA_WITHOUT_CREATION)
 }
 
-/// Finds the coordinators of groups. Kafka: `CoordinatorStrategy`.
-#[derive(Debug, Default)]
-pub struct CoordinatorLookup;
+/// Builds the lookup. If one target is a coordinator, all must be coordinators of that type. The fallback has one target.
+pub(super) fn build_lookup(targets: &[Target], form: RequestForm) -> SharedRequest {
+    let names: BTreeSet<_> = targets.iter().filter_map(name_of).collect();
+    let names: Vec<_> = names.into_iter().map(str::to_owned).collect();
+    let [Target::Coordinator(first), ..] = targets else { return metadata_request(Some(names)).into() };
+    let request = FindCoordinatorRequest { key_type: first.coordinator_type as i8, ..Default::default() };
+    match form {
+        RequestForm::Preferred => {
+            Versioned::new(FindCoordinatorRequest { coordinator_keys: names, ..request })
+                .at_least(FIND_WITH_KEYS)
+        }
+        RequestForm::Fallback => Versioned::new(FindCoordinatorRequest { key: names.concat(), ..request })
+            .at_most(FIND_WITH_KEYS - 1),
+    }
+    .into()
+}
 
-/// A group id.
-impl AdminKey for String {
-    type Lookup = CoordinatorLookup;
+/// Returns the broker of each target, in order.
+pub(super) fn parse_lookup(
+    targets: &[Target],
+    form: RequestForm,
+    response: &Response,
+) -> Result<Vec<Result<NodeId, ItemError>>, DecodeError> {
+    let [Target::Coordinator(_), ..] = targets else {
+        return Ok(find_in_metadata(targets, &response.decode::<MetadataRequest>()?));
+    };
+    let response = response.decode::<FindCoordinatorRequest>()?;
+    if form == RequestForm::Fallback {
+        return Ok(vec![
+            ItemError::check(response.error_code, response.error_message).map(|()| response.node_id),
+        ]);
+    }
+    let by_name: BTreeMap<_, _> =
+        response.coordinators.iter().map(|found| (Some(found.key.as_str()), found)).collect();
+    let find = |target| {
+        let found = by_name.get(&name_of(target)).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        ItemError::check(found.error_code, found.error_message.clone()).map(|()| found.node_id)
+    };
+    Ok(targets.iter().map(find).collect())
+}
 
-    fn target(&self) -> Target {
-        Target::Coordinator(CoordinatorKey {
-            coordinator_type: CoordinatorType::Group,
-            id: self.as_str().into(),
-        })
+fn name_of(target: &Target) -> Option<&str> {
+    match target {
+        Target::Coordinator(key) => Some(&key.id),
+        Target::Leader { topic, .. } => Some(topic),
+        _ => None,
     }
 }
 
-impl AdminApiHandler for CoordinatorLookup {
-    type Key = String;
-    type Value = NodeId;
-
-    const FALLBACK_KEYS_MAX: Option<usize> = Some(1);
-
-    fn build_request(&self, groups: &[String], form: RequestForm) -> SharedRequest {
-        if let (RequestForm::Fallback, [group]) = (form, groups) {
-            let request = FindCoordinatorRequest { key: group.clone(), ..Default::default() };
-            return Versioned::new(request).at_most(FIND_WITH_KEYS - 1).into();
-        }
-        let request = FindCoordinatorRequest { coordinator_keys: groups.to_vec(), ..Default::default() };
-        Versioned::new(request).at_least(FIND_WITH_KEYS).into()
+fn find_in_metadata(targets: &[Target], metadata: &MetadataResponse) -> Vec<Result<NodeId, ItemError>> {
+    let mut topics = BTreeMap::new();
+    for topic in &metadata.topics {
+        let leaders: BTreeMap<_, _> =
+            topic.partitions.iter().map(|info| (info.partition_index, info.leader_id)).collect();
+        topics.insert(topic.name.as_deref().unwrap_or_default(), (topic.error_code, leaders));
     }
-
-    fn parse_response(&self, groups: &[String], form: RequestForm, response: &Response) -> ParsedItems<Self> {
-        let response = response.decode::<FindCoordinatorRequest>()?;
-        if form == RequestForm::Fallback {
-            let checked = ItemError::check(response.error_code, response.error_message);
-            return Ok(only_item(groups, checked.map(|()| response.node_id)));
-        }
-        let found = response.coordinators.into_iter().map(|found| {
-            (found.key, ItemError::check(found.error_code, found.error_message).map(|()| found.node_id))
-        });
-        Ok(found.collect())
-    }
-}
-
-/// Finds the leaders of partitions. Kafka: `PartitionLeaderStrategy`.
-#[derive(Debug, Default)]
-pub struct LeaderLookup;
-
-impl AdminKey for TopicPartition {
-    type Lookup = LeaderLookup;
-
-    fn target(&self) -> Target {
-        let Self { topic, partition } = self.clone();
-        Target::Leader { topic, partition }
-    }
-}
-
-impl AdminApiHandler for LeaderLookup {
-    type Key = TopicPartition;
-    type Value = NodeId;
-
-    fn build_request(&self, partitions: &[TopicPartition], _: RequestForm) -> SharedRequest {
-        let topics = by_topic(partitions.iter().map(|partition| (partition, ())));
-        metadata_request(Some(topics.map(|(name, _)| name).collect())).into()
-    }
-
-    fn parse_response(
-        &self,
-        partitions: &[TopicPartition],
-        _: RequestForm,
-        response: &Response,
-    ) -> ParsedItems<Self> {
-        let mut topics = BTreeMap::new();
-        for topic in response.decode::<MetadataRequest>()?.topics {
-            let leaders: BTreeMap<_, _> =
-                topic.partitions.iter().map(|info| (info.partition_index, info.leader_id)).collect();
-            topics.insert(topic.name.unwrap_or_default(), (topic.error_code, leaders));
-        }
-        let leader_of = |partition: &TopicPartition| {
-            let (code, leaders) =
-                topics.get(&*partition.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+    let find_broker = |id, code, message: &str| {
+        let exists = metadata.brokers.iter().any(|broker| broker.node_id == id);
+        exists.then_some(id).ok_or_else(|| ItemError::Refused { code, message: Some(message.to_owned()) })
+    };
+    let find = |target: &Target| match target {
+        Target::Leader { topic, partition } => {
+            let (code, leaders) = topics.get(&**topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             ItemError::check(*code, None)?;
-            let leader = *leaders.get(&partition.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+            let leader = *leaders.get(partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             if leader < 0 { Err(ErrorCode::LEADER_NOT_AVAILABLE.into()) } else { Ok(leader) }
-        };
-        Ok(partitions.iter().map(|partition| (partition.clone(), leader_of(partition))).collect())
-    }
-}
-
-/// Checks that brokers are in the cluster.
-#[derive(Debug, Default)]
-pub struct BrokerLookup;
-
-impl AdminKey for NodeId {
-    type Lookup = BrokerLookup;
-
-    fn target(&self) -> Target {
-        Target::Node(*self)
-    }
-}
-
-impl AdminApiHandler for BrokerLookup {
-    type Key = NodeId;
-    type Value = NodeId;
-
-    fn build_request(&self, _: &[NodeId], _: RequestForm) -> SharedRequest {
-        metadata_request(Some(Vec::new())).into()
-    }
-
-    fn parse_response(&self, nodes: &[NodeId], _: RequestForm, response: &Response) -> ParsedItems<Self> {
-        let brokers = response.decode::<MetadataRequest>()?.brokers;
-        let find = |node| brokers.iter().map(|broker| broker.node_id).find(|id| *id == node);
-        Ok(nodes
-            .iter()
-            .map(|node| (*node, find(*node).ok_or(ErrorCode::BROKER_NOT_AVAILABLE.into())))
-            .collect())
-    }
+        }
+        Target::Node(id) => {
+            find_broker(*id, ErrorCode::BROKER_NOT_AVAILABLE, "the cluster has no live broker with this id")
+        }
+        _ => find_broker(metadata.controller_id, ErrorCode::NOT_CONTROLLER, "the cluster has no controller"),
+    };
+    targets.iter().map(find).collect()
 }

@@ -27,13 +27,13 @@ mod requests;
 mod retry;
 mod versioned;
 
-pub use api_handler::{AdminApiHandler, AdminKey, ItemError, ItemResults, RequestForm};
+pub use api_handler::{AdminApiHandler, ItemError, ItemResults, RequestForm, by_topic, only_item};
 pub use config::AdminConfig;
 pub use groups::{AnyDescribedGroup, DeleteGroupsHandler, DescribeGroupsHandler, ListGroupsHandler};
 pub use lookups::metadata_request;
 pub use offsets::{
     AlterGroupOffsetsHandler, DeleteGroupOffsetsHandler, ListGroupOffsetsHandler, ListOffsetsHandler,
-    OffsetAndMetadata,
+    OffsetAndMetadata, OffsetAndTimestamp,
 };
 pub(crate) use pending::Slot;
 pub use pending::{Pending, PendingResponse};

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use milena_protocol::{
@@ -19,6 +20,7 @@ use super::{
     api_handler::{ParsedItems, by_topic, only_item},
 };
 use crate::{
+    client::Target,
     cluster::TopicPartition,
     network::{Response, SharedRequest},
 };
@@ -77,18 +79,40 @@ impl From<i64> for OffsetAndMetadata {
     }
 }
 
+/// An offset that a partition's leader has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OffsetAndTimestamp {
+    /// The offset.
+    pub offset: i64,
+    /// The record's timestamp in milliseconds since the Unix epoch; -1 if the offset was not found by a timestamp.
+    pub timestamp: i64,
+    /// The leader epoch of the record, if known.
+    pub leader_epoch: Option<i32>,
+}
+
 /// Looks up offsets in the logs of partitions.
 #[derive(Debug)]
 pub struct ListOffsetsHandler {
     /// The timestamp of each partition, as in the request.
     pub timestamps: BTreeMap<TopicPartition, i64>,
     /// How long a broker may search in remote storage.
-    pub timeout_ms: i32,
+    pub timeout: Duration,
+    /// Whether the log ends at the last stable offset instead of the high watermark.
+    pub is_read_committed: bool,
 }
 
 impl AdminApiHandler for ListOffsetsHandler {
     type Key = TopicPartition;
-    type Value = Option<i64>;
+    type Value = Option<OffsetAndTimestamp>;
+
+    fn target(&self, partition: &TopicPartition) -> Target {
+        Target::leader_of(partition)
+    }
+
+    fn set_time_left(&mut self, time_left: Duration) {
+        self.timeout = self.timeout.min(time_left);
+    }
 
     fn build_request(&self, partitions: &[TopicPartition], _: RequestForm) -> SharedRequest {
         let entries = partitions.iter().filter_map(|partition| {
@@ -97,22 +121,34 @@ impl AdminApiHandler for ListOffsetsHandler {
         });
         let topics =
             by_topic(entries).map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect();
+        // An older broker would take a special timestamp for a time.
+        let first_version =
+            match partitions.iter().filter_map(|partition| self.timestamps.get(partition)).min() {
+                Some(-3) => 7,
+                Some(-4) => 8,
+                Some(-5) => 9,
+                Some(-6) => 11,
+                _ => 0,
+            };
         Versioned::new(ListOffsetsRequest {
             replica_id: -1,
-            isolation_level: 0,
+            isolation_level: self.is_read_committed.into(),
             topics,
-            timeout_ms: self.timeout_ms,
+            timeout_ms: self.timeout.as_millis().try_into().unwrap_or(i32::MAX),
         })
+        .at_least(first_version)
         .into()
     }
 
     fn parse_response(&self, _: &[TopicPartition], _: RequestForm, response: &Response) -> ParsedItems<Self> {
         let offsets =
             partitions_of!(response.decode::<ListOffsetsRequest>()?.topics).map(|(partition, found)| {
+                let leader_epoch = Some(found.leader_epoch).filter(|epoch| *epoch >= 0);
+                let offset =
+                    OffsetAndTimestamp { offset: found.offset, timestamp: found.timestamp, leader_epoch };
                 (
                     partition,
-                    ItemError::check(found.error_code, None)
-                        .map(|()| (found.offset >= 0).then_some(found.offset)),
+                    ItemError::check(found.error_code, None).map(|()| (found.offset >= 0).then_some(offset)),
                 )
             });
         Ok(offsets.collect())
@@ -128,6 +164,10 @@ impl AdminApiHandler for ListGroupOffsetsHandler {
     type Value = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
     const FALLBACK_KEYS_MAX: Option<usize> = Some(1);
+
+    fn target(&self, group: &String) -> Target {
+        Target::group_coordinator(group)
+    }
 
     fn build_request(&self, groups: &[String], form: RequestForm) -> SharedRequest {
         if let (RequestForm::Fallback, [group]) = (form, groups) {
@@ -186,6 +226,10 @@ impl AdminApiHandler for AlterGroupOffsetsHandler {
     type Key = String;
     type Value = Vec<(TopicPartition, ErrorCode)>;
 
+    fn target(&self, group: &String) -> Target {
+        Target::group_coordinator(group)
+    }
+
     fn build_request(&self, group: &[String], _: RequestForm) -> SharedRequest {
         let entries = self.0.iter().map(|(partition, offset)| {
             let entry = OffsetCommitRequestPartition {
@@ -236,6 +280,10 @@ impl DeleteGroupOffsetsHandler {
 impl AdminApiHandler for DeleteGroupOffsetsHandler {
     type Key = String;
     type Value = Vec<(TopicPartition, ErrorCode)>;
+
+    fn target(&self, group: &String) -> Target {
+        Target::group_coordinator(group)
+    }
 
     fn build_request(&self, group: &[String], _: RequestForm) -> SharedRequest {
         let entries = self.0.iter().map(|partition| {

@@ -97,5 +97,12 @@ fn is_read_only(api: ApiKey) -> bool {
             | ApiKey::DescribeConfigs
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeCluster
+            | ApiKey::DescribeTopicPartitions
+            | ApiKey::DescribeProducers
+            | ApiKey::DescribeTransactions
+            | ApiKey::ListTransactions
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::StreamsGroupDescribe
+            | ApiKey::DescribeShareGroupOffsets
     )
 }

@@ -2,8 +2,8 @@
 
 use std::{fmt, sync::Arc};
 
-use super::CoordinatorKey;
-use crate::cluster::{Cluster, NodeId};
+use super::{CoordinatorKey, CoordinatorType};
+use crate::cluster::{Cluster, NodeId, TopicPartition};
 
 /// The broker that a request is for. It may have to be found first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +26,21 @@ pub enum Target {
 }
 
 impl Target {
+    /// The leader of a partition.
+    pub fn leader_of(partition: &TopicPartition) -> Self {
+        Self::Leader { topic: Arc::clone(&partition.topic), partition: partition.partition }
+    }
+
+    /// The coordinator of a group of any type.
+    pub fn group_coordinator(id: &str) -> Self {
+        Self::Coordinator(CoordinatorKey { coordinator_type: CoordinatorType::Group, id: id.into() })
+    }
+
+    /// The coordinator of a transactional id.
+    pub fn transaction_coordinator(id: &str) -> Self {
+        Self::Coordinator(CoordinatorKey { coordinator_type: CoordinatorType::Transaction, id: id.into() })
+    }
+
     /// The current node. `None` for any node, and if the metadata does not contain it.
     pub(super) fn node_in(&self, cluster: &Cluster) -> Option<NodeId> {
         let node = match self {

@@ -41,6 +41,22 @@ const fn first_version(api: ApiKey) -> Option<i16> {
         | ApiKey::DescribeLogDirs
         | ApiKey::InitProducerId => Some(1),
         ApiKey::AlterClientQuotas
+        | ApiKey::AddRaftVoter
+        | ApiKey::AlterReplicaLogDirs
+        | ApiKey::AlterShareGroupOffsets
+        | ApiKey::AlterUserScramCredentials
+        | ApiKey::DeleteShareGroupOffsets
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::DescribeTransactions
+        | ApiKey::DescribeUserScramCredentials
+        | ApiKey::ListConfigResources
+        | ApiKey::ListTransactions
+        | ApiKey::RemoveRaftVoter
+        | ApiKey::ShareGroupDescribe
+        | ApiKey::StreamsGroupDescribe
+        | ApiKey::UnregisterBroker
+        | ApiKey::UnregisterController
+        | ApiKey::UpdateFeatures
         | ApiKey::AlterPartitionReassignments
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ConsumerGroupHeartbeat

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::{FetchBuffer, FetchOutcome, LeaderRequestError, StartAt};
 use crate::{
-    admin::{AdminError, Pending, Slot},
+    admin::{AdminError, OffsetAndTimestamp, Pending, Slot},
     client::ClientHandle,
     cluster::TopicPartition,
     metadata::MetadataHandle,
@@ -21,18 +21,6 @@ use crate::{
 /// How long a close waits until the brokers have closed the fetch sessions. Brokers also remove unused
 /// sessions themselves.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// An offset that a partition's leader has found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct OffsetAndTimestamp {
-    /// The offset.
-    pub offset: i64,
-    /// The record's timestamp in milliseconds since the Unix epoch; -1 if the offset was not found by a timestamp.
-    pub timestamp: i64,
-    /// The leader epoch of the record, if known.
-    pub leader_epoch: Option<i32>,
-}
 
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, OffsetAndTimestamp>;

@@ -33,8 +33,9 @@ mod subscription_state;
 
 use std::sync::Arc;
 
+pub use crate::admin::OffsetAndTimestamp;
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
-pub use consumer_handle::{ConsumerHandle, OffsetAndTimestamp, Offsets, PendingOffsets};
+pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
 pub use fetch_buffer::FetchOutcome;
 pub use fetched_batches::{Bookmark, FetchedBatches, leader_epoch_of};

@@ -380,12 +380,18 @@ impl NetworkClient {
         api: ApiKey,
         client: VersionRange,
     ) -> Result<i16, RequestFailure> {
+        let node = node.into();
         let broker = self.api_versions(node).and_then(|versions| versions.versions(api));
         // Do not use versions that Kafka may still change.
         let client = client.intersect(api.stable_versions()).unwrap_or(VersionRange::EMPTY);
         broker.and_then(|broker| broker.intersect(client)).map(|both| both.max).ok_or_else(|| {
             let broker = broker.unwrap_or(VersionRange::EMPTY).to_string();
-            RequestFailure::UnsupportedVersion { api, broker, client: client.to_string() }
+            RequestFailure::UnsupportedVersion {
+                node_address: self.address(node),
+                api,
+                broker,
+                client: client.to_string(),
+            }
         })
     }
 

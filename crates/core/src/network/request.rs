@@ -165,8 +165,10 @@ pub enum RequestFailure {
         timeout: Duration,
     },
     /// Broker and client support no common version of this API. The request was not sent.
-    #[error("{api:?}: the broker speaks versions {broker}, this client {client}")]
+    #[error("{api:?}: the broker speaks versions {broker}, this client {client} (broker at {node_address})")]
     UnsupportedVersion {
+        /// The broker's address.
+        node_address: Arc<str>,
         /// The API.
         api: ApiKey,
         /// The versions that the broker supports, or "none".

@@ -105,8 +105,12 @@ fn admin_02_many_partitions_need_one_request_per_leader() {
     client.harness.peer.cluster.create("wide", &[1, 2].repeat(5_000));
     let partitions: Vec<_> = (0..10_001).map(|id| TopicPartition::new("wide", id)).collect();
     let timestamps = partitions.iter().map(|partition| (partition.clone(), -1)).collect();
-    let (_, errors) =
-        call(&mut client, ListOffsetsHandler { timestamps, timeout_ms: 1 }, partitions, secs(2));
+    let (_, errors) = call(
+        &mut client,
+        ListOffsetsHandler { timestamps, timeout: secs(1), is_read_committed: false },
+        partitions,
+        secs(2),
+    );
     assert!(errors.keys().eq([&TopicPartition::new("wide", 10_000)]), "{errors:?}");
     let requests = client.harness.peer.asked(ApiKey::ListOffsets);
     let sizes =
@@ -169,7 +173,17 @@ fn admin_09_missing_api_fails_at_once() {
     let mut client = client(|_| ErrorCode::NONE);
     limit_versions(&mut client.harness.peer, ApiKey::DeleteGroups, -1);
     let error = call(&mut client, DeleteGroupsHandler, groups(1), secs(1)).1["0"].to_string();
-    assert!(error.starts_with("DeleteGroups: "), "{error}");
+    assert!(error.starts_with("DeleteGroups: ") && error.contains("(broker at "), "{error}");
+}
+
+#[test]
+fn admin_10_unknown_broker_fails_after_one_refresh() {
+    let mut client = client(|_| ErrorCode::NONE);
+    call(&mut client, ListGroupsHandler, vec![1], secs(1));
+    let before = client.harness.peer.count(ApiKey::Metadata);
+    let error = call(&mut client, ListGroupsHandler, vec![9], secs(1)).1[&9].to_string();
+    assert!(error.contains("no live broker with this id"), "{error}");
+    assert_eq!(client.harness.peer.count(ApiKey::Metadata), before + 1);
 }
 
 #[test]

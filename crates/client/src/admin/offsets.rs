@@ -1,0 +1,109 @@
+//! The calls for the logs of partitions.
+
+use milena_core::{
+    admin::{ItemError, ListOffsetsHandler, OffsetAndTimestamp, by_topic},
+    cluster::TopicPartition,
+};
+use milena_protocol::messages::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+
+use super::{
+    Admin, AdminRequest, Call, ListOffsetsOptions, PerItem,
+    item_call::{ItemCall, ItemRoute, of_topic},
+};
+use crate::error::Subject;
+
+/// Selects an offset of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OffsetSpec {
+    /// The first offset in the log (the log start offset).
+    Earliest,
+    /// The high watermark: the offset after the last record that consumers can read.
+    Latest,
+    /// The first record with this timestamp or a later one, in milliseconds since the Unix epoch.
+    AtTimestamp(i64),
+    /// The record with the largest timestamp (KIP-734).
+    MaxTimestamp,
+    /// The first offset on the leader's own disk (KIP-405).
+    EarliestLocal,
+    /// The last offset in remote storage (KIP-1005).
+    LatestTiered,
+    /// The first offset that is not in remote storage yet (KIP-1023).
+    EarliestPendingUpload,
+}
+
+impl OffsetSpec {
+    pub(crate) const fn to_wire(self) -> i64 {
+        match self {
+            Self::Earliest => -2,
+            Self::Latest => -1,
+            Self::MaxTimestamp => -3,
+            Self::EarliestLocal => -4,
+            Self::LatestTiered => -5,
+            Self::EarliestPendingUpload => -6,
+            // Negative numbers have a special meaning in the request. No record has a negative timestamp.
+            Self::AtTimestamp(millis) if millis < 0 => 0,
+            Self::AtTimestamp(millis) => millis,
+        }
+    }
+}
+
+impl Admin {
+    /// Returns offsets of partitions. None if no record has the requested timestamp or a later one.
+    pub fn list_offsets(
+        &self,
+        partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
+    ) -> AdminRequest<PerItem<TopicPartition, Option<i64>>, ListOffsetsOptions> {
+        self.list_offsets_with_timestamps(partitions).and_then(|all| Ok(all.map(|found| Some(found?.offset))))
+    }
+
+    /// Like [`list_offsets`](Self::list_offsets), with the timestamp and the leader epoch of each record.
+    pub fn list_offsets_with_timestamps(
+        &self,
+        partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
+    ) -> AdminRequest<PerItem<TopicPartition, Option<OffsetAndTimestamp>>, ListOffsetsOptions> {
+        let (partitions, timestamps) = partitions
+            .into_iter()
+            .map(|(partition, spec)| (partition.clone(), (partition, spec.to_wire())))
+            .unzip();
+        AdminRequest::new(self, move |call: Call| {
+            let (timeout, is_read_committed) = (call.admin.0.request_timeout, call.options.is_read_committed);
+            call.send_items(
+                ListOffsetsHandler { timestamps, timeout, is_read_committed },
+                partitions,
+                Subject::Partition,
+            )
+        })
+    }
+
+    /// Deletes the records before an offset, and returns the new log start offset. The offset -1 means the high watermark.
+    pub fn delete_records(
+        &self,
+        offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> AdminRequest<PerItem<TopicPartition, i64>> {
+        ItemCall::new(
+            ItemRoute::leaders(),
+            offsets,
+            |offsets, options| {
+                let entries = offsets.iter().map(|(at, offset)| {
+                    (at, DeleteRecordsPartition { partition_index: at.partition, offset: *offset })
+                });
+                let topics =
+                    by_topic(entries).map(|(name, partitions)| DeleteRecordsTopic { name, partitions });
+                DeleteRecordsRequest { topics: topics.collect(), timeout_ms: options.timeout_ms }
+            },
+            |_, response| {
+                let results = response.topics.into_iter().flat_map(|topic| {
+                    of_topic(topic.name, topic.partitions, |log| {
+                        (
+                            log.partition_index,
+                            ItemError::check(log.error_code, None).map(|()| log.low_watermark),
+                        )
+                    })
+                });
+                Ok(results.collect())
+            },
+        )
+        .into_request(self)
+    }
+}

@@ -1,0 +1,183 @@
+//! The calls for share groups (KIP-932). `list_groups` and `delete_groups` cover them too.
+
+use std::collections::BTreeMap;
+
+use milena_core::{
+    admin::{ItemError, Target, by_topic},
+    cluster::TopicPartition,
+};
+use milena_protocol::messages::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition as AlteredPartition,
+    AlterShareGroupOffsetsRequestTopic as AlteredTopic, DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsRequestTopic, DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseGroup, ShareGroupDescribeRequest,
+    share_group_describe_response::DescribedGroup,
+};
+
+use super::{
+    Admin, AdminRequest, GroupDescription, MemberDescription, PerItem,
+    item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input},
+    known, names,
+};
+use crate::error::Subject;
+
+/// The progress of a share group in a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SharePartitionOffset {
+    /// The first record that the group has not finished.
+    pub start_offset: i64,
+    /// The leader epoch of the partition.
+    pub leader_epoch: Option<i32>,
+    /// The number of records that the group has not finished. Needs Kafka 4.2.
+    pub lag: Option<i64>,
+}
+
+impl Admin {
+    /// Returns share groups with their members.
+    pub fn describe_share_groups<T: AsRef<str>>(
+        &self,
+        groups: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, GroupDescription>> {
+        ItemCall::new(
+            ItemRoute::group_coordinators(),
+            without_input(names(groups)),
+            |ids, _| ShareGroupDescribeRequest { group_ids: keys_of(ids), ..Default::default() },
+            |_, response| {
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| (group.group_id.clone(), share_group(group)))
+                    .collect())
+            },
+        )
+        .into_request(self)
+    }
+
+    /// Returns the start offsets of share groups.
+    pub fn list_share_group_offsets<T: AsRef<str>>(
+        &self,
+        groups: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, BTreeMap<TopicPartition, SharePartitionOffset>>> {
+        ItemCall::new(
+            ItemRoute::group_coordinators(),
+            without_input(names(groups)),
+            |ids, _| {
+                let groups = ids
+                    .into_iter()
+                    .map(|(group_id, ())| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None });
+                DescribeShareGroupOffsetsRequest { groups: groups.collect() }
+            },
+            |_, response| {
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| (group.group_id.clone(), offsets(group)))
+                    .collect())
+            },
+        )
+        .into_request(self)
+    }
+
+    /// Sets start offsets of a share group without members.
+    pub fn alter_share_group_offsets(
+        &self,
+        group: &str,
+        offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
+    ) -> AdminRequest<PerItem<TopicPartition, ()>> {
+        let group_id = group.to_owned();
+        ItemCall::new(
+            ItemRoute::to(Target::group_coordinator(group), Subject::Partition),
+            offsets,
+            move |offsets, _| {
+                let entries = offsets.iter().map(|(at, offset)| {
+                    (at, AlteredPartition { partition_index: at.partition, start_offset: *offset })
+                });
+                let topics = by_topic(entries)
+                    .map(|(topic_name, partitions)| AlteredTopic { topic_name, partitions })
+                    .collect();
+                AlterShareGroupOffsetsRequest { group_id: group_id.clone(), topics }
+            },
+            |_, response| {
+                ItemError::check(response.error_code, response.error_message)?;
+                let results = response.responses.into_iter().flat_map(|topic| {
+                    of_topic(topic.topic_name, topic.partitions, |one| {
+                        (one.partition_index, ItemError::check(one.error_code, one.error_message))
+                    })
+                });
+                Ok(results.collect())
+            },
+        )
+        .into_request(self)
+    }
+
+    /// Deletes the offsets that a share group without members has in these topics.
+    pub fn delete_share_group_offsets<T: AsRef<str>>(
+        &self,
+        group: &str,
+        topics: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, ()>> {
+        let group_id = group.to_owned();
+        ItemCall::new(
+            ItemRoute::to(Target::group_coordinator(group), Subject::Topic),
+            without_input(names(topics)),
+            move |topics, _| {
+                let topics = topics
+                    .into_iter()
+                    .map(|(topic_name, ())| DeleteShareGroupOffsetsRequestTopic { topic_name });
+                DeleteShareGroupOffsetsRequest { group_id: group_id.clone(), topics: topics.collect() }
+            },
+            |_, response| {
+                ItemError::check(response.error_code, response.error_message)?;
+                let topics = response.responses.into_iter();
+                Ok(topics
+                    .map(|topic| (topic.topic_name, ItemError::check(topic.error_code, topic.error_message)))
+                    .collect())
+            },
+        )
+        .into_request(self)
+    }
+}
+
+fn share_group(group: DescribedGroup) -> Result<GroupDescription, ItemError> {
+    ItemError::check(group.error_code, group.error_message)?;
+    let members = group.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        MemberDescription {
+            member_id: member.member_id,
+            instance_id: None,
+            client_id: member.client_id,
+            host: member.client_host,
+            assignment: topics.flat_map(|topic| partitions_in(topic.topic_name, topic.partitions)).collect(),
+            target_assignment: None,
+            member_epoch: Some(member.member_epoch),
+        }
+    });
+    Ok(GroupDescription {
+        group_id: group.group_id,
+        group_type: "share".to_owned(),
+        protocol_type: "share".to_owned(),
+        state: group.group_state,
+        assignor: group.assignor_name,
+        group_epoch: Some(group.group_epoch),
+        members: members.collect(),
+    })
+}
+
+fn offsets(
+    group: DescribeShareGroupOffsetsResponseGroup,
+) -> Result<BTreeMap<TopicPartition, SharePartitionOffset>, ItemError> {
+    ItemError::check(group.error_code, group.error_message)?;
+    let mut offsets = BTreeMap::new();
+    for topic in group.topics {
+        for (at, one) in of_topic(topic.topic_name, topic.partitions, |one| (one.partition_index, one)) {
+            ItemError::check(one.error_code, one.error_message)?;
+            let (leader_epoch, lag) = (known(one.leader_epoch), known(one.lag));
+            offsets.extend(
+                known(one.start_offset)
+                    .map(|start_offset| (at, SharePartitionOffset { start_offset, leader_epoch, lag })),
+            );
+        }
+    }
+    Ok(offsets)
+}

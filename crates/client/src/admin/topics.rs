@@ -1,0 +1,312 @@
+//! The calls for topics.
+
+use std::collections::BTreeMap;
+
+use milena_core::admin::{ItemError, Target, only_item};
+use milena_protocol::{
+    ErrorCode, Uuid,
+    messages::{
+        CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatePartitionsAssignment,
+        CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest, DeleteTopicState,
+        DeleteTopicsRequest, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponseTopic,
+        MetadataRequest, MetadataRequestTopic, MetadataResponseTopic,
+        describe_topic_partitions_request::{Cursor, TopicRequest},
+    },
+};
+
+use super::{
+    Admin, AdminRequest, AlterOptions, Call, CreateTopicsOptions, CreatedTopic, NewPartitions, NewTopic,
+    PerItem, TopicDescription,
+    item_call::{ItemCall, ItemRoute, without_input},
+    known, names,
+    request::check_unique,
+    topic::described_partition,
+};
+use crate::error::{Error, ErrorKind, Result, Subject};
+
+/// Before this version, DeleteTopics has the names in another field. All brokers since Kafka 2.8 have it.
+const DELETE_WITH_IDS: i16 = 6;
+const METADATA_BY_ID: i16 = 12;
+
+type DescribedTopics = BTreeMap<String, Result<TopicDescription>>;
+
+impl Admin {
+    /// Creates a topic. On an Apache Kafka each broker learns of it a little later: see [`AdminRequest::wait_for_leaders`].
+    pub fn create_topic(&self, topic: NewTopic) -> AdminRequest<CreatedTopic, CreateTopicsOptions> {
+        self.create_topics([topic]).and_then(PerItem::one)
+    }
+
+    /// Creates topics, as [`Admin::create_topic`] does.
+    pub fn create_topics(
+        &self,
+        topics: impl IntoIterator<Item = NewTopic>,
+    ) -> AdminRequest<PerItem<String, CreatedTopic>, CreateTopicsOptions> {
+        let creation = ItemCall::new(
+            ItemRoute::to(Target::Controller, Subject::Topic),
+            topics.into_iter().map(|topic| (topic.name.clone(), topic)),
+            |topics, options| CreateTopicsRequest {
+                topics: topics.into_iter().map(|(_, topic)| creatable(topic)).collect(),
+                timeout_ms: options.timeout_ms,
+                validate_only: options.validate_only,
+            },
+            |_, response| {
+                let results = response.topics.into_iter().map(|topic| {
+                    let created = CreatedTopic {
+                        id: topic.topic_id,
+                        partitions: known(topic.num_partitions),
+                        replication_factor: known(topic.replication_factor),
+                    };
+                    (topic.name, ItemError::check(topic.error_code, topic.error_message).map(|()| created))
+                });
+                Ok(results.collect())
+            },
+        );
+        AdminRequest::new(self, async move |call: Call| {
+            let created = creation.send(&call).await?;
+            if call.options.waits_for_leaders && !call.options.validate_only {
+                wait_for_leaders(&call, &created).await?;
+            }
+            Ok(created)
+        })
+    }
+
+    /// Adds partitions to topics.
+    pub fn create_partitions(
+        &self,
+        topics: impl IntoIterator<Item = NewPartitions>,
+    ) -> AdminRequest<PerItem<String, ()>, AlterOptions> {
+        ItemCall::new(
+            ItemRoute::to(Target::Controller, Subject::Topic),
+            topics.into_iter().map(|new| (new.topic.clone(), new)),
+            |topics, options| {
+                let assignment = |broker_ids| CreatePartitionsAssignment { broker_ids };
+                let topics = topics.into_iter().map(|(name, new)| CreatePartitionsTopic {
+                    name,
+                    count: new.total,
+                    assignments: new.assignments.map(|all| all.into_iter().map(assignment).collect()),
+                });
+                CreatePartitionsRequest {
+                    topics: topics.collect(),
+                    timeout_ms: options.timeout_ms,
+                    validate_only: options.validate_only,
+                }
+            },
+            |_, response| {
+                let topics = response.results.into_iter();
+                Ok(topics
+                    .map(|topic| (topic.name, ItemError::check(topic.error_code, topic.error_message)))
+                    .collect())
+            },
+        )
+        .into_request(self)
+    }
+
+    /// Deletes topics with all their records.
+    pub fn delete_topics<T: AsRef<str>>(
+        &self,
+        topics: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, ()>> {
+        ItemCall::new(
+            ItemRoute::to(Target::Controller, Subject::Topic),
+            without_input(names(topics)),
+            |names, options| {
+                let topics = names
+                    .into_iter()
+                    .map(|(name, ())| DeleteTopicState { name: Some(name), topic_id: Uuid::ZERO });
+                DeleteTopicsRequest {
+                    topics: topics.collect(),
+                    timeout_ms: options.timeout_ms,
+                    ..Default::default()
+                }
+            },
+            |_, response| {
+                let results = response.responses.into_iter().map(|topic| {
+                    (topic.name.unwrap_or_default(), ItemError::check(topic.error_code, topic.error_message))
+                });
+                Ok(results.collect())
+            },
+        )
+        .at_least(DELETE_WITH_IDS)
+        .into_request(self)
+    }
+
+    /// Deletes topics by their ids. This never deletes a newer topic of the same name.
+    pub fn delete_topics_by_id(
+        &self,
+        ids: impl IntoIterator<Item = Uuid>,
+    ) -> AdminRequest<PerItem<Uuid, ()>> {
+        ItemCall::new(
+            ItemRoute::to(Target::Controller, id_subject),
+            without_input(ids),
+            |ids, options| {
+                let topics =
+                    ids.into_iter().map(|(topic_id, ())| DeleteTopicState { name: None, topic_id }).collect();
+                DeleteTopicsRequest { topics, timeout_ms: options.timeout_ms, ..Default::default() }
+            },
+            |_, response| {
+                let topics = response.responses.into_iter();
+                Ok(topics
+                    .map(|topic| (topic.topic_id, ItemError::check(topic.error_code, topic.error_message)))
+                    .collect())
+            },
+        )
+        .at_least(DELETE_WITH_IDS)
+        .into_request(self)
+    }
+
+    /// Returns all topics of the cluster, by name.
+    pub fn list_topics(&self) -> AdminRequest<Vec<TopicDescription>> {
+        AdminRequest::new(self, async move |call: Call| {
+            let mut topics: Vec<_> =
+                call.metadata(None).await?.topics.into_iter().map(TopicDescription::from).collect();
+            topics.sort_by(|a, b| a.name.cmp(&b.name));
+            Ok(topics)
+        })
+    }
+
+    /// Returns topics with their partitions.
+    pub fn describe_topics<T: AsRef<str>>(
+        &self,
+        topics: impl IntoIterator<Item = T>,
+    ) -> AdminRequest<PerItem<String, TopicDescription>> {
+        let names = names(topics);
+        AdminRequest::new(self, async move |call: Call| {
+            check_unique(&names)?;
+            let described = match describe_in_pages(&call, names.clone()).await {
+                Err(error) if error.kind() == ErrorKind::Unsupported => {
+                    describe_with_metadata(&call, names.clone()).await
+                }
+                described => described,
+            };
+            Ok(PerItem::in_order(names, described?))
+        })
+    }
+
+    /// Returns the topics that have these ids.
+    pub fn describe_topics_by_id(
+        &self,
+        ids: impl IntoIterator<Item = Uuid>,
+    ) -> AdminRequest<PerItem<Uuid, TopicDescription>> {
+        ItemCall::new(
+            ItemRoute::to(Target::Any, id_subject),
+            without_input(ids),
+            |ids, _| {
+                metadata_of(
+                    ids.into_iter().map(|(topic_id, ())| MetadataRequestTopic { name: None, topic_id }),
+                )
+            },
+            |_, response| {
+                let topics = response.topics.into_iter();
+                Ok(topics
+                    .map(|topic| {
+                        (
+                            topic.topic_id,
+                            ItemError::check(topic.error_code, None).map(|()| TopicDescription::from(topic)),
+                        )
+                    })
+                    .collect())
+            },
+        )
+        .at_least(METADATA_BY_ID)
+        .into_request(self)
+    }
+}
+
+fn id_subject(id: Uuid) -> Subject {
+    Subject::Other(format!("topic id {id}"))
+}
+
+fn metadata_of(topics: impl Iterator<Item = MetadataRequestTopic>) -> MetadataRequest {
+    MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false, ..Default::default() }
+}
+
+fn creatable(topic: NewTopic) -> CreatableTopic {
+    let assignment =
+        |(partition_index, broker_ids)| CreatableReplicaAssignment { partition_index, broker_ids };
+    let config = |(name, value)| CreatableTopicConfig { name, value: Some(value) };
+    CreatableTopic {
+        name: topic.name,
+        num_partitions: topic.partitions,
+        replication_factor: topic.replication_factor,
+        assignments: (0..).zip(topic.assignments).map(assignment).collect(),
+        configs: topic.configs.into_iter().map(config).collect(),
+    }
+}
+
+async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -> Result<()> {
+    let brokers = call.brokers().await?;
+    let created = topics.iter().filter(|(_, created)| created.is_ok());
+    let request = metadata_of(
+        created.map(|(name, _)| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
+    );
+    let checks = ItemCall::new(
+        ItemRoute::brokers(),
+        without_input(brokers),
+        move |_, _| request.clone(),
+        |broker, response| {
+            let is_pending = |topic: &MetadataResponseTopic| {
+                topic.error_code.is_retriable()
+                    || topic.partitions.iter().any(|partition| partition.leader_id < 0)
+            };
+            let Some(topic) = response.topics.into_iter().find(is_pending) else {
+                return Ok(only_item(broker, Ok(())));
+            };
+            let message = topic
+                .name
+                .map(|name| format!("topic `{name}` was created, but its leaders are not known yet"));
+            Err(ItemError::Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message })
+        },
+    );
+    // A dead broker gives no client old metadata, so only a timeout is a failure.
+    let mut errors = checks.send(call).await?.into_iter().filter_map(|(_, checked)| checked.err());
+    errors.find(|error| error.kind() == ErrorKind::Timeout).map_or(Ok(()), Err)
+}
+
+async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<DescribedTopics> {
+    let (mut described, mut cursor) = (DescribedTopics::new(), None);
+    // A request without names would ask for all topics.
+    while !names.is_empty() {
+        let topics = names.iter().cloned().map(|name| TopicRequest { name }).collect();
+        let page =
+            call.ask_any(DescribeTopicPartitionsRequest { topics, cursor, ..Default::default() }).await?;
+        page.topics.into_iter().for_each(|topic| add_page(&mut described, topic));
+        let Some(next) = page.next_cursor else { break };
+        names.retain(|name| *name >= next.topic_name);
+        cursor = Some(Cursor { topic_name: next.topic_name, partition_index: next.partition_index });
+    }
+    Ok(described)
+}
+
+fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsResponseTopic) {
+    let name = page.name.unwrap_or_default();
+    let empty = TopicDescription {
+        name: name.clone(),
+        id: page.topic_id,
+        is_internal: page.is_internal,
+        partitions: Vec::new(),
+    };
+    let topic = described.remove(&name).unwrap_or(Ok(empty)).and_then(|mut topic| {
+        Error::check_topic(&name, page.error_code, None)?;
+        if topic.id != page.topic_id {
+            Error::check_topic(
+                &name,
+                ErrorCode::UNKNOWN_TOPIC_ID,
+                Some("it was deleted and created again during the call"),
+            )?;
+        }
+        topic.partitions.extend(page.partitions.into_iter().map(described_partition));
+        topic.partitions.sort_by_key(|partition| partition.partition);
+        topic.partitions.dedup_by_key(|partition| partition.partition);
+        Ok(topic)
+    });
+    described.insert(name, topic);
+}
+
+async fn describe_with_metadata(call: &Call, names: Vec<String>) -> Result<DescribedTopics> {
+    let described = call.metadata(Some(names)).await?.topics.into_iter().map(|topic| {
+        let name = topic.name.clone().unwrap_or_default();
+        let checked = Error::check_topic(&name, topic.error_code, None);
+        (name, checked.map(|()| TopicDescription::from(topic)))
+    });
+    Ok(described.collect())
+}
