@@ -25,8 +25,8 @@ mod offsets;
 mod pending;
 mod requests;
 mod retry;
-mod versioned;
 
+pub use crate::network::Versioned;
 pub use api_handler::{AdminApiHandler, ItemError, ItemResults, RequestForm, by_topic, only_item};
 pub use config::AdminConfig;
 pub use groups::{AnyDescribedGroup, DeleteGroupsHandler, DescribeGroupsHandler, ListGroupsHandler};
@@ -39,7 +39,6 @@ pub(crate) use pending::Slot;
 pub use pending::{Pending, PendingResponse};
 pub use requests::{AdminEngine, AdminHandle};
 pub use retry::{RetryPolicy, Verdict};
-pub use versioned::Versioned;
 
 pub use crate::client::Target;
 use crate::{engine::DRIVER_LOST, network::RequestFailure};

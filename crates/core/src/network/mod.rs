@@ -15,6 +15,7 @@ mod outage;
 mod request;
 mod rival;
 mod suspicion;
+mod versioned;
 
 pub use crate::{cluster::NodeId, engine::ConnectionId};
 pub(crate) use attempts::Attempts;
@@ -28,3 +29,4 @@ pub use request::{
     ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken, Response,
     SharedRequest,
 };
+pub use versioned::Versioned;

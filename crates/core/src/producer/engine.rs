@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::{
-    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, producer_state::ProducerState,
-    transaction_manager::TransactionManager, unseen_failures::UnseenFailuresLog,
+    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender,
+    idempotence_manager::IdempotenceManager, producer_state::ProducerState,
+    unseen_failures::UnseenFailuresLog,
 };
 use crate::{
     client::{ClientEngine, ClientHandle},
@@ -93,7 +94,7 @@ impl ProducerEngine {
             Self::without_managers(&config.client, topics, ProducerState::default(), seed, now);
         let accumulator = Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
         if config.idempotence {
-            engine = engine.with(TransactionManager::default());
+            engine = engine.with(IdempotenceManager::default());
         }
         let unseen = Arc::clone(accumulator.unseen_failures());
         let engine = engine

@@ -9,6 +9,7 @@ mod completion;
 mod compression_job;
 mod engine;
 mod error;
+mod idempotence_manager;
 mod key_partitioner;
 mod partition_queue;
 mod partition_sequence;
@@ -23,7 +24,6 @@ mod rescue;
 mod sender;
 mod spare_buffers;
 mod topic_queues;
-mod transaction_manager;
 mod unseen_failures;
 
 pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, Reservation};

@@ -16,9 +16,9 @@ use crate::{
     metadata::{LeaderHint, Metadata, RefreshReason},
     network::{NodeId, RequestFailure, RequestToken, Response},
     producer::{
-        ProduceError, completion::Outcome, error::encoding_fault, partition_queue::QueueId,
-        partition_state::InFlightBatch, producer_batch::ProducerBatch, producer_state::ProducerState,
-        transaction_manager::not_authorized,
+        ProduceError, completion::Outcome, error::encoding_fault, idempotence_manager::not_authorized,
+        partition_queue::QueueId, partition_state::InFlightBatch, producer_batch::ProducerBatch,
+        producer_state::ProducerState,
     },
     time::Instant,
     work,

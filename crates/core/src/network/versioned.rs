@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use milena_protocol::{ApiKey, EncodeError, Frame, Request, VersionRange, encode_request};
 
-use crate::network::{OutboundRequest, SharedRequest};
+use super::{OutboundRequest, SharedRequest};
 
 /// A request that is valid only in some versions.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Gets the producer id of an idempotent producer (KIP-98, Kafka: `TransactionManager`). It does not support transactions yet.
+//! Gets the producer id of an idempotent producer without transactions (KIP-98). Kafka: a part of `TransactionManager`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,12 +17,12 @@ const ASK_ANOTHER_AFTER: Duration = Duration::from_millis(500);
 
 /// Requests a producer id from any broker when [`ProducerState`] has none.
 #[derive(Debug, Default)]
-pub(crate) struct TransactionManager {
+pub(crate) struct IdempotenceManager {
     /// The request in progress.
     request: Option<RequestToken>,
 }
 
-impl RequestManager<ProducerState> for TransactionManager {
+impl RequestManager<ProducerState> for IdempotenceManager {
     fn poll(&mut self, turn: &mut Turn<'_, ProducerState>) -> Instant {
         let needs_identity = turn.state.identity().is_none() && turn.state.fatal().is_none();
         if needs_identity && self.request.is_none() {
