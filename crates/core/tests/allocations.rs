@@ -15,7 +15,7 @@ use milena_core::{
     producer::{Append, Delivery},
     record::{Header, Record},
 };
-use producer_support::{Test, config};
+use producer_support::{Test, config, transactions::TransactionTest};
 use support::ms;
 
 struct Counting;
@@ -97,6 +97,27 @@ fn records_cost_no_allocation_in_the_steady_state() {
     // A batch allocates its completion, its entry in the list of incomplete batches, and the growth of its buffer.
     let allowed = 8 * batches as u64 + 8;
     assert!(allocations <= allowed, "{allocations} allocations for {RECORDS} records in {batches} batches");
+}
+
+#[test]
+fn records_in_a_transaction_cost_no_further_allocation() {
+    let allocations_of = |test: &mut Test| {
+        let (topic, record) = (test.topic(), Record::to("t").partition(0).value(&[b'v'; 100]));
+        let before = COUNT.with(Cell::get);
+        for _ in 0..RECORDS {
+            test.shared.transactions().inspect(|transactions| transactions.check_open().expect("open"));
+            assert!(matches!(test.append(&topic, &record, 1), Ok(Append::Appended(_))));
+        }
+        let allocations = COUNT.with(Cell::get) - before;
+        test.harness.advance(ms(100));
+        allocations
+    };
+    let (mut plain, mut transactional) = (Test::new(config(), 3, &[1, 2, 3]), TransactionTest::ready(2));
+    for round in 0..3 {
+        transactional.begin();
+        assert_eq!(allocations_of(&mut transactional), allocations_of(&mut plain), "round {round}");
+        transactional.commit().expect("committed");
+    }
 }
 
 /// The memory of an idle producer depends on the number of its partitions, not on the records that were sent.

@@ -8,7 +8,7 @@ use super::{
     ClientHandle, Completion, Target, UnsentRequest,
     coordinators::{Coordinators, FindCoordinator, found_in},
     throttle::throttle_time,
-    unsent_requests::UnsentRequests,
+    unsent_requests::{UnsentRequests, obstacle_of},
 };
 use crate::{
     cluster::NodeId,
@@ -129,6 +129,11 @@ impl ClientCore {
     /// The broker that has a submitted request and has not answered it yet.
     pub fn asked_node(&self, token: RequestToken) -> Option<NodeId> {
         self.unsent.asked_node(token)
+    }
+
+    /// The reason why a submitted request has no response yet, if it is known.
+    pub(crate) fn obstacle(&self, token: RequestToken, now: Instant) -> Option<Arc<str>> {
+        obstacle_of(self.unsent.get(token)?, &self.metadata, &self.network, &self.coordinators, now)
     }
 
     /// Cancels a submitted request. It gets no completion.

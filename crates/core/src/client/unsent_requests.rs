@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,7 +19,7 @@ use crate::{
     config::ClientConfig,
     metadata::{Metadata, RefreshReason},
     network::{
-        Attempts, ClientRequest, ClientResponse, NetworkClient, NodeId, NodeLane, RequestFailure,
+        Attempts, ClientRequest, ClientResponse, Lane, NetworkClient, NodeId, NodeLane, RequestFailure,
         RequestOwner, RequestToken, Response,
     },
     time::Instant,
@@ -114,6 +115,10 @@ impl UnsentRequests {
     pub(super) fn retry_later(&mut self, mut submitted: SubmittedRequest, error: &str, now: Instant) {
         self.back_off(&mut submitted, error, now);
         self.requests.insert(submitted.token, submitted);
+    }
+
+    pub(super) fn get(&self, token: RequestToken) -> Option<&SubmittedRequest> {
+        self.requests.get(&token)
     }
 
     /// The broker that was asked last and has not answered yet.
@@ -272,16 +277,9 @@ impl UnsentRequests {
         coordinators: &Coordinators,
         now: Instant,
     ) {
-        let target = &submitted.target;
-        let node = match target {
-            Target::Coordinator(key) => coordinators.known(key),
-            target => target.node_in(metadata.cluster()),
-        };
-        let obstacle = || network.unavailability(node?, now);
-        let cause = submitted.last_error.clone().or_else(obstacle);
-        let cause = cause.or_else(|| metadata.last_failure().cloned());
+        let cause = obstacle_of(&submitted, metadata, network, coordinators, now);
         let failure = RequestFailure::DeadlinePassed {
-            target: target.to_string().into(),
+            target: submitted.target.to_string().into(),
             waited: now - submitted.submitted_at,
             cause: cause.unwrap_or_else(|| "no broker has responded".into()),
         };
@@ -328,6 +326,26 @@ impl UnsentRequests {
     }
 }
 
+/// The reason why a request has no response yet, if it is known.
+pub(super) fn obstacle_of(
+    submitted: &SubmittedRequest,
+    metadata: &Metadata,
+    network: &NetworkClient,
+    coordinators: &Coordinators,
+    now: Instant,
+) -> Option<Arc<str>> {
+    let node = match &submitted.target {
+        Target::Coordinator(key) => coordinators.known(key),
+        target => target.node_in(metadata.cluster()),
+    };
+    let of_node = || {
+        [Lane::Main, submitted.request.lane]
+            .into_iter()
+            .find_map(|lane| network.unavailability((node?, lane), now))
+    };
+    submitted.last_error.clone().or_else(of_node).or_else(|| metadata.last_failure().cloned())
+}
+
 fn route(
     submitted: &SubmittedRequest,
     metadata: &Metadata,
@@ -337,7 +355,10 @@ fn route(
 ) -> Route {
     if let Target::Coordinator(key) = &submitted.target {
         // Another broker may have taken over from one that is silent or cannot be reached.
-        let is_suspected = |node| network.is_suspected(node) || network.unavailability(node, now).is_some();
+        let is_suspected = |node| {
+            network.is_suspected_for((node, submitted.request.lane).into())
+                || network.unavailability(node, now).is_some()
+        };
         let max_age = |node| if is_suspected(node) { SUSPICION_INTERVAL } else { Duration::MAX };
         let found = coordinators.find(key, max_age, submitted.request.deadline, now);
         let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some();
@@ -364,7 +385,8 @@ fn watch_coordinator(
 ) -> Result<Instant, NodeId> {
     let Target::Coordinator(key) = &submitted.target else { return Ok(Instant::FAR_FUTURE) };
     let asked = submitted.attempts.last_node();
-    let is_suspected = asked.is_some_and(|asked| network.is_suspected(asked));
+    let is_suspected =
+        asked.is_some_and(|asked| network.is_suspected_for((asked, submitted.request.lane).into()));
     if !is_suspected && now < submitted.submitted_at + WATCH_INTERVAL {
         return Ok(now + SUSPICION_INTERVAL);
     }

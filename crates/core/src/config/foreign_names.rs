@@ -136,8 +136,9 @@ mod tests {
             set("queue.buffering.max.ms"),
             "`queue.buffering.max.ms` is librdkafka's name of `linger.ms`"
         );
-        let expected = "`transactional.id` is a setting of Kafka's clients that this client does not support";
-        assert_eq!(set("transactional.id"), expected);
+        let expected =
+            "`interceptor.classes` is a setting of Kafka's clients that this client does not support";
+        assert_eq!(set("interceptor.classes"), expected);
         let expected = "`statistics.interval.ms` is a setting of librdkafka only: leave it out";
         assert_eq!(set("statistics.interval.ms"), expected);
     }

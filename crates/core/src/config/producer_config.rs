@@ -7,7 +7,9 @@ use milena_protocol::records::Compression;
 use super::{
     ClientConfig, ConfigError,
     setting::settings,
-    value::{INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, zstd_level},
+    value::{
+        INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, some_text, zstd_level,
+    },
 };
 
 /// Which replicas must have a batch before it is acknowledged.
@@ -113,6 +115,12 @@ settings! {
     "acks" acks: Acks = Acks::All, acks;
     /// Whether brokers write a record only once, even if it is sent again.
     "enable.idempotence" idempotence: bool = true, boolean;
+    /// Identifies a transactional producer across restarts. A new producer fences the earlier ones with the same id.
+    "transactional.id" transactional_id: Option<String> = None, some_text;
+    /// The time from the first request of a transaction until the coordinator aborts it.
+    "transaction.timeout.ms" transaction_timeout: Duration = Duration::from_secs(60), millis;
+    /// Whether transactions are part of an external two-phase commit (KIP-939). They then have no timeout.
+    "transaction.two.phase.commit.enable" two_phase_commit: bool = false, boolean;
     /// How long a batch waits for more records until it is full.
     "linger.ms" linger: Duration = Duration::from_millis(5), millis;
     /// The size at which a batch is sent without waiting for linger.ms. It may grow further while its broker
@@ -187,6 +195,14 @@ impl ProducerConfig {
     pub fn validate(&self) -> Result<(), ConfigError> {
         let conflict = |text: String| Err(ConfigError::Conflict(text));
         self.client.validate()?;
+        if self.transactional_id.is_some() && !(self.idempotence && self.acks == Acks::All) {
+            return conflict("`transactional.id` needs `enable.idempotence=true` and `acks=all`".to_owned());
+        }
+        if self.two_phase_commit && self.transactional_id.is_none() {
+            return conflict(
+                "`transaction.two.phase.commit.enable=true` needs a `transactional.id`".to_owned(),
+            );
+        }
         if self.idempotence && self.acks != Acks::All {
             return conflict(format!(
                 "`enable.idempotence=true` needs `acks=all`, but acks={}: set `enable.idempotence=false` to go without",

@@ -32,6 +32,10 @@ pub(crate) fn text(_: &str, value: &str) -> Result<String, ConfigError> {
     Ok(value.to_owned())
 }
 
+pub(crate) fn some_text(_: &str, value: &str) -> Result<Option<String>, ConfigError> {
+    Ok(Some(value.to_owned()).filter(|value| !value.is_empty()))
+}
+
 pub(super) fn bootstrap(_: &str, value: &str) -> Result<Vec<(String, u16)>, ConfigError> {
     parse_bootstrap(value)
 }

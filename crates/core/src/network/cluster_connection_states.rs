@@ -417,7 +417,7 @@ impl ClusterConnectionStates {
 
     /// All connections to a node.
     pub(super) fn lanes(&self, id: NodeId) -> impl Iterator<Item = (NodeLane, &NodeConnection)> {
-        let lanes = NodeLane { id, lane: Lane::Main }..=NodeLane { id, lane: Lane::Rebalance };
+        let lanes = NodeLane { id, lane: Lane::Main }..=NodeLane { id, lane: Lane::Transaction };
         self.nodes.range(lanes).map(|(node, connection)| (*node, connection))
     }
 

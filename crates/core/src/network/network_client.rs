@@ -340,7 +340,15 @@ impl NetworkClient {
     /// Whether the node has not responded for longer than usual. The client then avoids the node, and only checks whether it responds
     /// again.
     pub fn is_suspected(&self, node: NodeId) -> bool {
-        self.nodes.lanes(node).any(|(_, state)| state.suspected_since.is_some())
+        self.is_suspected_for((node, Lane::Main).into())
+    }
+
+    /// Whether the node is suspected for requests on this connection. A silent transaction coordinator may only wait for its
+    /// replicas, so it does not hold up the batches for the same broker.
+    pub(crate) fn is_suspected_for(&self, node: NodeLane) -> bool {
+        let mut lanes =
+            self.nodes.lanes(node.id).filter(|(other, _)| *other == node || other.lane != Lane::Transaction);
+        lanes.any(|(_, state)| state.suspected_since.is_some())
     }
 
     /// Changes whenever a node becomes suspected or is no longer suspected.
@@ -356,7 +364,9 @@ impl NetworkClient {
 
     /// Whether any node is suspected.
     pub fn any_suspected(&self) -> bool {
-        self.nodes.iter().any(|(_, state)| state.suspected_since.is_some())
+        self.nodes
+            .iter()
+            .any(|(node, state)| node.lane != Lane::Transaction && state.suspected_since.is_some())
     }
 
     /// max.in.flight.requests.per.connection.
@@ -382,8 +392,8 @@ impl NetworkClient {
     ) -> Result<i16, RequestFailure> {
         let node = node.into();
         let broker = self.api_versions(node).and_then(|versions| versions.versions(api));
-        // Do not use versions that Kafka may still change.
-        let client = client.intersect(api.stable_versions()).unwrap_or(VersionRange::EMPTY);
+        // Do not use versions that Kafka may still change, unless the request has no others.
+        let client = client.intersect(api.stable_versions()).unwrap_or(client);
         broker.and_then(|broker| broker.intersect(client)).map(|both| both.max).ok_or_else(|| {
             let broker = broker.unwrap_or(VersionRange::EMPTY).to_string();
             RequestFailure::UnsupportedVersion {

@@ -18,11 +18,13 @@ pub enum Lane {
     /// The connection for JoinGroup and SyncGroup. The coordinator delays their answers until all members are ready, and
     /// heartbeats must not wait for that.
     Rebalance,
+    /// The connection of a transactional producer to its coordinators. An abort must not wait behind batches, nor batches behind it.
+    Transaction,
 }
 
 impl Lane {
     /// The connections that are opened only when they are needed.
-    pub(super) const ON_DEMAND: [Self; 2] = [Self::Fetch, Self::Rebalance];
+    pub(super) const ON_DEMAND: [Self; 3] = [Self::Fetch, Self::Rebalance, Self::Transaction];
 }
 
 /// A broker and one of the connections to it. A [`NodeId`] alone means [`Lane::Main`].

@@ -15,7 +15,7 @@ use milena_protocol::{ErrorCode, records::NO_TIMESTAMP};
 use parking_lot::Mutex;
 
 use super::{ProduceError, unseen_failures::UnseenFailures};
-use crate::record::RecordMetadata;
+use crate::{cluster::TopicPartition, record::RecordMetadata};
 
 /// The result of a batch.
 #[derive(Clone, Debug)]
@@ -302,6 +302,8 @@ pub(crate) struct IncompleteBatches {
     observer: OnceLock<Arc<dyn BatchObserver>>,
     unseen: Arc<UnseenFailures>,
     batches: Mutex<BTreeMap<u64, Arc<BatchCompletion>>>,
+    /// The first failed batch that the `TransactionManager` has not seen.
+    pub(crate) first_failure: Mutex<Option<(TopicPartition, ProduceError)>>,
 }
 
 impl IncompleteBatches {
@@ -384,7 +386,16 @@ impl Completer {
         if self.is_complete() {
             return;
         }
-        let error = self.completion.error_at(0, &outcome);
+        let culprit = match &outcome {
+            Outcome::Refused { records, .. } => records.first().map_or(0, |(index, _)| *index),
+            _ => 0,
+        };
+        let error = self.completion.error_at(culprit, &outcome);
+        if let Some(error) = &error {
+            let partition =
+                TopicPartition::new(Arc::clone(&self.completion.topic), self.completion.partition());
+            self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
+        }
         self.completion.resolve(outcome);
         self.incomplete.batches.lock().remove(&self.completion.id);
         if let (Some(observer), Some(outcome)) =

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::{
     Append, AppendError, Flush, RecordAccumulator, Reservation, Sender,
-    idempotence_manager::IdempotenceManager, producer_state::ProducerState,
+    idempotence_manager::IdempotenceManager,
+    producer_state::ProducerState,
+    transaction::{TransactionHandle, TransactionManager},
     unseen_failures::UnseenFailuresLog,
 };
 use crate::{
@@ -23,6 +25,7 @@ pub struct ProducerShared {
     config: ProducerConfig,
     accumulator: Arc<RecordAccumulator>,
     client: ClientHandle,
+    transactions: Option<Arc<TransactionHandle>>,
 }
 
 impl ProducerShared {
@@ -39,6 +42,11 @@ impl ProducerShared {
     /// The callers' side of the client.
     pub fn client(&self) -> &ClientHandle {
         &self.client
+    }
+
+    /// The transactions, if the producer has a transactional.id.
+    pub fn transactions(&self) -> Option<&Arc<TransactionHandle>> {
+        self.transactions.as_ref()
     }
 
     /// Wakes the driver.
@@ -71,10 +79,14 @@ impl ProducerShared {
         self.accumulator.flush()
     }
 
-    /// Rejects new records. The driver sends the queued ones until `deadline`, then fails the rest and stops.
+    /// Rejects new records. The driver sends the queued ones until `deadline`, then fails the rest and stops. It aborts an open
+    /// transaction.
     pub fn begin_close(&self, deadline: Instant) {
         self.accumulator.refuse(AppendError::Closed);
         self.client.begin_close(deadline);
+        if let Some(transactions) = &self.transactions {
+            transactions.abandon();
+        }
     }
 
     /// The metadata refreshes since the last call.
@@ -91,15 +103,26 @@ impl ProducerEngine {
     pub fn new(config: ProducerConfig, seed: u64, now: Instant) -> (Self, Arc<ProducerShared>) {
         let topics = MetadataTopics::Wanted;
         let (mut engine, client) =
-            Self::without_managers(&config.client, topics, ProducerState::default(), seed, now);
+            Self::without_managers(&config.client, topics, ProducerState::new(&config), seed, now);
         let accumulator = Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
-        if config.idempotence {
+        let transactions = config
+            .transactional_id
+            .as_ref()
+            .map(|_| Arc::new(TransactionHandle::new(Arc::clone(client.signal()))));
+        if config.idempotence && transactions.is_none() {
             engine = engine.with(IdempotenceManager::default());
         }
-        let unseen = Arc::clone(accumulator.unseen_failures());
-        let engine = engine
-            .with(Sender::new(&config, Arc::clone(&accumulator), seed ^ 2))
-            .with(UnseenFailuresLog(unseen));
-        (engine, Arc::new(ProducerShared { config, accumulator, client }))
+        let engine = engine.with(Sender::new(&config, Arc::clone(&accumulator), seed ^ 2));
+        let engine = match &transactions {
+            Some(handle) => engine.with(TransactionManager::new(
+                &config,
+                Arc::clone(handle),
+                Arc::clone(&accumulator),
+                seed ^ 4,
+            )),
+            // Without transactions, no commit reports the failed records.
+            None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
+        };
+        (engine, Arc::new(ProducerShared { config, accumulator, client, transactions }))
     }
 }

@@ -132,6 +132,23 @@ pub enum ProduceError {
         /// The last error.
         cause: Option<Arc<str>>,
     },
+    /// transaction.timeout.ms has passed.
+    #[error(
+        "{topic}-{partition}: timed out after `transaction.timeout.ms` ({timeout:?}) waiting for {waited_for}"
+    )]
+    TransactionTimedOut {
+        /// The topic.
+        topic: Arc<str>,
+        /// The partition.
+        partition: i32,
+        /// transaction.timeout.ms.
+        timeout: Duration,
+        /// The broker that has not acknowledged the record.
+        waited_for: Arc<str>,
+    },
+    /// The record's transaction has failed or was aborted (KIP-654).
+    #[error("transaction aborted before this record was acknowledged")]
+    TransactionAborted,
     /// The connection has failed and `retries` is used up. The broker may have written the batch.
     #[error("{topic}-{partition}: {cause}; no retry is left")]
     Disconnected {
@@ -200,6 +217,8 @@ impl ProduceError {
             Self::Fatal { code, .. } => *code,
             Self::Authentication { failure, .. } => failure.code,
             Self::TimedOut { .. }
+            | Self::TransactionTimedOut { .. }
+            | Self::TransactionAborted
             | Self::Disconnected { .. }
             | Self::Unusable { .. }
             | Self::Encoding { .. }
@@ -212,7 +231,11 @@ impl ProduceError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_retriable(),
-            Self::BatchMate { .. } | Self::TimedOut { .. } | Self::Disconnected { .. } => true,
+            Self::BatchMate { .. }
+            | Self::TimedOut { .. }
+            | Self::TransactionTimedOut { .. }
+            | Self::TransactionAborted
+            | Self::Disconnected { .. } => true,
             Self::InvalidRecord { .. }
             | Self::Unusable { .. }
             | Self::Encoding { .. }
@@ -230,10 +253,12 @@ impl ProduceError {
                 code.fault()
             }
             Self::Encoding { fault, .. } => *fault,
-            Self::Fatal { .. } | Self::Authentication { .. } | Self::Closed => Fault::Caller,
+            Self::Fatal { .. } | Self::Authentication { .. } | Self::TransactionAborted | Self::Closed => {
+                Fault::Caller
+            }
             Self::DriverLost => Fault::Bug,
             Self::Disconnected { .. } | Self::Unusable { .. } => Fault::Peer,
-            Self::TimedOut { .. } => Fault::Environment,
+            Self::TransactionTimedOut { .. } | Self::TimedOut { .. } => Fault::Environment,
         }
     }
 }

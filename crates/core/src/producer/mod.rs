@@ -24,6 +24,8 @@ mod rescue;
 mod sender;
 mod spare_buffers;
 mod topic_queues;
+mod transaction;
+mod transaction_progress;
 mod unseen_failures;
 
 pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, Reservation};
@@ -37,3 +39,6 @@ pub use producer_state::ProducerState;
 pub use queue_id::QueueId;
 pub use record_accumulator::{Append, Flush, RecordAccumulator};
 pub use sender::Sender;
+pub use transaction::{
+    ConsumedOffset, TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets,
+};

@@ -58,6 +58,16 @@ impl PartitionSequence {
         self.unresolved.is_some()
     }
 
+    /// Whether the sequence belongs to an earlier epoch or producer id.
+    pub(crate) fn is_older_than(&self, current: ProducerIdentity) -> bool {
+        self.identity.is_some_and(|identity| identity != current)
+    }
+
+    /// Whether the sequence belongs to a topic that was deleted and created again.
+    pub(crate) fn has_left_its_topic(&self) -> bool {
+        self.leaving.is_some()
+    }
+
     /// Assigns sequence numbers to a batch before it is sent for the first time.
     pub(crate) fn assign(&mut self, batch: &mut ProducerBatch, current: ProducerIdentity) {
         if batch.sequence.is_some() {

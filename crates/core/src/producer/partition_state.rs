@@ -45,6 +45,8 @@ pub(crate) struct PartitionState {
     pub(crate) in_flight: VecDeque<InFlightBatch>,
     /// Whether a batch is being compressed. The next one waits, to keep the order.
     pub(crate) compressing: bool,
+    /// Whether the coordinator must add the partition to the transaction before a batch is sent.
+    pub(crate) awaits_addition: bool,
     /// Since when the partition has been idle.
     pub(crate) idle_since: Option<Instant>,
     /// The number of records taken from the queue so far.
@@ -98,6 +100,7 @@ impl PartitionState {
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             compressing: false,
+            awaits_addition: false,
             idle_since: None,
             taken: 0,
             sequence: PartitionSequence::default(),
@@ -137,7 +140,7 @@ impl PartitionState {
     /// The reason why no batch can be sent now. Does not check whether the node is ready.
     pub(crate) fn blocked(&self, idempotent: bool, in_order: bool, now: Instant) -> Option<Blocked> {
         let in_flight = self.in_flight.len();
-        if in_order && in_flight > 0 {
+        if self.awaits_addition || (in_order && in_flight > 0) {
             return Some(Blocked::UntilEvent);
         }
         if idempotent && in_flight > 0 {
@@ -199,9 +202,10 @@ impl PartitionState {
         }
     }
 
-    /// Starts a new sequence if necessary, and if no batch with an unknown result is in flight.
+    /// Starts a new sequence if necessary, and if no batch with an unknown result is in flight. With transactions, only the coordinator
+    /// raises the epoch.
     pub(crate) fn resolve(&mut self, state: &mut ProducerState) {
-        if self.in_flight.is_empty() {
+        if self.in_flight.is_empty() && !state.is_transactional() {
             self.sequence.resolve(self.topic_id, &mut self.waiting, state);
         }
     }

@@ -125,10 +125,15 @@ impl ProducerBatch {
 
     /// Returns the bytes to send. Writes the header and the CRC at the first call, and again only if the sequence
     /// has changed.
-    pub(crate) fn seal(&mut self, pool: &Arc<BufferPool>) -> Result<Bytes, RecordsError> {
+    pub(crate) fn seal(
+        &mut self,
+        pool: &Arc<BufferPool>,
+        transactional: bool,
+    ) -> Result<Bytes, RecordsError> {
         let sealed = match std::mem::replace(&mut self.body, Body::Nothing) {
             Body::Unsealed { batch, memory } => {
-                Bytes::from_owner(memory.hold(batch.seal(self.sequence.map_or_else(Seal::default, as_seal))))
+                let seal = Seal { transactional, ..self.sequence.map_or_else(Seal::default, as_seal) };
+                Bytes::from_owner(memory.hold(batch.seal(seal)))
             }
             Body::Sealed { bytes, sequence } if sequence == self.sequence => bytes,
             Body::Sealed { bytes, .. } => {

@@ -1,15 +1,45 @@
-//! State that the managers of a producer share: the producer id, and a fatal error.
+//! State that the managers of a producer share: the producer id, the transaction, and a fatal error.
 
-use super::{ProduceError, producer_batch::ProducerIdentity};
+use super::{
+    ProduceError,
+    producer_batch::ProducerIdentity,
+    transaction_progress::{TransactionProgress, TransactionSettings},
+};
+use crate::{config::ProducerConfig, time::Instant};
 
 /// The state of a producer's [`ClientEngine`](crate::client::ClientEngine).
 #[derive(Debug, Default)]
 pub struct ProducerState {
     identity: Option<ProducerIdentity>,
     fatal: Option<ProduceError>,
+    pub(crate) settings: TransactionSettings,
+    pub(crate) transaction: TransactionProgress,
 }
 
 impl ProducerState {
+    pub(crate) fn new(config: &ProducerConfig) -> Self {
+        let settings = TransactionSettings {
+            transactional_id: config.transactional_id.as_deref().unwrap_or_default().into(),
+            timeout: config.transaction_timeout,
+            has_two_phases: config.two_phase_commit,
+            ..TransactionSettings::default()
+        };
+        Self { settings, ..Self::default() }
+    }
+
+    pub(crate) fn is_transactional(&self) -> bool {
+        !self.settings.transactional_id.is_empty()
+    }
+
+    /// When the open transaction times out (transactions_25).
+    pub(crate) fn transaction_deadline(&self) -> Instant {
+        let started_at = self
+            .transaction
+            .started_at
+            .filter(|_| !self.settings.has_two_phases && !self.transaction.is_ending);
+        started_at.map_or(Instant::FAR_FUTURE, |at| at + self.settings.timeout)
+    }
+
     /// The current producer id and epoch. `None` if a broker must assign new ones.
     pub(crate) fn identity(&self) -> Option<ProducerIdentity> {
         self.identity
@@ -17,6 +47,10 @@ impl ProducerState {
 
     pub(crate) fn set_identity(&mut self, identity: ProducerIdentity) {
         self.identity = Some(identity);
+    }
+
+    pub(crate) fn clear_identity(&mut self) {
+        self.identity = None;
     }
 
     /// Increases the epoch after `identity`, so that sequences start again. If there is no higher epoch, a new producer id is needed.

@@ -32,7 +32,7 @@ use super::{
     unseen_failures::UnseenFailures,
 };
 use crate::{
-    cluster::TopicInfo,
+    cluster::{TopicInfo, TopicPartition},
     config::{KeyPartitioner, ProducerConfig},
     record::Record,
     signal::Signal,
@@ -179,6 +179,11 @@ impl RecordAccumulator {
     /// record.
     pub fn set_observer(&self, observer: Arc<dyn BatchObserver>) {
         self.incomplete.set_observer(observer);
+    }
+
+    /// Returns the first batch that has failed since the last call.
+    pub(crate) fn take_first_failure(&self) -> Option<(TopicPartition, ProduceError)> {
+        self.incomplete.first_failure.lock().take()
     }
 
     /// Failed records whose outcome no caller has read.

@@ -4,6 +4,7 @@
 
 pub mod full_speed;
 mod logs;
+pub mod transactions;
 
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 

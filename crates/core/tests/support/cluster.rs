@@ -7,6 +7,7 @@ use milena_protocol::{
     messages::{
         ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, MetadataResponse,
         MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic, SaslHandshakeResponse,
+        api_versions_response::FinalizedFeatureKey,
     },
 };
 
@@ -39,6 +40,8 @@ pub struct FakeCluster {
     pub brokers: BTreeMap<i32, (String, i32)>,
     pub topics: BTreeMap<String, FakeTopic>,
     pub error: ErrorCode,
+    /// The epoch of the finalized features, and the level of transaction.version.
+    pub transaction_version: Option<(i64, i16)>,
     topics_ever: u32,
 }
 
@@ -51,6 +54,7 @@ impl FakeCluster {
             brokers: (1..=brokers).map(|id| (id, (format!("b{id}"), 9092))).collect(),
             topics: BTreeMap::new(),
             error: ErrorCode::NONE,
+            transaction_version: None,
             topics_ever: 0,
         }
     }
@@ -175,9 +179,16 @@ impl FakeCluster {
             min_version: range.min,
             max_version: range.max,
         };
+        let feature = |(_, level)| FinalizedFeatureKey {
+            name: "transaction.version".to_owned(),
+            max_version_level: level,
+            min_version_level: level,
+        };
         let response = ApiVersionsResponse {
             error_code: if known { ErrorCode::NONE } else { ErrorCode::UNSUPPORTED_VERSION },
             api_keys: versions.iter().map(api).collect(),
+            finalized_features_epoch: self.transaction_version.map_or(-1, |(epoch, _)| epoch),
+            finalized_features: self.transaction_version.map(feature).into_iter().collect(),
             ..Default::default()
         };
         request.answer_in(if known { request.version } else { 0 }, &response)

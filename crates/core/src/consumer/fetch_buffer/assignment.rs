@@ -165,7 +165,15 @@ impl BufferState {
 
     fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.set_ownership(partitions, Ownership::Revoked);
-        self.partitions.retain(|partition, _| !partitions.contains(partition));
+        for partition in partitions {
+            if self
+                .partitions
+                .remove(partition)
+                .is_some_and(|removed| removed.progress.uncommitted().is_some())
+            {
+                self.lost = Some(partition.clone());
+            }
+        }
         self.reader.ready.retain(|partition| !partitions.contains(partition));
     }
 

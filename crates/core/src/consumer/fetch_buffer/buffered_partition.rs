@@ -155,6 +155,12 @@ impl PartitionProgress {
         Self { position, handled: position, committed: position, topic_id, high_watermark: None }
     }
 
+    /// Returns the position, if the application has received records since its last commit.
+    pub(super) fn uncommitted(&self) -> Option<FetchPosition> {
+        self.position
+            .filter(|position| self.committed.is_none_or(|committed| committed.offset != position.offset))
+    }
+
     /// Moves the position without passing records. It counts as handled if all records before it were. After a move
     /// back, no record past it counts as handled.
     pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {

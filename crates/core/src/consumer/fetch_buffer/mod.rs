@@ -57,6 +57,8 @@ struct BufferState {
     changed: BTreeSet<TopicPartition>,
     nodes: BTreeMap<NodeId, NodeShare>,
     last_id: FetchId,
+    /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
+    lost: Option<TopicPartition>,
     reader: SharedReader,
     /// Whether each partition has its own reader, instead of `reader`.
     is_split: bool,

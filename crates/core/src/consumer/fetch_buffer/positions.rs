@@ -92,6 +92,21 @@ impl FetchBuffer {
         self.collect(|progress| progress.handled)
     }
 
+    /// Returns the positions that have moved since the last commit, with their topic ids.
+    pub(in crate::consumer) fn uncommitted(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+        self.collect(|progress| progress.uncommitted())
+    }
+
+    /// Returns a partition that was removed with uncommitted records since the last call.
+    pub(in crate::consumer) fn take_loss(&self) -> Option<TopicPartition> {
+        self.with(|state| state.lost.take())
+    }
+
+    /// Forgets the lost partitions, unless this one is among them.
+    pub(in crate::consumer) fn forget_loss_if_owned(&self, partition: &TopicPartition) {
+        self.with(|state| state.lost.take_if(|_| state.partitions.contains_key(partition)));
+    }
+
     fn collect(
         &self,
         position: fn(&mut PartitionProgress) -> Option<FetchPosition>,

@@ -8,7 +8,7 @@ use crate::{
     config::{
         ConfigError,
         setting::settings,
-        value::{boolean, invalid, millis, text},
+        value::{boolean, invalid, millis, some_text, text},
     },
     consumer::ConsumerConfig,
 };
@@ -65,10 +65,6 @@ fn protocol(key: &str, value: &str) -> Result<GroupProtocol, ConfigError> {
         "consumer" => Ok(GroupProtocol::Consumer),
         _ => Err(invalid(key, value, "`classic` or `consumer`")),
     }
-}
-
-fn some_text(_: &str, value: &str) -> Result<Option<String>, ConfigError> {
-    Ok(Some(value.to_owned()).filter(|value| !value.is_empty()))
 }
 
 /// Accepts the short names and the class names of Kafka's assignors.

@@ -20,7 +20,8 @@ use super::{
 use crate::{
     admin::{AdminError, OffsetAndMetadata, Pending, Slot},
     cluster::TopicPartition,
-    consumer::{ConsumerEngine, ConsumerHandle, FetchOutcome, OffsetReset, StartAt},
+    consumer::{ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, StartAt},
+    producer::{ConsumedOffset, TransactionFailure, TransactionOffsets},
     signal::Signal,
     time::{Instant, WallClock},
 };
@@ -355,5 +356,62 @@ impl GroupHandle {
     /// Marks all records before this offset as handled. From the first call on, auto-commit commits only such offsets.
     pub fn store(&self, partition: &TopicPartition, offset: &OffsetAndMetadata) {
         self.consumer.buffer.store(partition, offset.position());
+    }
+}
+
+/// Transactions.
+impl GroupHandle {
+    /// Returns the positions that have moved since the last commit, with the membership.
+    ///
+    /// # Errors
+    /// The consumer uses auto-commit, or another member may have received the same records. The transaction must be aborted.
+    pub fn transaction_offsets(&self) -> Result<TransactionOffsets, TransactionFailure> {
+        if self.config.auto_commit {
+            return Err(TransactionFailure::permanent(
+                "offsets in a transaction need `enable.auto.commit=false`",
+            ));
+        }
+        let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
+        let (owned_since, positions) = (buffer.last_id(), buffer.uncommitted());
+        let is_subscribed = state.is_member || state.subscription.selection.is_some();
+        // The coordinator would accept offsets without a generation from any consumer.
+        let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
+        if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone())) {
+            let text = format!("the offset commit failed, because the consumer has lost {lost}");
+            return Err(TransactionFailure { partition: Some(lost), ..TransactionFailure::temporary(text) });
+        }
+        let member = if is_subscribed { state.member.clone() } else { GroupMetadata::default() };
+        let offsets = positions.into_iter().map(|(partition, position, topic_id)| ConsumedOffset {
+            partition,
+            topic_id,
+            offset: position.offset,
+            leader_epoch: position.offset_epoch,
+        });
+        let on_commit = move |offsets: &[ConsumedOffset]| {
+            for consumed in
+                offsets.iter().filter(|consumed| buffer.is_owned_since(&consumed.partition, owned_since))
+            {
+                let position = FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
+                buffer.mark_committed(&consumed.partition, position);
+            }
+        };
+        Ok(TransactionOffsets {
+            group_id: Arc::clone(&state.member.group_id),
+            generation: member.generation,
+            member_id: member.member_id,
+            instance_id: member.instance_id,
+            offsets: offsets.collect(),
+            on_commit: Box::new(on_commit),
+        })
+    }
+
+    /// Moves all partitions back to their last commit, or to where the consumer has started them. This needs no request.
+    pub fn rewind(&self) {
+        let buffer = &self.consumer.buffer;
+        for (partition, ..) in buffer.uncommitted() {
+            buffer.rewind(&partition, false);
+            self.driver().notify();
+        }
+        buffer.take_loss();
     }
 }

@@ -21,6 +21,7 @@
 //! | `assignor/` | [`Assignor`]: which member reads which partition |
 //! | `commit_manager.rs` | `CommitManager`: the manager that commits offsets |
 //! | `offset_fetch_manager.rs` | `OffsetFetchManager`: the manager that fetches committed offsets |
+//! | `transact_loop.rs` | [`TransactLoop`]: commits offsets in the transactions of a producer |
 //! | `retry_schedule.rs` | `RetrySchedule`: the backoff of a manager |
 //! | `consumer_protocol.rs` | the messages that members exchange through the coordinator |
 //! | `group_requests.rs`, `offset_requests.rs` | requests whose fields depend on their version |
@@ -49,6 +50,7 @@ mod reconciliation;
 mod retry_schedule;
 mod subscribed_topics;
 mod topic_selection;
+mod transact_loop;
 
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};
 pub use consumer_protocol::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
@@ -60,5 +62,6 @@ pub use member_state::GroupMetadata;
 pub(super) use member_state::MemberState;
 pub use offset_calls::{CommitMode, CommitScope, OffsetsByPartition};
 pub use topic_selection::{TopicFilter, TopicSelection};
+pub use transact_loop::TransactLoop;
 
 type ConsumerTurn<'a> = crate::client::Turn<'a, super::ConsumerState>;

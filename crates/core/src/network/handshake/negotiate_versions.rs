@@ -64,7 +64,12 @@ impl HandshakeStep for NegotiateVersions {
         let response = ApiVersionsResponse::decode(&mut body(), answer.version)?;
         match (code, &self.expected) {
             (ErrorCode::NONE, _) => {
-                *versions = NodeApiVersions::new(answer.version, ranges(&response));
+                let features = response
+                    .finalized_features
+                    .iter()
+                    .map(|feature| (feature.name.clone(), feature.max_version_level));
+                *versions = NodeApiVersions::new(answer.version, ranges(&response))
+                    .with_features(response.finalized_features_epoch, features.collect());
                 Ok(Next::Done { throttle: throttle_of(response.throttle_time_ms) })
             }
             (ErrorCode::REBOOTSTRAP_REQUIRED, Some(expected)) => {

@@ -15,7 +15,7 @@ use crate::{
     config::Acks,
     network::{ClientRequest, NodeId},
     producer::{
-        ProduceError,
+        ProduceError, ProducerState,
         completion::Outcome,
         error::encoding_fault,
         partition_queue::QueueId,
@@ -28,6 +28,9 @@ use crate::{
 
 /// The last version that identifies topics by name. Used while a topic's id is unknown (KIP-516).
 const LAST_VERSION_WITH_NAMES: i16 = 12;
+
+/// From this version, the leader adds the partition to the transaction (KIP-890).
+const FIRST_VERSION_OF_TV2: i16 = 12;
 
 /// A batch to send, with its bytes.
 struct Drained {
@@ -74,6 +77,14 @@ impl Sender {
                 return;
             }
             self.compress(node, turn);
+            if self
+                .routes
+                .nodes
+                .get(&node)
+                .is_some_and(|queue| queue.awaits_first_request && queue.compression_jobs > 0)
+            {
+                return;
+            }
             let drained = self.drain(node, turn);
             if drained.is_empty() || !self.send_request(node, drained, turn) {
                 return;
@@ -168,7 +179,7 @@ impl Sender {
         if let Some(identity) = turn.state.identity() {
             partition.sequence.assign(&mut batch, identity);
         }
-        match batch.seal(accumulator.pool()) {
+        match batch.seal(accumulator.pool(), turn.state.is_transactional()) {
             Ok(bytes) => Ok(Some((batch, bytes))),
             Err(error) => {
                 partition.sequence.lost(&batch);
@@ -183,12 +194,22 @@ impl Sender {
 
     /// Sends the request. Returns false if the node does not accept it.
     fn send_request(&mut self, node: NodeId, drained: Vec<Drained>, turn: &mut ProducerTurn<'_>) -> bool {
-        let (request, versions, topics) = self.produce_request(&drained);
+        let (mut request, mut versions, topics) = self.produce_request(&drained);
+        if turn.state.is_transactional() {
+            let ProducerState { settings, transaction, .. } = &mut *turn.state;
+            request.transactional_id = Some(settings.transactional_id.to_string());
+            match settings.is_v2 {
+                true => versions.min = FIRST_VERSION_OF_TV2,
+                false => versions.max = FIRST_VERSION_OF_TV2 - 1,
+            }
+            transaction.started_at.get_or_insert(turn.now);
+            transaction.leaders.insert(node);
+        }
         let request = ClientRequest {
             versions,
             expects_response: self.settings.acks != Acks::None,
             // A repeated request is harmless: the broker ignores batches whose sequence numbers it already has.
-            may_repeat: self.settings.idempotent,
+            may_repeat: self.settings.idempotent && !turn.state.settings.accepts_late_batches,
             ..ClientRequest::new(request, self.settings.request_timeout)
         };
         let sent = turn.client.send(node, request, turn.now).ok();

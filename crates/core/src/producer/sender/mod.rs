@@ -14,6 +14,7 @@ mod produce_response;
 mod ready;
 mod routes;
 mod taking_back;
+mod transactional;
 
 use std::{
     any::Any,
@@ -113,6 +114,8 @@ pub struct Sender {
     wake_at: Instant,
     /// Whether the producer is closing. Then linger.ms is ignored.
     is_draining: bool,
+    /// Whether a commit waits for the records. Then linger.ms is ignored.
+    is_committing: bool,
     /// Whether the producer has failed and rejects records.
     has_failed: bool,
 }
@@ -153,6 +156,7 @@ impl Sender {
             free_spare_at: Instant::FAR_FUTURE,
             wake_at: Instant::FAR_FUTURE,
             is_draining: false,
+            is_committing: false,
             has_failed: false,
         }
     }
@@ -254,7 +258,9 @@ impl RequestManager<ProducerState> for Sender {
             self.take_arrivals(now);
             self.route(turn);
         }
-        self.send_all(turn);
+        if !turn.state.is_transactional() || self.follow_transaction(turn) {
+            self.send_all(turn);
+        }
         self.retire_idle(now);
         if self.active.is_empty() { self.free_spare_at } else { self.wake_at.min(self.next_expiry) }
     }

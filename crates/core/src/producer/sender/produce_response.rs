@@ -16,9 +16,15 @@ use crate::{
     metadata::{LeaderHint, Metadata, RefreshReason},
     network::{NodeId, RequestFailure, RequestToken, Response},
     producer::{
-        ProduceError, completion::Outcome, error::encoding_fault, idempotence_manager::not_authorized,
-        partition_queue::QueueId, partition_state::InFlightBatch, producer_batch::ProducerBatch,
+        ProduceError,
+        completion::Outcome,
+        error::encoding_fault,
+        idempotence_manager::not_authorized,
+        partition_queue::QueueId,
+        partition_state::InFlightBatch,
+        producer_batch::ProducerBatch,
         producer_state::ProducerState,
+        transaction_progress::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES},
     },
     time::Instant,
     work,
@@ -44,6 +50,8 @@ enum Answer {
 enum Verdict {
     /// Send it again after the backoff.
     Retry,
+    /// Send it again when the coordinator has probably completed the previous transaction.
+    RetrySoon,
     /// Send it again without backoff, after the batches before it.
     RetryInTurn,
     /// Start a new sequence and send it again.
@@ -206,6 +214,8 @@ impl Sender {
         turn: &mut ProducerTurn<'_>,
     ) {
         let InFlightBatch { node, mut batch, .. } = in_flight;
+        // A broker may still read an earlier copy of the batch (transactions_22).
+        turn.state.transaction.needs_new_epoch |= batch.may_be_written;
         let Some(partition) = self.partitions.get_mut(id) else { return };
         let answer = match answer {
             Answer::Error(answer) if answer.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
@@ -274,7 +284,17 @@ impl Sender {
         state: &ProducerState,
     ) -> Verdict {
         let code = answer.error_code;
-        if let Some(sequence) = batch.sequence {
+        if state.is_transactional() {
+            let is_first = self.partitions.get(id).is_none_or(|partition| partition.is_first(batch));
+            match code {
+                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if !is_first => return Verdict::RetryInTurn,
+                ErrorCode::CONCURRENT_TRANSACTIONS if batch.attempts <= CONCURRENT_RETRIES => {
+                    return Verdict::RetrySoon;
+                }
+                // The `TransactionManager` decides whether a failed batch ends the transaction or the producer.
+                _ => {}
+            }
+        } else if let Some(sequence) = batch.sequence {
             let current = state.identity() == Some(sequence.identity);
             match code {
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => {
@@ -333,6 +353,10 @@ impl Sender {
             Verdict::Retry => {
                 let wait = self.backoff.after(batch.attempts.saturating_sub(1), &mut rng);
                 batch.retry_at = now + wait;
+                partition.requeue(batch);
+            }
+            Verdict::RetrySoon => {
+                batch.retry_at = now + CONCURRENT_BACKOFF;
                 partition.requeue(batch);
             }
             Verdict::RetryInTurn => {
@@ -427,6 +451,7 @@ fn note_error(batch: &mut ProducerBatch, answer: &Answer) {
 fn may_be_written(code: ErrorCode) -> bool {
     let refused_first = [
         ErrorCode::NOT_ENOUGH_REPLICAS,
+        ErrorCode::CONCURRENT_TRANSACTIONS,
         ErrorCode::UNKNOWN_TOPIC_ID,
         ErrorCode::INCONSISTENT_TOPIC_ID,
         ErrorCode::CORRUPT_MESSAGE,

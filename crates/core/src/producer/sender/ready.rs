@@ -24,10 +24,15 @@ pub(super) fn ready_size(batch_size: usize, in_flight: usize) -> usize {
 pub(super) struct Pressure(bool);
 
 impl Sender {
-    /// True if a caller waits for memory or a flush, or the producer is closing.
+    /// True if a caller waits for memory, a flush or a commit, or the producer is closing.
     pub(super) fn pressure(&self) -> Pressure {
         let accumulator = &self.accumulator;
-        Pressure(self.is_draining || accumulator.is_flushing() || accumulator.pool().has_waiters())
+        Pressure(
+            self.is_draining
+                || self.is_committing
+                || accumulator.is_flushing()
+                || accumulator.pool().has_waiters(),
+        )
     }
 
     /// Whether the node has a batch to send now. If not, sets `wake_at` to the time when it will have one.
@@ -40,13 +45,15 @@ impl Sender {
     ) -> bool {
         let (settings, mut wake_at) = (self.settings, self.wake_at);
         let in_flight = network.in_flight(node);
+        let queue = self.routes.nodes.get(&node);
         // If the node accepts no requests, new records do not have to wake the Sender. The next response will.
         let enough = match in_flight < network.in_flight_limit() {
+            true if queue.is_some_and(|queue| queue.awaits_first_request) => settings.max_request_size / 2,
             true => ready_size(settings.batch_size, in_flight).min(settings.max_request_size / 2),
             false => usize::MAX,
         };
         let mut ready = false;
-        let ids = self.routes.nodes.get(&node).map_or(&[][..], |queue| &queue.partitions);
+        let ids = queue.map_or(&[][..], |queue| &queue.partitions);
         for partition in ids.iter().filter_map(|id| self.partitions.get(*id)) {
             work::count(1);
             match partition.blocked(settings.idempotent, settings.in_order, now) {

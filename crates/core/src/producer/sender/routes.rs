@@ -37,6 +37,9 @@ pub(super) struct NodeQueue {
     pub(super) next_compressed: usize,
     /// The number of compression jobs in progress.
     pub(super) compression_jobs: usize,
+    /// Whether the node's next request is its first one in a TV2 transaction. Each request with a new partition costs the broker a
+    /// request to the coordinator, so the first one collects as many partitions as possible (transactions_26).
+    pub(super) awaits_first_request: bool,
     /// When batches were last available for the node, and when it last accepted requests.
     pub(super) ready_at: Option<Instant>,
     pub(super) drained_at: Option<Instant>,

@@ -1,0 +1,91 @@
+//! [`TransactLoop`]: consume, transform and produce exactly once (KIP-447).
+//!
+//! A rebalance needs a poll, and the application polls only between transactions. So a member gives up a partition only after
+//! the transaction with its records has ended. If the member loses a partition earlier, the transaction is aborted.
+
+use std::{
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use super::GroupHandle;
+use crate::{
+    consumer::{FetchOutcome, FetchedBatches},
+    producer::{TransactionError, TransactionFailure, TransactionHandle},
+};
+
+/// Keeps the positions of a consumer consistent with the transactions of a producer.
+///
+/// Each round is [`finish_previous`](Self::finish_previous), a poll, [`begin`](Self::begin), the records of the application, and
+/// [`commit`](Self::commit).
+#[derive(Debug)]
+pub struct TransactLoop {
+    group: GroupHandle,
+    transactions: Arc<TransactionHandle>,
+}
+
+impl TransactLoop {
+    /// Connects a consumer without auto-commit to an initialized producer.
+    pub fn new(group: GroupHandle, transactions: Arc<TransactionHandle>) -> Self {
+        Self { group, transactions }
+    }
+
+    /// Waits for the end of the previous transaction. Unless it is committed, the consumer returns its records again.
+    ///
+    /// # Errors
+    /// The result is not known yet, or the producer has failed. The application must not poll.
+    pub async fn finish_previous(&self) -> Result<(), TransactionError> {
+        match self.transactions.finish_abandoned().await {
+            Err(TransactionError::Abortable(_)) => self.transactions.abort().await?,
+            result => result?,
+        }
+        self.group.rewind();
+        Ok(())
+    }
+
+    /// Begins the transaction for the records of a poll. Returns them with further fetched records, until max.poll.records is
+    /// reached. Only the last entry can be an error.
+    ///
+    /// # Errors
+    /// The producer has failed.
+    pub fn begin(&self, polled: FetchedBatches) -> Result<Vec<FetchOutcome>, TransactionError> {
+        self.transactions.begin()?;
+        // A partition that was lost before the poll has no records in this transaction.
+        self.group.consumer().buffer.forget_loss_if_owned(&polled.partition);
+        let mut room = self.group.config().consumer.max_poll_records;
+        let mut all = vec![Ok(polled)];
+        while let Some(Ok(last)) = all.last() {
+            room -= last.next_offset - last.from;
+            let mut cx = Context::from_waker(Waker::noop());
+            match (room > 0).then(|| self.group.consumer().poll_next(&mut cx)) {
+                Some(Poll::Ready(Some(next))) => all.push(next),
+                _ => break,
+            }
+        }
+        Ok(all)
+    }
+
+    /// Commits the records with the consumer's positions. Returns the cause if the transaction was aborted instead, and a new
+    /// attempt may succeed.
+    ///
+    /// # Errors
+    /// The transaction was aborted for a cause that would repeat, the result is not known yet, or the producer has failed.
+    pub async fn commit(&self) -> Result<Option<TransactionFailure>, TransactionError> {
+        match self.group.transaction_offsets() {
+            // If the offsets are refused, the commit returns the same error, or it was started before.
+            Ok(offsets) => drop(self.transactions.add_offsets(offsets)),
+            Err(failure) => self.transactions.fail(failure),
+        }
+        match self.transactions.commit().await {
+            Err(TransactionError::Abortable(failure)) => {
+                self.finish_previous().await?;
+                if failure.is_temporary {
+                    Ok(Some(failure))
+                } else {
+                    Err(TransactionError::Abortable(failure))
+                }
+            }
+            result => result.map(|()| None),
+        }
+    }
+}

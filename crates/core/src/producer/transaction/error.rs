@@ -1,0 +1,117 @@
+//! Why a transaction, or a call for it, has failed.
+
+use std::{sync::Arc, time::Duration};
+
+use milena_protocol::ErrorCode;
+
+use crate::{authentication::AuthenticationFailure, cluster::TopicPartition, producer::ProduceError};
+
+/// The error of a call of a transactional producer. The variant says how the application continues.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TransactionError {
+    /// The call is not allowed now. It has changed nothing.
+    #[error("cannot {call}: the producer is in state {state}")]
+    WrongState {
+        /// The call.
+        call: &'static str,
+        /// The name of the state.
+        state: &'static str,
+    },
+    /// max.block.ms has passed. The driver continues, and the same call waits for it again.
+    #[error(
+        "cannot {call} within `max.block.ms` ({timeout:?}): {cause}. It may still succeed: repeat the call"
+    )]
+    TimedOut {
+        /// The call.
+        call: &'static str,
+        /// max.block.ms.
+        timeout: Duration,
+        /// What the driver waits for.
+        cause: Arc<str>,
+    },
+    /// The coordinator does not accept the client. The driver continues, and the same call waits for it again.
+    #[error(transparent)]
+    Authentication(AuthenticationFailure),
+    /// The producer may not use its transactional.id. `init` can be called again.
+    #[error("{0}")]
+    NotAuthorized(TransactionFailure),
+    /// The transaction cannot be committed. After an abort, the producer can begin the next one.
+    #[error("the transaction cannot be committed: {0}")]
+    Abortable(TransactionFailure),
+    /// The producer can only be closed.
+    #[error("the transactional producer has failed permanently: {0}")]
+    Fatal(TransactionFailure),
+}
+
+/// The cause of a [`TransactionError`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct TransactionFailure {
+    /// What has failed, and what to do.
+    pub text: Arc<str>,
+    /// The broker's error, if there is one.
+    pub code: Option<ErrorCode>,
+    /// The partition, if the failure concerns one.
+    pub partition: Option<TopicPartition>,
+    /// Whether a new transaction with the same records may succeed.
+    pub is_temporary: bool,
+}
+
+impl TransactionFailure {
+    pub(crate) fn permanent(text: impl Into<Arc<str>>) -> Self {
+        Self { text: text.into(), code: None, partition: None, is_temporary: false }
+    }
+
+    pub(crate) fn temporary(text: impl Into<Arc<str>>) -> Self {
+        Self { is_temporary: true, ..Self::permanent(text) }
+    }
+
+    pub(super) fn of_code(code: ErrorCode, text: String) -> Self {
+        Self { code: Some(code), is_temporary: is_temporary(code), ..Self::permanent(text) }
+    }
+
+    pub(super) fn of_record(partition: TopicPartition, error: &ProduceError) -> Self {
+        let code = error.code();
+        let is_temporary = code.map_or(error.is_retriable(), is_temporary);
+        Self { text: error.to_string().into(), code, partition: Some(partition), is_temporary }
+    }
+}
+
+/// Whether this error ends the producer, whichever request has caused it.
+pub(super) fn is_always_fatal(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::PRODUCER_FENCED
+            | ErrorCode::INVALID_PRODUCER_ID_MAPPING
+            | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            | ErrorCode::INVALID_TRANSACTION_TIMEOUT
+            | ErrorCode::UNSUPPORTED_VERSION
+            | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
+    )
+}
+
+/// Whether the group's coordinator has refused offsets because the membership has changed.
+pub(super) fn is_stale_membership(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::ILLEGAL_GENERATION
+            | ErrorCode::STALE_MEMBER_EPOCH
+            | ErrorCode::FENCED_MEMBER_EPOCH
+            | ErrorCode::GROUP_ID_NOT_FOUND
+            | ErrorCode::FENCED_INSTANCE_ID
+            | ErrorCode::REBALANCE_IN_PROGRESS
+    )
+}
+
+fn is_temporary(code: ErrorCode) -> bool {
+    let ends_with_the_epoch = [
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::INVALID_TXN_STATE,
+        ErrorCode::TRANSACTION_ABORTABLE,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ];
+    code.is_retriable() || is_stale_membership(code) || ends_with_the_epoch.contains(&code)
+}

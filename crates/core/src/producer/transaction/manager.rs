@@ -1,0 +1,420 @@
+//! [`TransactionManager`]: sends the requests of a transactional producer to its coordinators, one at a time.
+
+use std::{sync::Arc, time::Duration};
+
+use milena_protocol::ErrorCode;
+use rand::{SeedableRng, rngs::SmallRng};
+
+use super::{
+    TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets,
+    error::is_always_fatal,
+    features::TransactionFeatures,
+    requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported},
+    state::{TransactionCalls, TransactionPhase as Phase},
+};
+use crate::{
+    backoff::ExponentialBackoff,
+    client::{Completion, RequestManager, Turn, UnsentRequest},
+    config::ProducerConfig,
+    network::{Lane, NodeStateChange, RequestFailure, RequestToken, StateChange},
+    producer::{
+        ProduceError, ProducerIdentity, ProducerState, RecordAccumulator,
+        transaction_progress::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES, RecordHandling, TransactionProgress},
+    },
+    time::Instant,
+};
+
+type ProducerTurn<'a> = Turn<'a, ProducerState>;
+
+/// An idle producer raises its epoch at this interval. Otherwise the coordinator forgets its transactional.id after a week.
+const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
+
+/// The failures since the last successful request.
+#[derive(Debug, Default)]
+struct FailedAttempts {
+    count: u32,
+    retry_at: Instant,
+    last_error: Option<Arc<str>>,
+}
+
+/// Kafka: `TransactionManager`. The engine polls it after the Sender, so that it sees the Sender's results in the same turn.
+#[derive(Debug)]
+pub(in crate::producer) struct TransactionManager {
+    handle: Arc<TransactionHandle>,
+    accumulator: Arc<RecordAccumulator>,
+    max_block: Duration,
+    features: TransactionFeatures,
+    /// The producer id and epoch. [`ProducerState`] has none while the epoch is being raised, so that the Sender waits.
+    identity: Option<ProducerIdentity>,
+    renew_at: Instant,
+    /// The offsets in the open transaction.
+    accepted_offsets: Vec<Arc<TransactionOffsets>>,
+    request: Option<(RequestToken, TxnRequest)>,
+    failed: FailedAttempts,
+    backoff: ExponentialBackoff,
+    rng: SmallRng,
+}
+
+impl TransactionManager {
+    pub(in crate::producer) fn new(
+        config: &ProducerConfig,
+        handle: Arc<TransactionHandle>,
+        accumulator: Arc<RecordAccumulator>,
+        seed: u64,
+    ) -> Self {
+        Self {
+            handle,
+            accumulator,
+            max_block: config.max_block,
+            features: TransactionFeatures::default(),
+            identity: None,
+            renew_at: Instant::FAR_FUTURE,
+            accepted_offsets: Vec::new(),
+            request: None,
+            failed: FailedAttempts::default(),
+            backoff: ExponentialBackoff::new(config.client.retry_backoff, config.client.retry_backoff_max),
+            rng: SmallRng::seed_from_u64(seed),
+        }
+    }
+
+    /// Fails the transaction if one of its records has failed, or if it has timed out.
+    fn check_records(&self, turn: &mut ProducerTurn<'_>) {
+        match self.accumulator.take_first_failure() {
+            Some((_, ProduceError::TransactionAborted)) | None => {}
+            Some((partition, error)) => {
+                let failure = TransactionFailure::of_record(partition, &error);
+                match failure.code.is_some_and(is_always_fatal) {
+                    true => self.fail_producer(failure, turn),
+                    false => self.fail_transaction(failure, turn),
+                }
+            }
+        }
+        if turn.now >= turn.state.transaction_deadline() {
+            let timeout = turn.state.settings.timeout;
+            let cause = self.obstacle(turn).map(|cause| format!(": {cause}")).unwrap_or_default();
+            let text = format!("it has timed out after `transaction.timeout.ms` ({timeout:?}){cause}");
+            self.fail_transaction(TransactionFailure::temporary(text), turn);
+        }
+    }
+
+    fn fail_transaction(&self, failure: TransactionFailure, turn: &mut ProducerTurn<'_>) {
+        turn.state.transaction.needs_new_epoch |= turn.state.transaction.started_at.is_some();
+        self.handle.update(|calls| calls.fail(failure));
+    }
+
+    fn fail_producer(&self, failure: TransactionFailure, turn: &mut ProducerTurn<'_>) {
+        turn.state.fail(ProduceError::Fatal { code: failure.code, cause: Arc::clone(&failure.text) });
+        turn.poll_again = true;
+        self.handle.update(|calls| calls.finish(Phase::FatalError(failure)));
+    }
+
+    /// Tells the Sender what to do with the records, and cancels an addition that an abort need not wait for.
+    fn follow_phase(&mut self, phase: &Phase, turn: &mut ProducerTurn<'_>) {
+        let handling = match phase {
+            Phase::Preparing | Phase::Committing => RecordHandling::Flush,
+            Phase::Aborting | Phase::AbortableError(_) | Phase::FatalError(_) => RecordHandling::Discard,
+            _ => RecordHandling::Send,
+        };
+        turn.poll_again |= std::mem::replace(&mut turn.state.transaction.handling, handling) != handling;
+        // Below TV2, an addition in flight could open the transaction again after its end.
+        let is_obsolete = |(token, request): &mut (RequestToken, TxnRequest)| {
+            handling == RecordHandling::Discard
+                && request.is_addition()
+                && (turn.state.settings.is_v2 || turn.client.asked_node(*token).is_none())
+        };
+        if let Some((token, _)) = self.request.take_if(is_obsolete) {
+            turn.client.cancel(token);
+        }
+    }
+
+    /// Stops the Sender between two transactions, if the next one needs a new epoch.
+    fn check_epoch(&self, turn: &mut ProducerTurn<'_>) {
+        let ProducerState { transaction, settings, .. } = &*turn.state;
+        let is_due = transaction.needs_new_epoch
+            || turn.now >= self.renew_at
+            || self.features.has_v2() != settings.is_v2;
+        if is_due && transaction.started_at.is_none() {
+            turn.state.clear_identity();
+        }
+    }
+
+    /// Returns the request that is due. Completes a call that needs no further request.
+    fn next_request(&mut self, phase: &Phase, turn: &mut ProducerTurn<'_>) -> Option<TxnRequest> {
+        match *phase {
+            Phase::Uninitialized | Phase::FatalError(_) => return None,
+            Phase::Initializing { keeps_prepared } => {
+                return Some(TxnRequest::InitProducerId { keeps_prepared });
+            }
+            _ => self.check_epoch(turn),
+        }
+        let Some(identity) = turn.state.identity() else {
+            return Some(TxnRequest::InitProducerId { keeps_prepared: false });
+        };
+        let has_records = self.accumulator.incomplete_batches() > 0;
+        let addition = self.next_addition(turn.state, has_records);
+        if addition.is_some() || has_records {
+            return addition;
+        }
+        match phase {
+            Phase::Committing | Phase::Aborting if turn.state.transaction.started_at.is_some() => {
+                return Some(TxnRequest::End { commits: *phase == Phase::Committing });
+            }
+            Phase::Committing | Phase::Aborting => self.end_transaction(false, turn),
+            Phase::Preparing => {
+                // The epoch identifies the prepared transaction, so no later one may have it.
+                turn.state.transaction.needs_new_epoch = true;
+                self.handle.update(|calls| {
+                    if calls.phase == Phase::Preparing {
+                        calls.finish(Phase::Prepared(identity));
+                    }
+                });
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn next_addition(&self, state: &ProducerState, has_records: bool) -> Option<TxnRequest> {
+        let transaction = &state.transaction;
+        if transaction.handling == RecordHandling::Discard {
+            return None;
+        }
+        if !transaction.new_partitions.is_empty() {
+            let mut partitions: Vec<_> =
+                transaction.new_partitions.iter().map(|(id, name)| (name.clone(), *id)).collect();
+            partitions.sort_unstable();
+            return Some(TxnRequest::AddPartitions(partitions));
+        }
+        let offsets = Arc::clone(self.handle.lock().offsets.front()?);
+        match state.settings.is_v2 {
+            // Kafka's coordinator refuses one of two concurrent additions, and that broker then waits 20 ms.
+            true if has_records && transaction.handling == RecordHandling::Flush => None,
+            false if !transaction.groups.contains(&offsets.group_id) => {
+                Some(TxnRequest::AddOffsets(Arc::clone(&offsets.group_id)))
+            }
+            _ => Some(TxnRequest::CommitOffsets(offsets)),
+        }
+    }
+
+    /// Submits one attempt. The client never hedges or repeats it: a second copy could fence this producer or end its next transaction.
+    fn submit(&mut self, request: TxnRequest, turn: &mut ProducerTurn<'_>) {
+        let ProducerState { transaction, settings, .. } = &mut *turn.state;
+        if request.is_addition() {
+            transaction.started_at.get_or_insert(turn.now);
+        }
+        transaction.is_ending |= matches!(request, TxnRequest::End { .. });
+        let unsent = UnsentRequest::new(request.build(settings, self.identity), Instant::FAR_FUTURE);
+        let unsent = UnsentRequest { lane: Lane::Transaction, ..unsent };
+        self.request = Some((turn.client.submit(request.target(settings), unsent, turn.now), request));
+    }
+
+    fn handle_success(&mut self, request: TxnRequest, response: &TxnResponse, turn: &mut ProducerTurn<'_>) {
+        (self.failed, self.renew_at) = (FailedAttempts::default(), turn.now + RENEWAL_INTERVAL);
+        let is_first = self.identity.is_none();
+        if let Some(identity) = response.identity {
+            self.identity = Some(identity);
+            turn.state.set_identity(identity);
+            turn.state.transaction.needs_new_epoch = false;
+        }
+        let ProducerState { transaction, settings, .. } = &mut *turn.state;
+        match request {
+            TxnRequest::InitProducerId { .. } => {
+                settings.is_v2 = self.features.has_v2();
+                // With TV2 they need no request. Below, the Sender lists them again.
+                transaction.new_partitions.clear();
+                if is_first {
+                    transaction.started_at = response.prepared.map(|_| turn.now);
+                    self.handle.update(|calls| {
+                        calls.finish(response.prepared.map_or(Phase::Ready, Phase::Prepared));
+                    });
+                }
+            }
+            TxnRequest::AddPartitions(partitions) => {
+                for (_, id) in partitions {
+                    transaction.new_partitions.remove(&id);
+                    transaction.partitions.insert(id);
+                }
+            }
+            TxnRequest::AddOffsets(group) => drop(transaction.groups.insert(group)),
+            TxnRequest::CommitOffsets(offsets) => {
+                self.accepted_offsets.push(offsets);
+                self.handle.update(TransactionCalls::pop_offsets);
+            }
+            TxnRequest::End { commits } => self.end_transaction(commits, turn),
+        }
+    }
+
+    fn end_transaction(&mut self, is_committed: bool, turn: &mut ProducerTurn<'_>) {
+        for of_group in self.accepted_offsets.drain(..).filter(|_| is_committed) {
+            (of_group.on_commit)(&of_group.offsets);
+        }
+        let needs_new_epoch = turn.state.transaction.needs_new_epoch;
+        turn.state.transaction = TransactionProgress { needs_new_epoch, ..TransactionProgress::default() };
+        self.check_epoch(turn);
+        // An abort also waits for the new epoch, so that it reports a fenced producer.
+        if is_committed || turn.state.identity().is_some() {
+            self.handle.update(|calls| calls.finish(Phase::Ready));
+        }
+    }
+
+    fn handle_error(&mut self, request: TxnRequest, response: TxnResponse, turn: &mut ProducerTurn<'_>) {
+        let (ProducerState { transaction, settings, .. }, code) = (&*turn.state, response.code);
+        // No addition has succeeded, so the coordinator has nothing to abort.
+        let may_be_empty =
+            !settings.is_v2 && transaction.partitions.is_empty() && transaction.groups.is_empty();
+        if may_be_empty
+            && code == ErrorCode::INVALID_TXN_STATE
+            && matches!(request, TxnRequest::End { commits: false })
+        {
+            return self.handle_success(request, &TxnResponse::default(), turn);
+        }
+        let failure = request.failure(response, settings);
+        let lacks_rights = matches!(
+            code,
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+        );
+        match request.effect_of(code, settings.is_v2) {
+            ErrorEffect::Retry => {
+                turn.client.note_coordinator_error(&request.target(settings), code);
+                let is_busy =
+                    code == ErrorCode::CONCURRENT_TRANSACTIONS && self.failed.count < CONCURRENT_RETRIES;
+                self.retry(is_busy.then_some(CONCURRENT_BACKOFF), failure.text, turn.now);
+            }
+            ErrorEffect::Abortable => self.fail_transaction(failure, turn),
+            ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => self.handle.update(|calls| {
+                calls.set_result(Err(TransactionError::NotAuthorized(failure)));
+                calls.phase = Phase::Uninitialized;
+            }),
+            ErrorEffect::Fatal => self.fail_producer(failure, turn),
+        }
+    }
+
+    fn handle_failure(
+        &mut self,
+        completion: &Completion,
+        failure: &RequestFailure,
+        turn: &mut ProducerTurn<'_>,
+    ) {
+        let pause = match failure {
+            RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_) => {
+                return self.fail_producer(unsupported(failure, &turn.state.settings), turn);
+            }
+            RequestFailure::Authentication(failure) => {
+                self.interrupt_call(|_| TransactionError::Authentication(failure.clone()));
+                None
+            }
+            _ => {
+                // The broker may still read the request. With a new epoch, that cannot affect the next transaction.
+                turn.state.transaction.needs_new_epoch = true;
+                if let Some(node) = completion.node {
+                    turn.client.network.close(
+                        (node.id, Lane::Transaction),
+                        "its request is sent again",
+                        turn.now,
+                    );
+                }
+                (self.failed.count == 0).then_some(Duration::ZERO)
+            }
+        };
+        self.retry(pause, failure.to_string().into(), turn.now);
+    }
+
+    /// Delays the next request by `pause`, or else by the usual backoff.
+    fn retry(&mut self, pause: Option<Duration>, error: Arc<str>, now: Instant) {
+        tracing::debug!(%error, "repeating a request of the transaction");
+        let pause = pause.unwrap_or_else(|| self.backoff.after(self.failed.count, &mut self.rng));
+        let count = self.failed.count.saturating_add(1);
+        self.failed = FailedAttempts { count, retry_at: now + pause, last_error: Some(error) };
+    }
+
+    /// Describes the coordinator that the manager waits for.
+    fn obstacle(&self, turn: &ProducerTurn<'_>) -> Option<Arc<str>> {
+        let last_error = self.failed.last_error.clone();
+        let Some((token, request)) = &self.request else { return last_error };
+        let cause = turn.client.obstacle(*token, turn.now).or(last_error);
+        let target = request.target(&turn.state.settings);
+        Some(format!("waiting for {target}: {}", cause.as_deref().unwrap_or("it is not available")).into())
+    }
+
+    /// Ends the application's wait after max.block.ms. Returns the deadline.
+    fn check_call_deadline(&self, turn: &ProducerTurn<'_>) -> Instant {
+        let timeout = self.max_block;
+        let deadline = match &mut self.handle.lock().unfinished {
+            Some(unfinished) => *unfinished.deadline.get_or_insert(turn.now + timeout),
+            None => Instant::FAR_FUTURE,
+        };
+        if turn.now >= deadline {
+            let records =
+                || format!("{} records are not acknowledged", self.accumulator.incomplete_records()).into();
+            let cause = self.obstacle(turn).unwrap_or_else(records);
+            self.interrupt_call(|call| TransactionError::TimedOut { call, timeout, cause });
+        }
+        deadline
+    }
+
+    fn interrupt_call(&self, error: impl FnOnce(&'static str) -> TransactionError) {
+        self.handle.update(|calls| {
+            if let Some(unfinished) = &mut calls.unfinished {
+                unfinished.interruption = Some(error(unfinished.call.name()));
+                unfinished.deadline = Some(Instant::FAR_FUTURE);
+            }
+        });
+    }
+}
+
+impl RequestManager<ProducerState> for TransactionManager {
+    fn poll(&mut self, turn: &mut ProducerTurn<'_>) -> Instant {
+        self.check_records(turn);
+        let phase = self.handle.lock().phase.clone();
+        self.follow_phase(&phase, turn);
+        if matches!(phase, Phase::AbortableError(_)) && self.accumulator.incomplete_batches() == 0 {
+            self.handle.update(TransactionCalls::report_error);
+        }
+        if self.request.is_none()
+            && turn.now >= self.failed.retry_at
+            && let Some(request) = self.next_request(&phase, turn)
+        {
+            self.submit(request, turn);
+        }
+        let times = [
+            self.check_call_deadline(turn),
+            self.failed.retry_at,
+            self.renew_at,
+            turn.state.transaction_deadline(),
+        ];
+        times.into_iter().filter(|at| *at > turn.now).fold(Instant::FAR_FUTURE, Instant::min)
+    }
+
+    fn handle_completion(&mut self, completion: Completion, turn: &mut ProducerTurn<'_>) {
+        let Some((_, request)) = self.request.take_if(|(token, _)| *token == completion.token) else {
+            return;
+        };
+        match request.decode(&completion, turn.client, turn.now) {
+            Ok(response) if response.code.is_ok() => self.handle_success(request, &response, turn),
+            Ok(response) => self.handle_error(request, response, turn),
+            Err(failure) => self.handle_failure(&completion, &failure, turn),
+        }
+    }
+
+    fn handle_node(&mut self, change: &NodeStateChange, turn: &mut ProducerTurn<'_>) {
+        turn.client.fail_unauthenticated(change);
+        if change.change == StateChange::Ready
+            && let Some(versions) = turn.client.network.api_versions(change.node)
+        {
+            self.features.update(change.node.id, versions);
+            turn.state.settings.accepts_late_batches = !self.features.verifies_partitions();
+        }
+    }
+
+    fn close(&mut self, _: &mut ProducerTurn<'_>) -> bool {
+        self.handle.abandon();
+        !matches!(self.handle.lock().phase, Phase::Committing | Phase::Aborting)
+    }
+}
+
+impl Drop for TransactionManager {
+    fn drop(&mut self) {
+        let failure = TransactionFailure::permanent("its driver has ended");
+        self.handle.update(|calls| calls.finish(Phase::FatalError(failure)));
+    }
+}

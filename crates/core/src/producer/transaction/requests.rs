@@ -1,0 +1,328 @@
+//! The requests of a transactional producer to its coordinators, and what their error codes lead to (KIP-1050).
+
+use std::sync::Arc;
+
+use milena_protocol::{
+    ErrorCode,
+    messages::{
+        AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest,
+        InitProducerIdRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+        add_partitions_to_txn_request::AddPartitionsToTxnTopic,
+        txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
+    },
+};
+
+use super::{
+    ConsumedOffset, TransactionFailure, TransactionOffsets,
+    error::{is_always_fatal, is_stale_membership},
+};
+use crate::{
+    client::{ClientCore, Completion, CoordinatorKey, CoordinatorType, Target},
+    cluster::TopicPartition,
+    network::{RequestFailure, SharedRequest, Versioned},
+    producer::{ProducerIdentity, QueueId, transaction_progress::TransactionSettings},
+    time::Instant,
+};
+
+/// From this version, InitProducerId can raise the epoch of a running producer (KIP-360).
+const INIT_WITH_EPOCH: i16 = 3;
+const INIT_WITH_TWO_PHASES: i16 = 6;
+/// Later versions of AddPartitionsToTxn are for brokers.
+const ADD_PARTITIONS_OF_CLIENTS: i16 = 3;
+/// From this version, TxnOffsetCommit has the membership (KIP-447).
+const OFFSETS_WITH_MEMBER: i16 = 3;
+const OFFSETS_WITH_TOPIC_NAMES: i16 = 5;
+/// From this version, EndTxn and TxnOffsetCommit select TV2.
+const FIRST_OF_TV2: i16 = 5;
+
+const NO_IDENTITY: ProducerIdentity = ProducerIdentity { id: -1, epoch: -1 };
+
+/// A request to a coordinator. Kafka: `TxnRequestHandler`.
+#[derive(Debug)]
+pub(super) enum TxnRequest {
+    InitProducerId {
+        keeps_prepared: bool,
+    },
+    /// Sorted by partition.
+    AddPartitions(Vec<(TopicPartition, QueueId)>),
+    AddOffsets(Arc<str>),
+    CommitOffsets(Arc<TransactionOffsets>),
+    End {
+        commits: bool,
+    },
+}
+
+/// The fields of a response that the manager needs.
+#[derive(Debug, Default)]
+pub(super) struct TxnResponse {
+    pub(super) code: ErrorCode,
+    /// The partition with the error.
+    partition: Option<TopicPartition>,
+    /// The producer id and epoch for the next transaction.
+    pub(super) identity: Option<ProducerIdentity>,
+    /// The transaction that InitProducerId has kept.
+    pub(super) prepared: Option<ProducerIdentity>,
+}
+
+/// What an error code leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ErrorEffect {
+    Retry,
+    Abortable,
+    Fatal,
+}
+
+impl TxnRequest {
+    pub(super) fn target(&self, settings: &TransactionSettings) -> Target {
+        let (coordinator_type, id) = match self {
+            Self::CommitOffsets(offsets) => (CoordinatorType::Group, &offsets.group_id),
+            _ => (CoordinatorType::Transaction, &settings.transactional_id),
+        };
+        Target::Coordinator(CoordinatorKey { coordinator_type, id: Arc::clone(id) })
+    }
+
+    /// Whether the request adds partitions or offsets to a transaction.
+    pub(super) fn is_addition(&self) -> bool {
+        !matches!(self, Self::InitProducerId { .. } | Self::End { .. })
+    }
+
+    pub(super) fn build(
+        &self,
+        settings: &TransactionSettings,
+        identity: Option<ProducerIdentity>,
+    ) -> SharedRequest {
+        let ProducerIdentity { id: producer_id, epoch: producer_epoch } = identity.unwrap_or(NO_IDENTITY);
+        let transactional_id = settings.transactional_id.to_string();
+        let (min, max) = if settings.is_v2 { (FIRST_OF_TV2, i16::MAX) } else { (0, FIRST_OF_TV2 - 1) };
+        match self {
+            Self::InitProducerId { keeps_prepared } => {
+                let request = InitProducerIdRequest {
+                    transactional_id: Some(transactional_id),
+                    transaction_timeout_ms: i32::try_from(settings.timeout.as_millis()).unwrap_or(i32::MAX),
+                    producer_id,
+                    producer_epoch,
+                    enable2_pc: settings.has_two_phases,
+                    keep_prepared_txn: *keeps_prepared,
+                };
+                let min = if settings.has_two_phases { INIT_WITH_TWO_PHASES } else { INIT_WITH_EPOCH };
+                Versioned::new(request).at_least(min).into()
+            }
+            Self::AddPartitions(partitions) => {
+                let topics = partitions.chunk_by(|a, b| a.0.topic == b.0.topic).map(|of_topic| {
+                    AddPartitionsToTxnTopic {
+                        name: of_topic[0].0.topic.to_string(),
+                        partitions: of_topic.iter().map(|(partition, _)| partition.partition).collect(),
+                    }
+                });
+                let request = AddPartitionsToTxnRequest {
+                    v3_and_below_transactional_id: transactional_id,
+                    v3_and_below_producer_id: producer_id,
+                    v3_and_below_producer_epoch: producer_epoch,
+                    v3_and_below_topics: topics.collect(),
+                    transactions: Vec::new(),
+                };
+                Versioned::new(request).at_most(ADD_PARTITIONS_OF_CLIENTS).into()
+            }
+            Self::AddOffsets(group) => {
+                let group_id = group.to_string();
+                Versioned::new(AddOffsetsToTxnRequest {
+                    transactional_id,
+                    producer_id,
+                    producer_epoch,
+                    group_id,
+                })
+                .into()
+            }
+            Self::CommitOffsets(of_group) => {
+                let topics = of_group.offsets.chunk_by(|a, b| a.partition.topic == b.partition.topic);
+                let request = TxnOffsetCommitRequest {
+                    transactional_id,
+                    group_id: of_group.group_id.to_string(),
+                    producer_id,
+                    producer_epoch,
+                    generation_id_or_member_epoch: of_group.generation,
+                    member_id: of_group.member_id.clone(),
+                    group_instance_id: of_group.instance_id.clone(),
+                    topics: topics.map(offsets_of_topic).collect(),
+                };
+                let lacks_id = request.topics.iter().any(|topic| topic.topic_id.is_zero());
+                let max = if lacks_id { max.min(OFFSETS_WITH_TOPIC_NAMES) } else { max };
+                Versioned::new(request).at_least(min.max(OFFSETS_WITH_MEMBER)).at_most(max).into()
+            }
+            Self::End { commits } => {
+                let request =
+                    EndTxnRequest { transactional_id, producer_id, producer_epoch, committed: *commits };
+                Versioned::new(request).at_least(min).at_most(max).into()
+            }
+        }
+    }
+
+    pub(super) fn decode(
+        &self,
+        completion: &Completion,
+        client: &mut ClientCore,
+        now: Instant,
+    ) -> Result<TxnResponse, RequestFailure> {
+        if let Err(RequestFailure::NoCoordinator { code, .. }) = completion.result {
+            return Ok(TxnResponse::of_code(code));
+        }
+        let identity = |id, epoch| (id >= 0).then_some(ProducerIdentity { id, epoch });
+        Ok(match self {
+            Self::InitProducerId { .. } => {
+                let response = client.decode::<InitProducerIdRequest>(completion, now)?;
+                TxnResponse {
+                    identity: Some(ProducerIdentity {
+                        id: response.producer_id,
+                        epoch: response.producer_epoch,
+                    }),
+                    prepared: identity(response.ongoing_txn_producer_id, response.ongoing_txn_producer_epoch),
+                    ..TxnResponse::of_code(response.error_code)
+                }
+            }
+            Self::AddPartitions(partitions) => TxnResponse::of_addition(
+                &client.decode::<AddPartitionsToTxnRequest>(completion, now)?,
+                partitions.len(),
+            ),
+            Self::AddOffsets(_) => {
+                TxnResponse::of_code(client.decode::<AddOffsetsToTxnRequest>(completion, now)?.error_code)
+            }
+            Self::CommitOffsets(of_group) => TxnResponse::of_offsets(
+                &client.decode::<TxnOffsetCommitRequest>(completion, now)?,
+                &of_group.offsets,
+            ),
+            Self::End { .. } => {
+                let response = client.decode::<EndTxnRequest>(completion, now)?;
+                let identity = identity(response.producer_id, response.producer_epoch);
+                TxnResponse { identity, ..TxnResponse::of_code(response.error_code) }
+            }
+        })
+    }
+
+    pub(super) fn effect_of(&self, code: ErrorCode, is_v2: bool) -> ErrorEffect {
+        match (self, code) {
+            _ if code.is_retriable() => ErrorEffect::Retry,
+            _ if is_always_fatal(code) => ErrorEffect::Fatal,
+            (Self::End { commits: true }, ErrorCode::INVALID_TXN_STATE) if is_v2 => ErrorEffect::Abortable,
+            (Self::InitProducerId { .. }, _)
+            | (_, ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE) => ErrorEffect::Fatal,
+            (Self::End { commits }, ErrorCode::TRANSACTION_ABORTABLE | ErrorCode::UNKNOWN_PRODUCER_ID) => {
+                if *commits {
+                    ErrorEffect::Abortable
+                } else {
+                    ErrorEffect::Fatal
+                }
+            }
+            // Any other error does not say whether the transaction has ended.
+            (Self::End { .. }, _) => ErrorEffect::Retry,
+            _ => ErrorEffect::Abortable,
+        }
+    }
+
+    /// Describes the error of a response.
+    pub(super) fn failure(
+        &self,
+        response: TxnResponse,
+        settings: &TransactionSettings,
+    ) -> TransactionFailure {
+        let code = response.code;
+        let partition = response
+            .partition
+            .filter(|_| code == ErrorCode::TOPIC_AUTHORIZATION_FAILED || code.is_invalid_metadata());
+        let subject = match (&partition, self) {
+            (Some(partition), _) => partition.to_string(),
+            (None, Self::AddOffsets(group)) => format!("group `{group}`"),
+            (None, Self::CommitOffsets(of_group)) => format!("group `{}`", of_group.group_id),
+            (None, _) => format!("transactional.id `{}`", settings.transactional_id),
+        };
+        let explanation = match code {
+            ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => {
+                "a newer producer has the same `transactional.id`, or the coordinator has ended a transaction after \
+                 `transaction.timeout.ms`"
+            }
+            ErrorCode::INVALID_TXN_STATE if matches!(self, Self::End { commits: true }) => {
+                "the transaction has timed out (`transaction.timeout.ms`), or the coordinator has aborted it for a newer producer"
+            }
+            ErrorCode::INVALID_TRANSACTION_TIMEOUT => {
+                "`transaction.timeout.ms` must be from 1 to the brokers' `transaction.max.timeout.ms`"
+            }
+            ErrorCode::UNSUPPORTED_VERSION if settings.has_two_phases => {
+                "the cluster does not support `transaction.two.phase.commit.enable`"
+            }
+            ErrorCode::UNSUPPORTED_VERSION | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT => {
+                "the cluster does not support producers with a `transactional.id`"
+            }
+            _ if is_stale_membership(code) => "the offset commit failed, because the group has rebalanced",
+            _ => code.message(),
+        };
+        TransactionFailure {
+            partition,
+            ..TransactionFailure::of_code(code, format!("{subject}: {code}: {explanation}"))
+        }
+    }
+}
+
+/// The failure of a request for which the broker has no suitable version.
+pub(super) fn unsupported(cause: &RequestFailure, settings: &TransactionSettings) -> TransactionFailure {
+    let need = match settings.has_two_phases {
+        true => {
+            "`transaction.two.phase.commit.enable` needs brokers with KIP-939, which Kafka 4.4 has not released"
+        }
+        false => "`transactional.id` needs Kafka 2.5 or later",
+    };
+    TransactionFailure::of_code(ErrorCode::UNSUPPORTED_VERSION, format!("{need} ({cause})"))
+}
+
+fn offsets_of_topic(offsets: &[ConsumedOffset]) -> TxnOffsetCommitRequestTopic {
+    let partitions = offsets.iter().map(|consumed| TxnOffsetCommitRequestPartition {
+        partition_index: consumed.partition.partition,
+        committed_offset: consumed.offset,
+        committed_leader_epoch: consumed.leader_epoch.unwrap_or(-1),
+        committed_metadata: Some(String::new()),
+    });
+    let (name, topic_id) = (offsets[0].partition.topic.to_string(), offsets[0].topic_id);
+    TxnOffsetCommitRequestTopic { name, topic_id, partitions: partitions.collect() }
+}
+
+impl TxnResponse {
+    fn of_code(code: ErrorCode) -> Self {
+        Self { code, ..Self::default() }
+    }
+
+    fn of_addition(response: &AddPartitionsToTxnResponse, expected: usize) -> Self {
+        let results = response.results_by_topic_v3_and_below.iter().flat_map(|topic| {
+            topic
+                .results_by_partition
+                .iter()
+                .map(|result| (&*topic.name, result.partition_index, result.partition_error_code))
+        });
+        Self::of_partitions(results, expected)
+    }
+
+    fn of_offsets(response: &TxnOffsetCommitResponse, sent: &[ConsumedOffset]) -> Self {
+        let results = response.topics.iter().flat_map(|topic| {
+            let needs_name =
+                topic.name.is_empty() && topic.partitions.iter().any(|result| !result.error_code.is_ok());
+            let by_id = needs_name.then(|| sent.iter().find(|consumed| consumed.topic_id == topic.topic_id));
+            let name = by_id.flatten().map_or(&*topic.name, |consumed| &consumed.partition.topic);
+            topic.partitions.iter().map(move |result| (name, result.partition_index, result.error_code))
+        });
+        Self::of_partitions(results, sent.len())
+    }
+
+    /// Returns the most severe error. A response that lacks a partition is no success.
+    fn of_partitions<'a>(
+        results: impl Iterator<Item = (&'a str, i32, ErrorCode)> + Clone,
+        expected: usize,
+    ) -> Self {
+        let errors = results.clone().filter(|(.., code)| !code.is_ok());
+        match errors
+            .min_by_key(|(.., code)| (*code == ErrorCode::OPERATION_NOT_ATTEMPTED, code.is_retriable()))
+        {
+            Some((topic, index, code)) => {
+                Self { partition: Some(TopicPartition::new(topic, index)), ..Self::of_code(code) }
+            }
+            None if results.count() < expected => Self::of_code(ErrorCode::UNKNOWN_SERVER_ERROR),
+            None => Self::default(),
+        }
+    }
+}

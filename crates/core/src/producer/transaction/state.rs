@@ -1,0 +1,195 @@
+//! The states of a transactional producer, and the calls that each state accepts.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use super::{TransactionError, TransactionFailure, TransactionOffsets};
+use crate::{producer::ProducerIdentity, time::Instant};
+
+/// Kafka: `TransactionManager.State`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum TransactionPhase {
+    #[default]
+    Uninitialized,
+    Initializing {
+        keeps_prepared: bool,
+    },
+    Ready,
+    InTransaction,
+    Preparing,
+    Prepared(ProducerIdentity),
+    Committing,
+    Aborting,
+    AbortableError(TransactionFailure),
+    FatalError(TransactionFailure),
+}
+
+impl TransactionPhase {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Uninitialized => "Uninitialized",
+            Self::Initializing { .. } => "Initializing",
+            Self::Ready => "Ready",
+            Self::InTransaction => "InTransaction",
+            Self::Preparing => "Preparing",
+            Self::Prepared(_) => "Prepared",
+            Self::Committing => "Committing",
+            Self::Aborting => "Aborting",
+            Self::AbortableError(_) => "AbortableError",
+            Self::FatalError(_) => "FatalError",
+        }
+    }
+
+    fn error(&self) -> Option<TransactionError> {
+        match self {
+            Self::AbortableError(failure) => Some(TransactionError::Abortable(failure.clone())),
+            Self::FatalError(failure) => Some(TransactionError::Fatal(failure.clone())),
+            _ => None,
+        }
+    }
+
+    /// The error of a call that this state does not accept.
+    pub(super) fn refusal(&self, call: &'static str) -> TransactionError {
+        self.error().unwrap_or(TransactionError::WrongState { call, state: self.name() })
+    }
+}
+
+/// A call that waits for the driver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TransactionCall {
+    Init { keeps_prepared: bool },
+    SendOffsets,
+    Prepare,
+    Commit,
+    Abort,
+}
+
+impl TransactionCall {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Init { .. } => "initialize transactions",
+            Self::SendOffsets => "send offsets",
+            Self::Prepare => "prepare the transaction",
+            Self::Commit => "commit the transaction",
+            Self::Abort => "abort the transaction",
+        }
+    }
+}
+
+/// A call whose result the application has not received yet.
+#[derive(Debug)]
+pub(super) struct UnfinishedCall {
+    pub(super) call: TransactionCall,
+    /// The end of max.block.ms. None until the driver has seen the call.
+    pub(super) deadline: Option<Instant>,
+    /// An error that ends the application's wait, but not the driver's work.
+    pub(super) interruption: Option<TransactionError>,
+    result: Option<Result<(), TransactionError>>,
+}
+
+/// The state that the application and the driver share.
+#[derive(Debug, Default)]
+pub(super) struct TransactionCalls {
+    pub(super) phase: TransactionPhase,
+    pub(super) unfinished: Option<UnfinishedCall>,
+    /// The offsets that the group's coordinator has not accepted yet, in order.
+    pub(super) offsets: VecDeque<Arc<TransactionOffsets>>,
+}
+
+impl TransactionCalls {
+    /// Refuses other calls while the application does not know the result of a commit or an abort (transactions_09).
+    fn check_no_end_is_unfinished(&self, call: &'static str) -> Result<(), TransactionError> {
+        match self.unfinished.as_ref().map(|unfinished| unfinished.call) {
+            Some(TransactionCall::Commit) => Err(TransactionPhase::Committing.refusal(call)),
+            Some(TransactionCall::Abort) => Err(TransactionPhase::Aborting.refusal(call)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn begin(&mut self) -> Result<(), TransactionError> {
+        let call = "begin a transaction";
+        self.check_no_end_is_unfinished(call)?;
+        if self.phase != TransactionPhase::Ready {
+            return Err(self.phase.refusal(call));
+        }
+        (self.phase, self.unfinished) = (TransactionPhase::InTransaction, None);
+        Ok(())
+    }
+
+    /// Starts a call, or continues the same call after a timeout.
+    pub(super) fn start(&mut self, call: TransactionCall) -> Result<(), TransactionError> {
+        use {TransactionCall as Call, TransactionPhase as Phase};
+        let is_repeated =
+            |unfinished: &&mut UnfinishedCall| unfinished.call == call && call != Call::SendOffsets;
+        if let Some(unfinished) = self.unfinished.as_mut().filter(is_repeated) {
+            (unfinished.deadline, unfinished.interruption) = (None, None);
+            return Ok(());
+        }
+        self.check_no_end_is_unfinished(call.name())?;
+        self.phase = match (call, &self.phase) {
+            (Call::Init { keeps_prepared }, Phase::Uninitialized) => Phase::Initializing { keeps_prepared },
+            (Call::SendOffsets, Phase::InTransaction) => Phase::InTransaction,
+            (Call::Commit, failed @ Phase::AbortableError(_)) => failed.clone(),
+            (Call::Prepare, Phase::InTransaction) => Phase::Preparing,
+            (Call::Commit, Phase::InTransaction | Phase::Prepared(_)) => Phase::Committing,
+            (
+                Call::Abort,
+                Phase::InTransaction | Phase::Preparing | Phase::Prepared(_) | Phase::AbortableError(_),
+            ) => Phase::Aborting,
+            (_, phase) => return Err(phase.refusal(call.name())),
+        };
+        self.unfinished = Some(UnfinishedCall { call, deadline: None, interruption: None, result: None });
+        Ok(())
+    }
+
+    /// Takes the result of the call, if the application's wait is over.
+    pub(super) fn take_result(&mut self) -> Option<Result<(), TransactionError>> {
+        let Some(unfinished) = &mut self.unfinished else { return Some(Ok(())) };
+        if unfinished.result.is_some() {
+            return self.unfinished.take()?.result;
+        }
+        unfinished.interruption.take().map(Err)
+    }
+
+    /// Sets the result of the call, unless it has one: a later error must not hide a commit.
+    pub(super) fn set_result(&mut self, result: Result<(), TransactionError>) {
+        if let Some(unfinished) = &mut self.unfinished {
+            unfinished.result.get_or_insert(result);
+            unfinished.deadline = Some(Instant::FAR_FUTURE);
+        }
+    }
+
+    /// Enters a state in which the driver has no more work for the call.
+    pub(super) fn finish(&mut self, phase: TransactionPhase) {
+        if !matches!(self.phase, TransactionPhase::FatalError(_)) {
+            self.set_result(phase.error().map_or(Ok(()), Err));
+            self.offsets.clear();
+            self.phase = phase;
+        }
+    }
+
+    /// Prevents the commit of the open transaction. Keeps the first cause.
+    pub(super) fn fail(&mut self, failure: TransactionFailure) {
+        use TransactionPhase::{AbortableError, Committing, InTransaction, Preparing};
+        match self.phase {
+            InTransaction | Preparing => self.finish(AbortableError(failure)),
+            // A commit returns only when all its records have their results (transactions_05).
+            Committing => self.phase = AbortableError(failure),
+            _ => {}
+        }
+    }
+
+    /// Ends the call with the error of the current state.
+    pub(super) fn report_error(&mut self) {
+        if let Some(error) = self.phase.error() {
+            self.set_result(Err(error));
+        }
+    }
+
+    /// Removes the first offsets, which the group's coordinator has accepted.
+    pub(super) fn pop_offsets(&mut self) {
+        self.offsets.pop_front();
+        if self.offsets.is_empty() && self.phase == TransactionPhase::InTransaction {
+            self.set_result(Ok(()));
+        }
+    }
+}

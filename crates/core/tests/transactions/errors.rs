@@ -1,0 +1,208 @@
+//! What each error of each request leads to.
+
+use super::*;
+
+const TO_COORDINATORS: [ApiKey; 4] = [AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn];
+const ALL: [ApiKey; 5] = [AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn, Produce];
+
+/// Runs a transaction with a record and offsets, in which the first request of `api` gets an error.
+fn run(version: i16, api: ApiKey, code: ErrorCode) -> (TransactionTest, CallResult) {
+    let mut test = TransactionTest::ready(version);
+    test.inject(api, Refuse(code));
+    test.begin();
+    test.send(0, "v");
+    let result = test.send_offsets().and_then(|()| test.commit());
+    (test, result)
+}
+
+/// Returns each transaction version with each of these requests that it has, and each error.
+fn cases(apis: &[ApiKey], codes: &[ErrorCode]) -> Vec<(i16, ApiKey, ErrorCode)> {
+    let used = apis.iter().flat_map(|api| [(1, *api), (2, *api)]);
+    let used = used.filter(|case| !matches!(case, (2, AddPartitionsToTxn | AddOffsetsToTxn)));
+    used.flat_map(|(version, api)| codes.iter().map(move |code| (version, api, *code))).collect()
+}
+
+#[test]
+fn transaction_errors_01_moved_coordinator_is_looked_up() {
+    for (code, lookups) in [
+        (ErrorCode::NOT_COORDINATOR, 1),
+        (ErrorCode::COORDINATOR_NOT_AVAILABLE, 1),
+        (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 0),
+    ] {
+        for (version, api, code) in cases(&TO_COORDINATORS, &[code]) {
+            let (test, result) = run(version, api, code);
+            let peer = &test.harness.peer;
+            // One lookup is for the group.
+            assert_eq!(
+                (result, peer.count(api), peer.count(FindCoordinator)),
+                (Ok(()), 2, 1 + lookups),
+                "{api} {code}"
+            );
+        }
+    }
+}
+
+#[test]
+fn transaction_errors_01_busy_coordinator_is_asked_soon() {
+    for (version, api, code) in cases(&ALL, &[ErrorCode::CONCURRENT_TRANSACTIONS]) {
+        let (test, result) = run(version, api, code);
+        assert_eq!((result, test.harness.peer.gaps(api)), (Ok(()), vec![ms(21)]), "{api}");
+    }
+}
+
+#[test]
+fn transaction_errors_01_unknown_result_is_asked_again() {
+    for (version, api, code) in cases(&[EndTxn], &[ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode(999)]) {
+        let (test, result) = run(version, api, code);
+        assert_eq!((result, test.harness.peer.count(EndTxn)), (Ok(()), 2));
+    }
+}
+
+#[test]
+fn transaction_errors_02_abortable_errors_keep_the_producer() {
+    let of_records = [
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::INVALID_TXN_STATE,
+        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ErrorCode::MESSAGE_TOO_LARGE,
+        ErrorCode::INVALID_RECORD,
+    ];
+    let of_members = [
+        ErrorCode::UNKNOWN_MEMBER_ID,
+        ErrorCode::ILLEGAL_GENERATION,
+        ErrorCode::STALE_MEMBER_EPOCH,
+        ErrorCode::GROUP_ID_NOT_FOUND,
+        ErrorCode::FENCED_INSTANCE_ID,
+    ];
+    for (cases, text) in [
+        (cases(&[Produce], &of_records), "t-0"),
+        (cases(&[TxnOffsetCommit], &of_members), "commit failed"),
+        (
+            cases(&ALL, &[ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::UNKNOWN_PRODUCER_ID]),
+            "cannot be committed",
+        ),
+        (cases(&[Produce, AddPartitionsToTxn], &[ErrorCode::TOPIC_AUTHORIZATION_FAILED]), "t-0"),
+        (cases(&[TxnOffsetCommit], &[ErrorCode::TOPIC_AUTHORIZATION_FAILED]), "in-0"),
+        (cases(&[AddOffsetsToTxn, TxnOffsetCommit], &[ErrorCode::GROUP_AUTHORIZATION_FAILED]), "group `g`"),
+        (vec![(2, EndTxn, ErrorCode::INVALID_TXN_STATE)], "timed out"),
+    ] {
+        for (version, api, code) in cases {
+            let (mut test, result) = run(version, api, code);
+            assert!(
+                matches!(&result, Err(TransactionError::Abortable(cause)) if cause.code == Some(code)),
+                "{api}: {result:?}"
+            );
+            assert_fails(result, text);
+            test.abort().unwrap();
+            assert_eq!(test.transact(0), (4, 1, 0), "{api} {code}");
+        }
+    }
+}
+
+#[test]
+fn transaction_errors_02_delivery_timeout_is_abortable() {
+    let mut test = TransactionTest::new(1, &[("delivery.timeout.ms", "30000")]).initialized().with_record(1);
+    test.harness.peer.broker(2).silent = true;
+    test.send(1, "v");
+    assert_fails(test.commit(), "delivery.timeout.ms");
+    test.abort().unwrap();
+    test.harness.peer.broker(2).silent = false;
+    assert_eq!(test.transact(1), (4, 1, 0));
+}
+
+#[test]
+fn transaction_errors_02_recreated_topic_is_abortable() {
+    let mut test = TransactionTest::ready(2).with_record(0);
+    test.harness.peer.cluster.create("t", &[1, 2, 3]);
+    test.send(0, "v");
+    assert_fails(test.commit(), "deleted and created again");
+    test.abort().unwrap();
+    assert_eq!(test.transact(0), (4, 1, 0));
+}
+
+#[test]
+fn transaction_errors_03_fatal_errors_end_the_producer() {
+    let always = [
+        ErrorCode::PRODUCER_FENCED,
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+        ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ErrorCode::UNSUPPORTED_VERSION,
+        ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+    ];
+    let mut all = [
+        cases(&ALL, &always),
+        cases(&TO_COORDINATORS, &[ErrorCode::INVALID_PRODUCER_EPOCH, ErrorCode::INVALID_TXN_STATE]),
+    ]
+    .concat();
+    all.retain(|case| *case != (2, EndTxn, ErrorCode::INVALID_TXN_STATE));
+    for (version, api, code) in all {
+        let (mut test, result) = run(version, api, code);
+        assert!(
+            matches!(&result, Err(TransactionError::Fatal(cause)) if cause.code == Some(code)),
+            "{api}: {result:?}"
+        );
+        assert_eq!([test.abort(), test.handle.begin()], [result.clone(), result]);
+        test.close(secs(1));
+    }
+}
+
+#[test]
+fn transaction_errors_03_failed_abort_is_fatal() {
+    for code in [ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::UNKNOWN_PRODUCER_ID, ErrorCode::PRODUCER_FENCED]
+    {
+        let (mut test, _) = run(2, Produce, ErrorCode::INVALID_PRODUCER_EPOCH);
+        test.inject(EndTxn, Refuse(code));
+        assert_fails(test.abort(), "failed permanently");
+    }
+}
+
+#[test]
+fn transaction_errors_04_init_can_follow_a_missing_right() {
+    let mut test = TransactionTest::new(2, &[]);
+    for (api, code) in [
+        (FindCoordinator, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+        (InitProducerId, ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
+    ] {
+        test.inject(api, Refuse(code));
+        assert!(matches!(test.init(), Err(TransactionError::NotAuthorized(_))));
+    }
+    test.init().unwrap();
+}
+
+#[test]
+fn transaction_errors_04_invalid_timeout_names_the_setting() {
+    let mut test = TransactionTest::new(2, &[]);
+    test.inject(InitProducerId, Refuse(ErrorCode::INVALID_TRANSACTION_TIMEOUT));
+    assert_fails(test.init(), "`transaction.timeout.ms` must be");
+    assert_fails(test.init(), "failed permanently");
+}
+
+#[test]
+fn transaction_errors_05_batch_after_a_retry_keeps_its_epoch() {
+    let mut test = TransactionTest::ready(2).with_record(0);
+    test.inject(Produce, Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
+    test.send_now(0, "a");
+    test.send_now(0, "b");
+    test.commit().unwrap();
+    assert!(test.produced().iter().any(|batch| batch.answer == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+    assert!(test.produced().iter().all(|batch| batch.header.producer_epoch == 0));
+    assert_eq!(test.values(0), ["first", "a", "b"]);
+}
+
+#[test]
+fn transactions_12_abort_after_an_error_raises_the_epoch() {
+    let (mut test, result) = run(1, Produce, ErrorCode::INVALID_RECORD);
+    assert_eq!([test.handle.check_open(), test.commit()], [result.clone(), result]);
+    test.abort().unwrap();
+    let request: InitProducerIdRequest = last(&test);
+    assert_eq!((request.producer_id, request.producer_epoch), (4, 0));
+    assert!(test.take_requests().ends_with("EndTxn 4, InitProducerId 5"));
+}
+
+#[test]
+fn transactions_12_abort_works_if_no_partition_was_added() {
+    let (mut test, _) = run(1, AddPartitionsToTxn, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    test.inject(EndTxn, Refuse(ErrorCode::INVALID_TXN_STATE));
+    test.abort().unwrap();
+}
