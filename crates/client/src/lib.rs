@@ -140,6 +140,7 @@
 //! | `BaseConsumer`, `StreamConsumer` | [`GroupConsumer`], or [`Consumer`] without a group |
 //! | `StreamConsumer::recv` | [`GroupConsumer::poll`], or `next` of [`GroupConsumer::stream`] |
 //! | `commit_message`, `store_offset_from_message` | [`GroupConsumer::commit_record`], [`GroupConsumer::store`] |
+//! | `init_transactions`, `send_offsets_to_transaction` | [`TransactionalProducer`], [`TransactSession`] |
 //! | `ConsumerContext` | [`RebalanceListener`] |
 //! | `fetch_metadata`, `fetch_watermarks` | [`Admin::list_topics`], [`Admin::list_offsets`] |
 //! | `ClientConfig::set` | [`ClientConfig::set`]: Kafka's names and defaults. The error of a name of librdkafka says what to do |
@@ -172,6 +173,7 @@ mod group_consumer;
 mod metadata;
 mod producer;
 mod security;
+mod transact_session;
 mod transport;
 
 pub use admin::{
@@ -191,7 +193,7 @@ pub use consumer::{
     Consumer, ConsumerBuilder, ConsumerControl, ConsumerRecord, ConsumerRecords, ConsumerRecordsIter,
     ConsumerStream,
 };
-pub use error::{Error, ErrorCode, ErrorKind, Fault, Result};
+pub use error::{Error, ErrorClass, ErrorCode, ErrorKind, Fault, Result};
 pub use group_consumer::{
     GroupConsumer, GroupConsumerBuilder, GroupControl, GroupStream, PartitionReader, Partitions, Pattern,
     RebalanceListener,
@@ -217,7 +219,9 @@ pub use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 pub use producer::{
-    BoxError, Deliveries, Delivery, HeaderSink, Partitioner, Producer, ProducerBuilder, ProducerInterceptor,
-    RecordInfo, Serializer, TypedProducer,
+    BoxError, Deliveries, Delivery, HeaderSink, Partitioner, PreparedTransaction, Producer, ProducerBuilder,
+    ProducerInterceptor, RecordInfo, Serializer, Transaction, TransactionalProducer,
+    TransactionalProducerBuilder, TypedProducer,
 };
 pub use security::{AwsCredentials, AwsCredentialsProvider, Sasl, Tls, Token, TokenProvider};
+pub use transact_session::{TransactBatch, TransactSession, TransactionOutcome};

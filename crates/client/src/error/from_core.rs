@@ -298,12 +298,14 @@ fn of_produce(error: &ProduceError) -> Details {
         ProduceError::Encoding { .. } | ProduceError::DriverLost => ErrorKind::Bug,
         ProduceError::Authentication { .. } => ErrorKind::NotAuthenticated,
         ProduceError::Closed => ErrorKind::Closed,
+        ProduceError::TransactionAborted | ProduceError::TransactionTimedOut { .. } => ErrorKind::Aborted,
         // The broker and the client have no common version, or the broker does not support idempotence.
         _ => ErrorKind::Unsupported,
     };
     let details = Details {
         code: error.code(),
-        is_retriable: error.is_retriable(),
+        is_retriable: error.is_retriable() && kind != ErrorKind::Aborted,
+        is_abortable: kind == ErrorKind::Aborted,
         is_fatal: matches!(error, ProduceError::Fatal { .. } | ProduceError::DriverLost),
         ..Details::new(kind, error.fault(), error.clone())
     };
@@ -312,6 +314,7 @@ fn of_produce(error: &ProduceError) -> Details {
         | ProduceError::InvalidRecord { topic, partition, .. }
         | ProduceError::BatchMate { topic, partition, .. }
         | ProduceError::TimedOut { topic, partition, .. }
+        | ProduceError::TransactionTimedOut { topic, partition, .. }
         | ProduceError::Disconnected { topic, partition, .. }
         | ProduceError::Authentication { topic, partition, .. }
         | ProduceError::Unusable { topic, partition, .. }

@@ -3,14 +3,17 @@
 //! | file | what it is |
 //! |---|---|
 //! | `from_core.rs` | converts the errors of the core |
+//! | `transactions.rs` | [`ErrorClass`], and the errors of transactions |
 
 mod from_core;
+mod transactions;
 
 use std::{error::Error as StdError, fmt, sync::Arc};
 
 use milena_core::cluster::TopicPartition;
 pub use milena_core::producer::Fault;
 pub use milena_protocol::ErrorCode;
+pub use transactions::ErrorClass;
 
 /// The result type of this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -63,6 +66,8 @@ pub enum ErrorKind {
     Refused,
     /// Another client with the same identity has replaced this one.
     Fenced,
+    /// The transaction is not committed, and never will be. Abort or drop it, and begin another one.
+    Aborted,
     /// The position is not in the partition's log, or the group has committed none.
     OffsetOutOfRange,
     /// The partition's new leader lacks records that were read. [`Error::offset`] is the first offset at which the logs differ.
@@ -129,6 +134,7 @@ struct Details {
     offset: Option<i64>,
     is_retriable: bool,
     is_fatal: bool,
+    is_abortable: bool,
     maybe_written: bool,
     /// The text of the error, and its source.
     cause: Cause,
@@ -247,6 +253,7 @@ impl Details {
             offset: None,
             is_retriable: false,
             is_fatal: false,
+            is_abortable: false,
             maybe_written: false,
             cause: cause.into(),
         }

@@ -25,11 +25,23 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Commits, pauses, seeks and closes a [`GroupConsumer`](super::GroupConsumer) from other tasks.
 #[derive(Clone, Debug)]
 pub struct GroupControl {
-    pub(super) handle: GroupHandle,
-    pub(super) clock: Arc<Clock>,
+    pub(crate) handle: GroupHandle,
+    pub(crate) clock: Arc<Clock>,
+}
+
+impl AsRef<Self> for GroupControl {
+    fn as_ref(&self) -> &Self {
+        self
+    }
 }
 
 impl GroupControl {
+    /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
+    /// [`Transaction`](crate::Transaction), so that the next polls return its records again.
+    pub fn rewind(&self) {
+        self.handle.rewind();
+    }
+
     /// Commits all records that `poll` has returned, like
     /// [`GroupConsumer::commit`](super::GroupConsumer::commit).
     ///

@@ -29,7 +29,7 @@ pub use control::GroupControl;
 use milena_core::{
     cluster::{PartitionInfo, TopicPartition},
     consumer::{
-        OffsetAndTimestamp, StartAt,
+        FetchedBatches, OffsetAndTimestamp, StartAt,
         group::{GroupEvent, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection},
     },
 };
@@ -251,6 +251,10 @@ impl GroupConsumer {
     /// group again); or the [`RebalanceListener`] has returned an error. After [`ErrorKind::NotAuthorized`] the consumer
     /// continues by itself when it is allowed.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
+        Ok(self.poll_batches().await?.map(ConsumerRecords::new))
+    }
+
+    pub(crate) async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         if self.source == PartitionSource::None {
             self.unsubscribe().await?;
         }
@@ -259,7 +263,7 @@ impl GroupConsumer {
         loop {
             self.callbacks.check(&self.control).await?;
             match self.control.unless_refused(poll_fn(|cx| self.control.handle.poll_event(cx))).await? {
-                Some(GroupEvent::Fetched(Ok(fetched))) => return Ok(Some(ConsumerRecords::new(fetched))),
+                Some(GroupEvent::Fetched(Ok(fetched))) => return Ok(Some(fetched)),
                 Some(GroupEvent::Fetched(Err((partition, error)))) => {
                     return Err(Error::of_partition(&partition, error));
                 }
@@ -382,6 +386,12 @@ impl GroupConsumer {
             let text = format!("close has timed out after {} ms waiting for {obstacle}", timeout.as_millis());
             Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
         })
+    }
+}
+
+impl AsRef<GroupControl> for GroupConsumer {
+    fn as_ref(&self) -> &GroupControl {
+        &self.control
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     client_config::{ClientConfig, Settings},
     clock::Clock,
     driver::{self, DriverHandle},
-    error::Result,
+    error::{Error, ErrorKind, Fault, Result},
     transport::{ChannelBuilder, Connector},
 };
 
@@ -117,6 +117,14 @@ impl<P: From<Producer>> ProducerBuilder<P> {
     /// # Errors
     /// A setting is invalid, settings contradict each other, or the system cannot start a thread.
     pub fn build(self) -> Result<P> {
+        if self.settings.config.transactional_id.is_some() {
+            let text = "`transactional.id` needs a TransactionalProducer: use `transactional`, or `TransactionalProducer::from_properties`";
+            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+        }
+        self.start().map(P::from)
+    }
+
+    pub(super) fn start(self) -> Result<Producer> {
         let (config, channels) = self.settings.finish()?;
         config.validate()?;
         let producer = Producer::start(config, channels)?;
@@ -126,7 +134,7 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         }
         let is_extended = partitioner.is_some() || !interceptors.is_empty();
         let extensions = is_extended.then(|| Arc::new(self.extensions));
-        Ok(Producer { extensions, ..producer }.into())
+        Ok(Producer { extensions, ..producer })
     }
 }
 

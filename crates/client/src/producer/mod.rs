@@ -6,12 +6,14 @@
 //! | `delivery.rs` | [`Delivery`] and [`Deliveries`] |
 //! | `interceptor.rs` | [`ProducerInterceptor`]: code of the program that is called for every record |
 //! | `partitioner.rs` | [`Partitioner`]: code of the program that chooses partitions |
+//! | `transactional.rs` | [`TransactionalProducer`] and [`Transaction`] |
 //! | `typed.rs` | [`TypedProducer`] and [`Serializer`] |
 
 mod builder;
 mod delivery;
 mod interceptor;
 mod partitioner;
+mod transactional;
 mod typed;
 
 use std::{sync::Arc, task::Poll, time::Duration};
@@ -28,6 +30,9 @@ use milena_core::{
     time::Instant,
 };
 pub use partitioner::Partitioner;
+pub use transactional::{
+    PreparedTransaction, Transaction, TransactionalProducer, TransactionalProducerBuilder,
+};
 pub use typed::{BoxError, Serializer, TypedProducer};
 
 use milena_protocol::records::Headers;
@@ -87,7 +92,7 @@ struct Closer {
 impl Drop for Closer {
     fn drop(&mut self) {
         let records = self.shared.accumulator().incomplete_records();
-        if records > 0 && !self.shared.client().is_closing() {
+        if records > 0 && self.shared.transactions().is_none() && !self.shared.client().is_closing() {
             tracing::warn!(
                 records,
                 "a producer was dropped with unsent records: they are lost if the process ends now. Call \

@@ -1,0 +1,166 @@
+//! [`TransactSession`]: consume, transform and produce exactly once.
+
+use std::{sync::Arc, time::Duration};
+
+use milena_core::{consumer::group::TransactLoop, producer::TransactionError, record::Record};
+use tracing::Instrument;
+
+use crate::{
+    consumer::{ConsumerRecord, ConsumerRecords},
+    error::{Error, ErrorKind, Fault, Result},
+    group_consumer::{GroupConsumer, GroupControl},
+    producer::{Transaction, TransactionalProducer},
+};
+
+/// Reads records, and commits their results together with their offsets. Consumers with `isolation.level=read_committed` get the
+/// results of each record once, whichever process or broker fails.
+///
+/// ```no_run
+/// # async fn run() -> milena::Result<()> {
+/// use milena::{Consumer, IsolationLevel, Producer, Record, TransactSession};
+///
+/// let consumer = Consumer::builder("localhost:9092").isolation_level(IsolationLevel::ReadCommitted);
+/// let mut consumer = consumer.group("billing").auto_commit(false).build()?;
+/// consumer.subscribe(["orders"])?;
+/// let producer = Producer::builder("localhost:9092").transactional("billing-1").build().await?;
+///
+/// let mut session = TransactSession::new(consumer, producer)?;
+/// while let Some(mut batch) = session.next().await? {
+///     for order in batch.records() {
+///         batch.send(Record::from(&order?).topic("invoices")).await?;
+///     }
+///     batch.commit().await?;
+/// }
+/// # Ok(())
+/// # }
+/// ```
+///
+/// After a rebalance or a timeout, the session aborts the transaction, and this or another member gets its records again. So effects
+/// outside of Kafka can happen more than once. A larger max.poll.records gives larger transactions, and more records per second.
+#[derive(Debug)]
+pub struct TransactSession {
+    consumer: GroupConsumer,
+    producer: TransactionalProducer,
+    rounds: TransactLoop,
+    /// The error of a partition that followed the records of the last batch.
+    next_error: Option<Error>,
+}
+
+impl TransactSession {
+    /// Creates a session. The consumer must have its subscription or its partitions.
+    ///
+    /// # Errors
+    /// The consumer uses auto-commit, which would commit the offsets of aborted transactions.
+    pub fn new(consumer: GroupConsumer, producer: TransactionalProducer) -> Result<Self> {
+        let group = consumer.control().handle;
+        if group.config().auto_commit {
+            let text = "a TransactSession needs a consumer with `enable.auto.commit=false`";
+            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+        }
+        let rounds = TransactLoop::new(group, Arc::clone(&producer.handle));
+        Ok(Self { consumer, producer, rounds, next_error: None })
+    }
+
+    /// Waits for records, and begins their transaction. The batch takes the results of polls until it has max.poll.records or no more
+    /// are fetched. Returns None when the consumer was closed through its [control](Self::control).
+    ///
+    /// If the previous batch is not committed, its records come again. Dropping this future loses no records.
+    ///
+    /// # Errors
+    /// Those of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call continues.
+    pub async fn next(&mut self) -> Result<Option<TransactBatch<'_>>> {
+        self.rounds.finish_previous().await?;
+        self.next_error.take().map_or(Ok(()), Err)?;
+        let Some(polled) = self.consumer.poll_batches().await? else { return Ok(None) };
+        let mut records = Vec::new();
+        for outcome in self.rounds.begin(polled)? {
+            match outcome {
+                Ok(fetched) => records.push(ConsumerRecords::new(fetched)),
+                Err((partition, error)) => self.next_error = Some(Error::of_partition(&partition, error)),
+            }
+        }
+        Ok(Some(TransactBatch {
+            records,
+            transaction: Transaction::new(&self.producer),
+            rounds: &self.rounds,
+        }))
+    }
+
+    /// Returns a handle that can pause partitions or end the session from other tasks.
+    pub fn control(&self) -> GroupControl {
+        self.consumer.control()
+    }
+
+    /// Returns the producer, for its metadata and metrics.
+    pub fn producer(&self) -> &TransactionalProducer {
+        &self.producer
+    }
+
+    /// Waits for the end of the last transaction, and then leaves the group. Takes at most `timeout`. If this future is dropped, both
+    /// happen in the background.
+    ///
+    /// # Errors
+    /// Those of [`TransactionalProducer::close`] and [`GroupConsumer::close`].
+    pub async fn close(self, timeout: Duration) -> Result<()> {
+        let clock = self.consumer.control().clock;
+        let deadline = clock.now() + timeout;
+        let closed = self.producer.close(timeout).await;
+        closed.and(self.consumer.close(deadline - clock.now()).await)
+    }
+}
+
+/// Consumed records with their transaction. If it is dropped without a commit, the transaction is aborted, and the records come again.
+#[derive(Debug)]
+#[must_use = "a batch that is dropped is aborted: call `commit`"]
+pub struct TransactBatch<'a> {
+    records: Vec<ConsumerRecords>,
+    transaction: Transaction<'a>,
+    rounds: &'a TransactLoop,
+}
+
+/// How the transaction of a [`TransactBatch`] has ended.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum TransactionOutcome {
+    /// The results and the offsets are committed.
+    Committed,
+    /// Nothing is committed, for this reason. The records come again.
+    Aborted(Error),
+}
+
+impl TransactBatch<'_> {
+    /// Returns the consumed records. Those of one partition are in order. There are none if the consumer has only passed transaction
+    /// markers or aborted records.
+    pub fn records(&self) -> impl Iterator<Item = Result<ConsumerRecord>> + Send {
+        self.records.iter().flatten()
+    }
+
+    /// Queues a result, like [`Transaction::send`]. If the transaction has failed for a temporary reason, the record is dropped, and
+    /// [`commit`](Self::commit) reports the abort. If this future is dropped, the record is not queued.
+    ///
+    /// # Errors
+    /// The record cannot be queued, an earlier one has failed for a reason that would repeat, or the producer has failed.
+    pub async fn send(&self, record: Record<'_>) -> Result<()> {
+        self.transaction.send(record).await.or_else(|error| match self.transaction.handle.check_open() {
+            Err(TransactionError::Abortable(failure)) if failure.is_temporary => Ok(()),
+            _ => Err(error),
+        })
+    }
+
+    /// Commits the results, and the offsets of all records of the batch. If this future is dropped, the commit continues, and
+    /// [`TransactSession::next`] waits for it.
+    ///
+    /// # Errors
+    /// The transaction was aborted for a reason that would repeat, such as a missing right. Or max.block.ms has passed, or the
+    /// producer has failed.
+    pub async fn commit(&mut self) -> Result<TransactionOutcome> {
+        let span = &self.transaction.span;
+        let Some(cause) = self.rounds.commit().instrument(span.clone()).await? else {
+            span.record("outcome", "committed");
+            return Ok(TransactionOutcome::Committed);
+        };
+        span.record("outcome", "aborted");
+        tracing::warn!(parent: span, %cause, "the transaction was aborted: its records are read again");
+        Ok(TransactionOutcome::Aborted(TransactionError::Abortable(cause).into()))
+    }
+}
