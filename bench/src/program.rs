@@ -36,6 +36,8 @@ pub enum ProgramKind {
     TwoLoops,
     /// Reads a topic.
     Consume,
+    /// Commits transactions.
+    Transact,
 }
 
 /// A program with its first arguments.
@@ -71,16 +73,19 @@ impl Client {
             (Self::Milena, ProgramKind::Produce) => return Ok(Program::new(here.join("ml"))),
             (Self::Milena, ProgramKind::TwoLoops) => return Ok(Program::new(here.join("iso"))),
             (Self::Milena, ProgramKind::Consume) => return Ok(Program::new(here.join("consume"))),
+            (Self::Milena, ProgramKind::Transact) => return Ok(Program::new(here.join("transact"))),
+            (Self::FranzGo, ProgramKind::Transact) => build(&["go", "build", "-o", "fgt", "./transact"])?,
             (Self::FranzGo, ProgramKind::Produce) => build(&["go", "build", "-o", "fg", "."])?,
             (Self::FranzGo, ProgramKind::TwoLoops) => build(&["go", "build", "-o", "fgi", "./iso"])?,
             (Self::FranzGo, ProgramKind::Consume) => build(&["go", "build", "-o", "fgc", "./consume"])?,
             (Self::Java, _) => {
                 let classes = format!("{}:{}", copy.display(), kafka_jars()?);
-                build(&["javac", "-cp", &classes, "Jv.java", "Iso.java", "Jc.java"])?;
+                build(&["javac", "-cp", &classes, "Jv.java", "Iso.java", "Jc.java", "Transact.java"])?;
                 let class = match kind {
                     ProgramKind::Produce => "Jv",
                     ProgramKind::TwoLoops => "Iso",
                     ProgramKind::Consume => "Jc",
+                    ProgramKind::Transact => "Transact",
                 };
                 let quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error";
                 let words = ["java", "-Xmx512m", quiet, "-cp", &classes, class].map(OsString::from);
@@ -92,6 +97,8 @@ impl Client {
             (Self::FranzGo, ProgramKind::Produce) => "fg",
             (Self::FranzGo, ProgramKind::TwoLoops) => "fgi",
             (Self::FranzGo, ProgramKind::Consume) => "fgc",
+            (Self::FranzGo, ProgramKind::Transact) => "fgt",
+            (Self::Librdkafka, ProgramKind::Transact) => "target/release/transact",
             (Self::Librdkafka, ProgramKind::Produce) => "target/release/rd",
             (Self::Librdkafka, ProgramKind::TwoLoops) => "target/release/iso",
             (Self::Librdkafka | Self::Krafka, ProgramKind::Consume) => "target/release/consume",
