@@ -28,6 +28,10 @@ pub enum ErrorKind {
     OutOfOrderSequence,
     /// Bad request: the producer epoch is older than the latest one. INVALID_PRODUCER_EPOCH.
     InvalidProducerEpoch,
+    /// Bad request: a batch does not fit the state of its producer's transaction. INVALID_TXN_STATE.
+    InvalidTxnState,
+    /// Bad request: a marker of a former transaction coordinator. TRANSACTION_COORDINATOR_FENCED.
+    CoordinatorFenced,
     /// An offset outside the log. OFFSET_OUT_OF_RANGE.
     OffsetOutOfRange,
     /// An invalid setting. INVALID_CONFIG.
@@ -100,6 +104,22 @@ pub enum StorageError {
         /// The latest producer epoch in the log.
         current_epoch: i16,
     },
+    /// A batch does not fit the state of its producer's transaction.
+    #[error("producer {producer_id}: {reason}")]
+    InvalidTxnState {
+        /// The producer id.
+        producer_id: i64,
+        /// What is wrong.
+        reason: &'static str,
+    },
+    /// A marker of a former transaction coordinator.
+    #[error("coordinator epoch {coordinator_epoch} is older than the current epoch {current_epoch}")]
+    CoordinatorFenced {
+        /// The coordinator epoch of the marker.
+        coordinator_epoch: i32,
+        /// The coordinator epoch of the producer's last marker.
+        current_epoch: i32,
+    },
     /// An offset outside the log.
     #[error("offset {offset} is out of range: the log starts at {start} and ends at {end}")]
     OffsetOutOfRange {
@@ -170,6 +190,8 @@ impl StorageError {
             Self::InvalidTimestamp { .. } => ErrorKind::InvalidTimestamp,
             Self::OutOfOrderSequence { .. } => ErrorKind::OutOfOrderSequence,
             Self::InvalidProducerEpoch { .. } => ErrorKind::InvalidProducerEpoch,
+            Self::InvalidTxnState { .. } => ErrorKind::InvalidTxnState,
+            Self::CoordinatorFenced { .. } => ErrorKind::CoordinatorFenced,
             Self::OffsetOutOfRange { .. } => ErrorKind::OffsetOutOfRange,
             Self::InvalidConfig { .. } => ErrorKind::InvalidConfig,
             Self::InvalidState(_) | Self::UnexpectedAppendOffset { .. } => ErrorKind::InvalidState,

@@ -5,7 +5,7 @@
 //! - [`fs`] is the file system interface: the disk, memory, or a disk with injected faults.
 //!
 //! The files have Kafka's formats and names, so `DumpLogSegments` can read them: segments with record batches v2, `.index`, `.timeindex`,
-//! `.snapshot`, `leader-epoch-checkpoint`, `partition.metadata`, and the checkpoints of the log directory.
+//! `.txnindex`, `.snapshot`, `leader-epoch-checkpoint`, `partition.metadata`, and the checkpoints of the log directory.
 //!
 //! All functions are synchronous, get the time as an argument (`now_ms`), and use no global state. [`FsyncPolicy`] explains which failures
 //! an acknowledged record survives.
@@ -29,8 +29,6 @@
 //! assert_eq!(fetched.next_offset, 1);
 //! # Ok::<(), milena_storage::StorageError>(())
 //! ```
-//!
-//! Missing: compaction does not remove the records of aborted transactions. There are none, because transactions are not supported.
 
 #![forbid(unsafe_code)]
 
@@ -46,6 +44,7 @@ mod log_manager;
 mod producer_state;
 mod segment;
 mod topic_partition;
+mod transaction_index;
 
 pub use config::{CleanupPolicy, ConfigKey, ConfigType, FsyncPolicy, LogConfig};
 pub use error::{ErrorKind, Result, StorageError};
@@ -53,7 +52,7 @@ pub use leader_epoch::{EpochEntry, LEADER_EPOCH_FILE, LeaderEpochFileCache};
 pub use log::{
     AppendOrigin, CheckpointedOffsets, Cleanable, CleanedGroup, CompactionPass, FetchData, Log,
     LogAppendInfo, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS, PendingFlush, SegmentsToRead,
-    TimestampAndOffset, ValidatedRecords,
+    TimestampAndOffset, TransactionCheck, ValidatedRecords, VerificationGuard,
 };
 pub use log_dir_failure::LogDirFailureChannel;
 pub use log_manager::{
@@ -61,3 +60,4 @@ pub use log_manager::{
 };
 pub use producer_state::{BatchMetadata, NUM_BATCHES_TO_RETAIN, ProducerStateEntry, ProducerStateManager};
 pub use topic_partition::{TopicPartition, is_valid_topic_name};
+pub use transaction_index::AbortedTxn;

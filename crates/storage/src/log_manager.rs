@@ -229,6 +229,7 @@ impl LogManager {
         let recovery_points = self.read_checkpoint(RECOVERY_POINT_FILE);
         let start_offsets = self.read_checkpoint(LOG_START_OFFSET_FILE);
         let clean_offsets = self.read_checkpoint(CLEANER_OFFSET_FILE);
+        let high_watermarks = self.read_high_watermarks();
         let open = |topic_partition: TopicPartition| {
             let written = |offsets: &BTreeMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
             let mut offsets = CheckpointedOffsets {
@@ -244,6 +245,7 @@ impl LogManager {
                 recovery_point: offsets.recovery_point,
                 log_start_offset: offsets.log_start_offset,
                 first_dirty_offset: offsets.first_dirty_offset,
+                high_watermark: written(&high_watermarks),
                 clean_shutdown,
                 topic_id: self.topic_ids.lock().get(&topic_partition),
                 ..self.log_options()

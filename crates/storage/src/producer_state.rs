@@ -4,21 +4,20 @@
 
 mod snapshot;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use milena_protocol::records::{
-    BatchHeader, EndTransactionMarker, NO_PRODUCER_EPOCH, NO_SEQUENCE, RecordBatch,
-};
+use milena_protocol::records::{BatchHeader, EndTransactionMarker, NO_PRODUCER_EPOCH, NO_SEQUENCE};
 
 use crate::error::{Result, StorageError};
+use crate::transaction_index::AbortedTxn;
 
 pub(crate) use self::snapshot::{SNAPSHOT_SUFFIX, read_snapshot, write_snapshot};
 
 /// Number of batches stored for each producer. A producer has at most this many in flight.
 pub const NUM_BATCHES_TO_RETAIN: usize = 5;
 
-/// Size limit of a decompressed control batch. They are small, and brokers never compress them.
-const MAX_CONTROL_BYTES: usize = 64 * 1024;
+/// Limits the memory for producers that have not written anything yet.
+const MAX_FIRST_SEQUENCES: usize = 1_000;
 
 /// A batch of a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +65,8 @@ pub struct ProducerStateEntry {
     pub last_timestamp: i64,
     /// First offset of the open transaction.
     pub current_txn_first_offset: Option<i64>,
+    /// Offset of the last transaction marker. Snapshots do not contain it.
+    pub(crate) last_marker_offset: Option<i64>,
     /// The last batches, oldest first; at most [`NUM_BATCHES_TO_RETAIN`].
     pub batches: VecDeque<BatchMetadata>,
 }
@@ -77,6 +78,7 @@ impl ProducerStateEntry {
             coordinator_epoch: -1,
             last_timestamp: -1,
             current_txn_first_offset: None,
+            last_marker_offset: None,
             batches: VecDeque::new(),
         }
     }
@@ -102,10 +104,24 @@ impl ProducerStateEntry {
     }
 }
 
+/// A transaction whose marker is in the log.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CompletedTxn {
+    pub(crate) first_offset: i64,
+    /// Offset of the marker.
+    pub(crate) last_offset: i64,
+    /// The entry for the transaction index, if the transaction was aborted.
+    pub(crate) aborted: Option<AbortedTxn>,
+}
+
 /// The state of all producers of a log.
 #[derive(Debug, Default)]
 pub struct ProducerStateManager {
     producers: BTreeMap<i64, ProducerStateEntry>,
+    /// The first offsets of all open transactions.
+    pub(crate) open_transactions: BTreeSet<i64>,
+    /// The lowest sequence number that an unknown producer has sent, by producer id and epoch (Kafka: `VerificationStateEntry`).
+    first_sequences: BTreeMap<(i64, i16), i32>,
 }
 
 impl ProducerStateManager {
@@ -123,7 +139,24 @@ impl ProducerStateManager {
     /// First offset of the oldest open transaction. Consumers with `read_committed` read up to it.
     #[must_use]
     pub fn first_unstable_offset(&self) -> Option<i64> {
-        self.producers.values().filter_map(|entry| entry.current_txn_first_offset).min()
+        self.open_transactions.first().copied()
+    }
+
+    /// Whether a coordinator has ended a transaction of one of the producers.
+    pub(crate) fn has_markers(&self) -> bool {
+        self.producers.values().any(|entry| entry.coordinator_epoch >= 0)
+    }
+
+    /// Notes a batch that waits for its verification. If that fails, the producer's next batch must not be appended before it.
+    pub(crate) fn expect_sequence(&mut self, producer_id: i64, producer_epoch: i16, sequence: i32) {
+        if self.producers.contains_key(&producer_id) {
+            return;
+        }
+        if self.first_sequences.len() >= MAX_FIRST_SEQUENCES {
+            self.first_sequences.pop_first();
+        }
+        let first = self.first_sequences.entry((producer_id, producer_epoch)).or_insert(sequence);
+        *first = sequence.min(*first);
     }
 
     /// The stored batch that `header` repeats, if it is one of the last five.
@@ -141,14 +174,20 @@ impl ProducerStateManager {
     /// An unknown producer may start with any sequence number: its state may have expired (KIP-360).
     ///
     /// # Errors
-    /// [`StorageError::InvalidProducerEpoch`] or [`StorageError::OutOfOrderSequence`].
-    pub fn check(&self, header: &BatchHeader) -> Result<()> {
+    /// [`StorageError::OutOfOrderSequence`].
+    pub(crate) fn check_sequence(&self, header: &BatchHeader) -> Result<()> {
         let BatchHeader { producer_id, producer_epoch, base_sequence: sequence, .. } = *header;
-        let Some(entry) = self.producers.get(&producer_id) else { return Ok(()) };
-        if producer_epoch < entry.producer_epoch {
-            let current_epoch = entry.producer_epoch;
-            return Err(StorageError::InvalidProducerEpoch { producer_id, producer_epoch, current_epoch });
-        }
+        let Some(entry) = self.producers.get(&producer_id) else {
+            return match self.first_sequences.get(&(producer_id, producer_epoch)) {
+                Some(first) if *first < sequence => Err(StorageError::OutOfOrderSequence {
+                    producer_id,
+                    producer_epoch,
+                    sequence,
+                    last_sequence: NO_SEQUENCE,
+                }),
+                _ => Ok(()),
+            };
+        };
         let last_sequence = entry.last_sequence();
         let in_sequence = if producer_epoch != entry.producer_epoch {
             sequence == 0 || entry.producer_epoch == NO_PRODUCER_EPOCH
@@ -165,45 +204,47 @@ impl ProducerStateManager {
         Err(StorageError::OutOfOrderSequence { producer_id, producer_epoch, sequence, last_sequence })
     }
 
-    /// Records a batch that was appended to the log.
-    pub(crate) fn update(&mut self, batch: &RecordBatch) {
-        let header = batch.header();
-        if !header.has_producer_id() {
-            return;
-        }
-        if !batch.is_control() {
-            return self.update_data(header);
-        }
-        // Ignore control batches without a transaction marker.
-        let record = batch.records(MAX_CONTROL_BYTES).ok().and_then(|mut records| records.next());
-        let Some(Ok(record)) = record else { return };
-        let (key, value) = (record.key.unwrap_or_default(), record.value.unwrap_or_default());
-        if let Ok(marker) = EndTransactionMarker::from_record(&key, &value) {
-            self.end_transaction(header, marker.coordinator_epoch);
-        }
-    }
-
-    /// Records a data batch by its header.
-    pub(crate) fn update_data(&mut self, header: &BatchHeader) {
+    /// Records a data batch by its header. Returns whether it begins a transaction.
+    pub(crate) fn update_data(&mut self, header: &BatchHeader) -> bool {
         let entry = self.entry(header);
         entry.last_timestamp = header.max_timestamp;
         if header.base_sequence != NO_SEQUENCE {
             entry.add(BatchMetadata::of(header));
         }
-        if header.attributes.is_transactional() && entry.current_txn_first_offset.is_none() {
+        let begins = header.attributes.is_transactional() && entry.current_txn_first_offset.is_none();
+        if begins {
             entry.current_txn_first_offset = Some(header.base_offset);
+            self.open_transactions.insert(header.base_offset);
         }
+        begins
     }
 
-    fn end_transaction(&mut self, header: &BatchHeader, coordinator_epoch: i32) {
+    /// Records a control batch. `marker` is `None` if compaction has removed its record. Returns the transaction that it ends.
+    pub(crate) fn update_marker(
+        &mut self,
+        header: &BatchHeader,
+        marker: Option<EndTransactionMarker>,
+    ) -> Option<CompletedTxn> {
         let entry = self.entry(header);
         entry.last_timestamp = header.max_timestamp;
-        entry.coordinator_epoch = coordinator_epoch;
-        entry.current_txn_first_offset = None;
+        entry.last_marker_offset = Some(header.base_offset);
+        entry.coordinator_epoch = marker.map_or(entry.coordinator_epoch, |marker| marker.coordinator_epoch);
+        let (first_offset, last_offset) = (entry.current_txn_first_offset.take()?, header.base_offset);
+        self.open_transactions.remove(&first_offset);
+        let aborted = marker.is_some_and(|marker| !marker.commit).then(|| AbortedTxn {
+            producer_id: header.producer_id,
+            first_offset,
+            last_offset,
+            last_stable_offset: self.first_unstable_offset().unwrap_or(header.next_offset()),
+        });
+        Some(CompletedTxn { first_offset, last_offset, aborted })
     }
 
     fn entry(&mut self, header: &BatchHeader) -> &mut ProducerStateEntry {
-        let new = || ProducerStateEntry::new(header.producer_epoch);
+        let new = || {
+            self.first_sequences.remove(&(header.producer_id, header.producer_epoch));
+            ProducerStateEntry::new(header.producer_epoch)
+        };
         let entry = self.producers.entry(header.producer_id).or_insert_with(new);
         entry.set_epoch(header.producer_epoch);
         entry
@@ -238,6 +279,7 @@ impl ProducerStateManager {
     }
 
     pub(crate) fn insert(&mut self, producer_id: i64, entry: ProducerStateEntry) {
+        self.open_transactions.extend(entry.current_txn_first_offset);
         self.producers.insert(producer_id, entry);
     }
 }

@@ -36,28 +36,8 @@ fn put(log: &mut Log, records: &[KeyValue<'_>]) -> i64 {
     log.append_as_leader(batch, 0, AppendOrigin::Client, NOW).unwrap().first_offset
 }
 
-/// A compacted topic whose segments hold a few batches.
-fn compacted() -> LogConfig {
-    let mut config = small_segments(200);
-    config.set("cleanup.policy", "compact").unwrap();
-    config.set("min.cleanable.dirty.ratio", "0").unwrap();
-    config
-}
-
 fn open_compacted(fs: &SharedFileSystem, config: LogConfig) -> Log {
     open(fs, options(config))
-}
-
-/// Compacts all segments that can be compacted. Returns whether there were any.
-fn clean(log: &mut Log, now_ms: i64) -> Result<bool> {
-    let Some(cleanable) = log.cleanable(now_ms, i64::MAX) else { return Ok(false) };
-    let (mut cleaning, dirty) = log.begin_compaction(cleanable, now_ms);
-    cleaning.read(dirty)?;
-    while let Some(group) = cleaning.next_group()? {
-        assert!(log.swap_in(&group, now_ms)?, "no other task changes the log");
-    }
-    log.end_compaction(cleaning.end_offset());
-    Ok(true)
 }
 
 /// The records that a consumer reads.

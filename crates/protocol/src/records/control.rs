@@ -1,4 +1,4 @@
-use super::{BatchBuilder, RecordsError, Seal};
+use super::{BatchBuilder, RecordBatch, RecordsError, Seal};
 
 /// The type of a control record. It is the second field of its key (`ControlRecordType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -90,6 +90,17 @@ impl EndTransactionMarker {
             control: true,
             ..Seal::default()
         })
+    }
+
+    /// Returns the marker of a control batch. `None` for other batches, and if compaction has removed the record.
+    pub fn from_batch(batch: &RecordBatch) -> Option<Self> {
+        /// Control batches are small, and brokers never compress them.
+        const MAX_INFLATED_BYTES: usize = 64 * 1024;
+        if !batch.is_control() {
+            return None;
+        }
+        let record = batch.records(MAX_INFLATED_BYTES).ok()?.next()?.ok()?;
+        Self::from_record(&record.key?, &record.value?).ok()
     }
 
     /// Parses the key and value of a control record.

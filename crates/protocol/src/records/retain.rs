@@ -47,7 +47,8 @@ impl RecordBatch {
         let horizon = if has_horizon {
             Some(header.base_timestamp)
         } else {
-            kept.iter().any(|record| record.value.is_none()).then_some(delete_horizon)
+            // A transaction marker expires like a tombstone.
+            (self.is_control() || kept.iter().any(|record| record.value.is_none())).then_some(delete_horizon)
         };
         let is_whole = i32::try_from(kept.len()) == Ok(header.record_count);
         if kept.is_empty() {

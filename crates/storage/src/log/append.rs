@@ -8,6 +8,7 @@ use bytes::Bytes;
 use milena_protocol::records::{BatchHeader, NO_TIMESTAMP, RecordBatch, TimestampType};
 
 use super::Log;
+use super::transactions::TransactionCheck;
 use super::validate::{AppendOrigin, ValidatedRecords, may_be_slow_to_validate, parse_batches};
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
@@ -71,11 +72,11 @@ impl Log {
     ) -> Result<LogAppendInfo> {
         self.check_not_poisoned()?;
         records.check_config(&self.config, now_ms)?;
-        let ValidatedRecords { mut batches, origin, .. } = records;
-        let duplicate = match self.check_producers(&batches, origin) {
+        let ValidatedRecords { mut batches, origin, check, .. } = records;
+        let duplicate = match self.check_producers(&batches, origin, check) {
             // It may repeat a batch from before the log was opened. Read those from the log.
             Err(StorageError::OutOfOrderSequence { .. }) if self.read_older_batches()? => {
-                self.check_producers(&batches, origin)?
+                self.check_producers(&batches, origin, check)?
             }
             checked => checked?,
         };
@@ -194,10 +195,8 @@ impl Log {
         self.assign_epochs(headers);
         self.write(batches, headers)?;
         for (batch, header) in batches.iter().zip(headers) {
-            if batch.is_control() {
-                self.producer_state.update(batch);
-            } else if header.has_producer_id() {
-                self.producer_state.update_data(header);
+            if header.has_producer_id() {
+                self.update_producer(batch, header)?;
             }
         }
         let max_timestamp = headers.iter().map(|header| header.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
@@ -296,17 +295,16 @@ impl Log {
         &self,
         batches: &[RecordBatch],
         origin: AppendOrigin,
+        check: Option<TransactionCheck>,
     ) -> Result<Option<BatchMetadata>> {
-        for header in batches.iter().map(RecordBatch::header).filter(|header| header.has_producer_id()) {
-            if header.attributes.is_control() {
-                continue;
-            }
-            // The group coordinator does not retry batches, and writes them without sequence numbers.
+        for batch in batches.iter().filter(|batch| batch.header().has_producer_id()) {
+            self.check_transaction(batch, check)?;
+            // Coordinators write their batches without sequence numbers.
             if origin == AppendOrigin::Client {
-                if let Some(duplicate) = self.producer_state.find_duplicate(header) {
+                if let Some(duplicate) = self.producer_state.find_duplicate(batch.header()) {
                     return Ok(Some(duplicate));
                 }
-                self.producer_state.check(header)?;
+                self.producer_state.check_sequence(batch.header())?;
             }
         }
         Ok(None)

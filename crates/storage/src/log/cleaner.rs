@@ -8,7 +8,9 @@
 //!
 //! Tombstones stay for `delete.retention.ms` after the first pass that reads them (KIP-534). Two kinds of batches stay as headers without
 //! records: those with the last sequence number of a producer, and those at the end of a segment, because recovery takes a gap between
-//! segments for lost data. The active segment and records above the high watermark are not compacted.
+//! segments for lost data. The active segment and records from the last stable offset on are not compacted.
+//!
+//! Aborted records are removed. A marker stays for `delete.retention.ms` after the last batch of its transaction is gone.
 //!
 //! The log is locked only to read and to change its list of segments. Reads and appends continue during a pass.
 
@@ -20,6 +22,7 @@ use std::sync::Arc;
 use milena_protocol::records::{BatchHeader, Record, RecordBatch, Retained};
 
 use super::Log;
+use super::cleaned_transactions::CleanedTransactions;
 use super::offset_map::{MAX_KEYS, OffsetMap};
 use super::swap::{CLEANED, CleanedGroup};
 use super::validate::MAX_INFLATED_BYTES;
@@ -54,8 +57,9 @@ pub struct CompactionPass {
     map: OffsetMap,
     /// The last offset in the map.
     latest_offset: i64,
-    /// The last offset of each producer's last batch.
+    /// The last offset of each producer's last batch, or of the marker that began its epoch.
     last_offsets_of_producers: BTreeMap<i64, i64>,
+    transactions: CleanedTransactions,
     truncations: u64,
 }
 
@@ -105,7 +109,7 @@ impl Log {
 
     /// Kafka: `LogCleanerManager.cleanableOffsets`.
     fn first_uncleanable_offset(&self, first_dirty: i64, now_ms: i64, high_watermark: i64) -> i64 {
-        let stable = self.first_unstable_offset().unwrap_or(i64::MAX).min(high_watermark);
+        let stable = self.reader().last_stable_offset(high_watermark);
         let bound = stable.min(self.active.base_offset());
         let lag = self.config.min_compaction_lag_ms;
         if lag <= 0 {
@@ -124,8 +128,8 @@ impl Log {
         let segments = self.shared.segments();
         let cleaned = segments.iter().filter(|segment| segment.base_offset() < cleanable.first_uncleanable);
         let last_offsets_of_producers = self.producer_state.producers().filter_map(|(id, entry)| {
-            let last = entry.batches.back()?;
-            Some((id, last.last_offset))
+            let last = entry.batches.back().map(|batch| batch.last_offset);
+            Some((id, last.or(entry.last_marker_offset)?))
         });
         let pass = CompactionPass {
             fs: Arc::clone(&self.fs),
@@ -136,6 +140,7 @@ impl Log {
             map: OffsetMap::new(MAX_KEYS),
             latest_offset: cleanable.first_dirty - 1,
             last_offsets_of_producers: last_offsets_of_producers.collect(),
+            transactions: CleanedTransactions::new(self.reader().aborted_transactions(0, i64::MAX)),
             truncations: self.truncations,
         };
         (pass, SegmentsToRead { segments: cleaned.cloned().collect(), cleanable })
@@ -188,7 +193,7 @@ impl CompactionPass {
 
     /// Adds the keys of a batch to the map. Returns false if the map is full.
     fn add_to_map(&mut self, batch: &RecordBatch, first_dirty: i64) -> Result<bool> {
-        if !batch.is_control() {
+        if !batch.is_control() && self.transactions.find_aborted(batch.header()).is_none() {
             for record in batch.records(MAX_INFLATED_BYTES)? {
                 let record = record?;
                 let Some(key) = record.key.as_ref().filter(|_| record.offset >= first_dirty) else {
@@ -225,10 +230,14 @@ impl CompactionPass {
     }
 
     /// Writes one segment from the segments in `old`. Returns false, and deletes the file, if the content would not change.
-    fn write(&self, old: &[Arc<LogSegment>]) -> Result<bool> {
+    fn write(&mut self, old: &[Arc<LogSegment>]) -> Result<bool> {
         let (Some(first), Some(last)) = (old.first(), old.last()) else { return Ok(false) };
         let (base, end) = (first.base_offset(), last.next_offset());
         let cleaned = LogSegment::create(&*self.fs, &self.dir, base, CLEANED, self.now_ms)?;
+        if old.iter().any(|segment| segment.txn_index.has_file()) {
+            // Create the file even if it stays empty: it must replace the old one.
+            cleaned.txn_index.load(&*self.fs)?;
+        }
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         let mut writer = SegmentWriter { segment: &cleaned, interval, batches: Vec::new(), bytes: 0 };
         let mut differs = old.len() > 1;
@@ -240,11 +249,15 @@ impl CompactionPass {
                 batch.check_crc()?;
                 let cleaned_batch = self.clean_batch(&batch, end)?;
                 differs |= cleaned_batch != CleanedBatch::Unchanged;
-                match cleaned_batch {
-                    CleanedBatch::Unchanged => writer.append(batch)?,
-                    CleanedBatch::Changed(batch) => writer.append(batch)?,
-                    CleanedBatch::Removed => {}
+                let kept = match cleaned_batch {
+                    CleanedBatch::Unchanged => batch,
+                    CleanedBatch::Changed(batch) => batch,
+                    CleanedBatch::Removed => continue,
+                };
+                if let Some(aborted) = self.transactions.keep_batch(kept.header()) {
+                    cleaned.txn_index.append(&*self.fs, aborted)?;
                 }
+                writer.append(kept)?;
             }
         }
         writer.flush()?;
@@ -261,22 +274,30 @@ impl CompactionPass {
     /// Removes obsolete records from a batch of segments that end before `end` (Kafka: `Cleaner.cleanInto`).
     fn clean_batch(&self, batch: &RecordBatch, end: i64) -> Result<CleanedBatch> {
         let header = batch.header();
-        if batch.is_control() {
+        if header.base_offset > self.latest_offset
+            || (batch.is_control() && self.transactions.is_marker_needed(header))
+        {
             return Ok(CleanedBatch::Unchanged);
         }
         let tombstones_may_go =
             header.attributes.has_delete_horizon() && self.now_ms >= header.base_timestamp;
         let horizon = self.now_ms.saturating_add(self.config.delete_retention_ms);
+        let is_aborted = self.transactions.find_aborted(header).is_some();
         let retained = batch.retain(MAX_INFLATED_BYTES, horizon, |record| {
-            self.should_retain_record(record, tombstones_may_go)
+            if batch.is_control() {
+                !tombstones_may_go
+            } else {
+                !is_aborted && self.should_retain_record(record, tombstones_may_go)
+            }
         })?;
         let is_empty = match retained {
             Retained::Some(batch) => return Ok(CleanedBatch::Changed(batch)),
             Retained::All => header.record_count == 0,
             Retained::None => true,
         };
-        // Keep the end of a segment, so that there is no gap between segments.
-        let must_stay = header.next_offset() == end
+        // Keep the end of a segment, so that there is no gap between segments. Keep the end of the pass, so that consumers reach the
+        // last stable offset.
+        let must_stay = [end, self.end_offset()].contains(&header.next_offset())
             || self.last_offsets_of_producers.get(&header.producer_id) == Some(&header.last_offset());
         Ok(match (is_empty, must_stay) {
             (false, _) => CleanedBatch::Unchanged,

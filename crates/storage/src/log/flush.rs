@@ -255,6 +255,9 @@ impl Log {
     /// Writes a snapshot of the producer state at the log end offset, and deletes snapshots that belong to no segment.
     pub(super) fn take_snapshot(&mut self) -> Result<()> {
         let path = segment_file(&self.dir, self.log_end_offset(), SNAPSHOT_SUFFIX);
+        // Recovery may start at the snapshot, and then does not rebuild the entries before it.
+        let synced = self.active.txn_index.sync();
+        self.poison_on_error(synced)?;
         write_snapshot(&*self.fs, &path, &self.producer_state)?;
         self.remove_stray_snapshots()
     }

@@ -114,7 +114,8 @@ impl Log {
         self.shared.log_start_offset.fetch_min(end, Ordering::AcqRel);
         self.flush_state.recovery_point = self.flush_state.recovery_point.min(end);
         self.compaction_state.first_dirty_offset = self.compaction_state.first_dirty_offset.min(end);
-        self.rebuild_producer_state(self.snapshot_offsets()?)?;
+        let unreplicated = self.shared.unstable.first_unreplicated_marker().unwrap_or(end);
+        self.rebuild_producer_state(self.snapshot_offsets()?, unreplicated)?;
         self.last_expiry_check_offset = 0;
         if self.fsync == FsyncPolicy::EveryBatch {
             self.active.sync()?;

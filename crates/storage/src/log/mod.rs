@@ -1,6 +1,7 @@
 //! The log of one partition: segments, producer state, leader epochs (Kafka: `UnifiedLog`, `LocalLog`).
 
 mod append;
+mod cleaned_transactions;
 mod cleaner;
 mod flush;
 mod maintenance;
@@ -8,6 +9,8 @@ mod offset_map;
 mod open;
 mod reader;
 mod swap;
+mod transactions;
+mod unstable_transactions;
 mod validate;
 
 use std::path::{Path, PathBuf};
@@ -32,6 +35,8 @@ pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};
 pub use self::flush::PendingFlush;
 pub use self::reader::{FetchData, LogReader, TimestampAndOffset};
 pub use self::swap::CleanedGroup;
+pub use self::transactions::{TransactionCheck, VerificationGuard};
+use self::unstable_transactions::UnstableTransactions;
 pub use self::validate::{AppendOrigin, ValidatedRecords};
 
 /// Default of `producer.id.expiration.ms`: one day.
@@ -52,6 +57,8 @@ pub struct LogOptions {
     pub log_start_offset: i64,
     /// All records before this offset are compacted. From the cleaner offset checkpoint; 0 if unknown.
     pub first_dirty_offset: i64,
+    /// All transaction markers before this offset are replicated. From the high watermark checkpoint; 0 if unknown.
+    pub high_watermark: i64,
     /// Whether the log was closed properly. If not, it is recovered.
     pub clean_shutdown: bool,
     /// The topic id for a log that has none yet. The log writes it to a file without a sync. So the caller must store it, and pass it again
@@ -70,6 +77,7 @@ impl Default for LogOptions {
             recovery_point: 0,
             log_start_offset: 0,
             first_dirty_offset: 0,
+            high_watermark: 0,
             clean_shutdown: false,
             topic_id: None,
             failures: LogDirFailureChannel::default(),
@@ -163,6 +171,8 @@ struct SharedLog {
     log_end_offset: AtomicI64,
     /// A new epoch is added before `log_end_offset` passes its first record. Never locked while a thread waits for the disk.
     leader_epochs: RwLock<LeaderEpochFileCache>,
+    /// A transaction is added before `log_end_offset` passes its first record.
+    unstable: UnstableTransactions,
 }
 
 impl SharedLog {

@@ -1,18 +1,19 @@
 //! Opening a log: recovers it, unless it was closed properly.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 
 use milena_protocol::Uuid;
-use milena_protocol::records::BatchHeader;
+use milena_protocol::records::{BatchHeader, EndTransactionMarker};
 use parking_lot::RwLock;
 
 use super::append::MAX_GAP_IN_SEGMENT;
+use super::maintenance::remove_snapshot;
 use super::swap::finish_swaps;
-use super::{CompactionState, FlushState, Log, LogOptions, SharedLog};
+use super::{CompactionState, FlushState, Log, LogOptions, SharedLog, UnstableTransactions};
 use crate::TopicPartition;
 use crate::checkpoint::{PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};
 use crate::config::FsyncPolicy;
@@ -21,7 +22,7 @@ use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
 use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::producer_state::{ProducerStateManager, SNAPSHOT_SUFFIX, read_snapshot};
 use crate::segment::{
-    INDEX_SUFFIX, LOG_SUFFIX, LogSegment, TIME_INDEX_SUFFIX, parse_segment_file, remove_files, segment_file,
+    INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file, remove_files, segment_file,
 };
 
 /// Size of the log's end that is read for producers' recent batches, because a snapshot contains only the last batch of each. Enough for
@@ -48,10 +49,20 @@ impl Log {
         now_ms: i64,
     ) -> Result<Self> {
         let dir = log_dir.join(topic_partition.dir_name());
-        let files = LogFiles::prepare(&fs, &dir)?;
+        let mut files = LogFiles::prepare(&fs, &dir)?;
         let topic_id = open_topic_id(&*fs, &dir.join(PARTITION_METADATA_FILE), options.topic_id)?;
         let (epochs_file, mut leader_epochs) = LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
         let opened = open_segments(&fs, &dir, files.segments, &options, &mut leader_epochs, now_ms)?;
+        for segment in
+            opened.segments.iter().filter(|segment| files.txn_indexes.contains(&segment.base_offset()))
+        {
+            if !segment.txn_index.load(&*fs)? {
+                // Without these snapshots, the segment is read again, which rebuilds the index.
+                for offset in files.snapshots.split_off(&segment.base_offset().saturating_add(1)) {
+                    remove_snapshot(&*fs, &dir, offset)?;
+                }
+            }
+        }
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
         let active = match opened.segments.last() {
             Some(segment) => Arc::clone(segment),
@@ -66,6 +77,7 @@ impl Log {
                 log_start_offset: AtomicI64::new(first.max(options.log_start_offset)),
                 log_end_offset: AtomicI64::new(log_end_offset),
                 leader_epochs: RwLock::new(leader_epochs),
+                unstable: UnstableTransactions::default(),
             }),
             fs,
             dir,
@@ -95,7 +107,7 @@ impl Log {
             last_expiry_check_offset: 0,
             poisoned: None,
         };
-        log.finish_open(&opened.recovered, files.snapshots, now_ms)?;
+        log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, now_ms)?;
         Ok(log)
     }
 
@@ -103,6 +115,7 @@ impl Log {
         &mut self,
         recovered: &[Arc<LogSegment>],
         snapshots: BTreeSet<i64>,
+        high_watermark: i64,
         now_ms: i64,
     ) -> Result<()> {
         if self.log_start_offset() > self.log_end_offset() {
@@ -114,7 +127,8 @@ impl Log {
             epochs.truncate_from_end(self.log_end_offset());
             epochs.truncate_from_start(self.log_start_offset());
         }
-        self.rebuild_producer_state(snapshots)?;
+        let recovered_from = recovered.first().map_or(i64::MAX, |segment| segment.base_offset());
+        self.rebuild_producer_state(snapshots, high_watermark.min(recovered_from))?;
         // A log that was closed properly is on disk already. A new log syncs its directories with its first batch.
         if self.fsync == FsyncPolicy::EveryBatch && !recovered.is_empty() {
             for segment in recovered {
@@ -129,22 +143,46 @@ impl Log {
 
     /// Rebuilds the producer state from the newest valid snapshot and the batches after it. All producers count as active afterwards,
     /// because timestamps come from the producers and are not reliable.
-    pub(super) fn rebuild_producer_state(&mut self, snapshots: BTreeSet<i64>) -> Result<()> {
-        let (mut state, from) = self.newest_snapshot(snapshots)?;
+    ///
+    /// A snapshot does not contain completed transactions. Those with markers from `markers_from` on are read from the log, for the last
+    /// stable offset and the transaction indexes.
+    pub(super) fn rebuild_producer_state(
+        &mut self,
+        mut snapshots: BTreeSet<i64>,
+        markers_from: i64,
+    ) -> Result<()> {
         let segments = self.shared.segments();
+        let markers_from = markers_from.max(segments.first().map_or(0, |first| first.base_offset()));
+        let (mut state, mut from) = self.newest_snapshot(&snapshots)?;
+        if from > markers_from && state.has_markers() {
+            snapshots.retain(|offset| *offset <= markers_from);
+            (state, from) = self.newest_snapshot(&snapshots)?;
+        }
+        let mut unreplicated = VecDeque::new();
         // Include batches before the log start offset: DeleteRecords does not reset the sequence numbers of producers.
         for segment in segments.iter().filter(|segment| segment.next_offset() > from) {
+            let mut aborted = Vec::new();
             let mut scanner = segment.scan_from(from)?;
             while let Some(batch) = scanner.next()? {
-                if batch.header.has_producer_id() && batch.header.base_offset >= from {
-                    if batch.header.attributes.is_control() {
-                        state.update(&scanner.read(&batch)?);
-                    } else {
-                        state.update_data(&batch.header);
-                    }
+                if !batch.header.has_producer_id() || batch.header.base_offset < from {
+                    continue;
+                }
+                if batch.header.attributes.is_control() {
+                    let marker = EndTransactionMarker::from_batch(&scanner.read(&batch)?);
+                    let completed = state.update_marker(&batch.header, marker);
+                    aborted.extend(completed.and_then(|completed| completed.aborted));
+                    unreplicated.extend(completed.filter(|completed| completed.last_offset >= markers_from));
+                } else {
+                    state.update_data(&batch.header);
                 }
             }
+            segment.txn_index.replace_from(&*self.fs, from, &aborted)?;
+            if !Arc::ptr_eq(segment, &self.active) {
+                segment.txn_index.sync()?;
+            }
         }
+        self.active.txn_index.replace_from(&*self.fs, self.log_end_offset(), &[])?;
+        self.shared.unstable.replace(&state.open_transactions, unreplicated);
         self.producer_state = state;
         self.has_read_older_batches = false;
         Ok(())
@@ -166,8 +204,8 @@ impl Log {
     }
 
     /// Loads the newest valid snapshot up to the log end offset. Deletes corrupt snapshots and those after the log end offset.
-    fn newest_snapshot(&self, snapshots: BTreeSet<i64>) -> Result<(ProducerStateManager, i64)> {
-        for offset in snapshots.into_iter().rev() {
+    fn newest_snapshot(&self, snapshots: &BTreeSet<i64>) -> Result<(ProducerStateManager, i64)> {
+        for &offset in snapshots.iter().rev() {
             let path = segment_file(&self.dir, offset, SNAPSHOT_SUFFIX);
             if offset <= self.log_end_offset() {
                 match read_snapshot(&*self.fs, &path) {
@@ -234,6 +272,7 @@ struct OpenedSegments {
 /// The files in a log's directory, by the offsets in their names.
 struct LogFiles {
     segments: BTreeSet<i64>,
+    txn_indexes: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
 }
 
@@ -252,13 +291,13 @@ impl LogFiles {
         }
         let files = Self {
             segments: offsets_in_names(&entries, LOG_SUFFIX),
+            txn_indexes: offsets_in_names(&entries, TXN_INDEX_SUFFIX),
             snapshots: offsets_in_names(&entries, SNAPSHOT_SUFFIX),
         };
         for name in entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()) {
             let is_temporary = TEMPORARY_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
-            let is_orphan = parse_segment_file(name).is_some_and(|(base, suffix)| {
-                [INDEX_SUFFIX, TIME_INDEX_SUFFIX].contains(&suffix) && !files.segments.contains(&base)
-            });
+            let is_orphan = parse_segment_file(name)
+                .is_some_and(|(base, suffix)| INDEXES.contains(&suffix) && !files.segments.contains(&base));
             if is_temporary || is_orphan {
                 let path = dir.join(name);
                 fs.remove_file(&path).at(&path)?;

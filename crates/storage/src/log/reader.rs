@@ -10,6 +10,7 @@ use super::validate::MAX_INFLATED_BYTES;
 use crate::error::{Result, StorageError};
 use crate::leader_epoch::LeaderEpochFileCache;
 use crate::segment::LogSegment;
+use crate::transaction_index::AbortedTxn;
 
 /// A handle for reading a log. Clones are cheap. It sees each append when that is complete.
 #[derive(Debug, Clone)]
@@ -71,6 +72,39 @@ impl LogReader {
     #[must_use]
     pub fn log_end_offset(&self) -> i64 {
         self.shared.log_end_offset()
+    }
+
+    /// The start of the first transaction whose marker is not below the high watermark, or else the high watermark.
+    #[must_use]
+    pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
+        let first = self.shared.unstable.advance(high_watermark);
+        first.map_or(high_watermark, |first| first.max(self.log_start_offset()).min(high_watermark))
+    }
+
+    /// Frees the memory of the transactions whose markers are below the high watermark.
+    pub fn remove_replicated_transactions(&self, high_watermark: i64) {
+        self.shared.unstable.advance(high_watermark);
+    }
+
+    /// The aborted transactions that overlap the offsets `from..to`, sorted by first offset. Does not wait for the disk.
+    #[must_use]
+    pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
+        let mut found = Vec::new();
+        let segments = self.shared.segments();
+        let first = segments.partition_point(|segment| segment.next_offset() <= from);
+        'segments: for segment in &segments[first..] {
+            let entries = segment.txn_index.entries();
+            for entry in &entries[entries.partition_point(|entry| entry.last_offset < from)..] {
+                if entry.first_offset < to {
+                    found.push(*entry);
+                }
+                if entry.last_stable_offset >= to {
+                    break 'segments;
+                }
+            }
+        }
+        found.sort_unstable_by_key(|entry| entry.first_offset);
+        found
     }
 
     /// Passes consistent values of leader epochs and log end offset to `inspect`. It must be fast: appends may wait for it.

@@ -17,8 +17,7 @@ use super::maintenance::remove_snapshot;
 use crate::error::{IoContext, Result};
 use crate::fs::{DirEntry, FileSystem, SharedFileSystem};
 use crate::segment::{
-    INDEX_SUFFIX, LOG_SUFFIX, LogSegment, TIME_INDEX_SUFFIX, end_of_batches, parse_segment_file,
-    remove_files, segment_file,
+    INDEXES, LOG_SUFFIX, LogSegment, end_of_batches, parse_segment_file, remove_files, segment_file,
 };
 
 /// Suffix of a segment that is being written.
@@ -52,6 +51,9 @@ impl CleanedGroup {
         others().try_for_each(|other| remove_snapshot(fs, dir, other))?;
         let new = LogSegment::open(fs, dir, base, now_ms)?;
         new.load()?;
+        if self.old.iter().any(|segment| segment.txn_index.has_file()) {
+            new.txn_index.load(fs)?;
+        }
         Ok(new)
     }
 
@@ -125,7 +127,6 @@ pub(super) fn finish_swaps(fs: &SharedFileSystem, dir: &Path, entries: &[DirEntr
     Ok(!swapped.is_empty())
 }
 
-const INDEXES: [&str; 2] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX];
 const BATCHES: [&str; 1] = [LOG_SUFFIX];
 
 /// Completes a replacement. `others` are the base offsets of replaced segments, except for the one with the same base offset.

@@ -6,6 +6,7 @@ use milena_protocol::records::{
 };
 use parking_lot::Mutex;
 
+use super::transactions::TransactionCheck;
 use crate::config::LogConfig;
 use crate::error::{Result, StorageError};
 
@@ -57,6 +58,7 @@ pub(super) fn may_be_slow_to_validate(size: usize, first: &BatchHeader) -> bool 
 pub struct ValidatedRecords {
     pub(super) batches: Vec<RecordBatch>,
     pub(super) origin: AppendOrigin,
+    pub(super) check: Option<TransactionCheck>,
     /// For all batches together.
     info: RecordsInfo,
 }
@@ -90,7 +92,13 @@ impl ValidatedRecords {
             all.max_timestamp = all.max_timestamp.max(info.max_timestamp);
             all.first_without_key = all.first_without_key.or(info.first_without_key);
         }
-        Ok(Self { batches, origin, info: all })
+        Ok(Self { batches, origin, check: None, info: all })
+    }
+
+    /// Sets an additional condition for the append.
+    #[must_use]
+    pub fn with_check(self, check: Option<TransactionCheck>) -> Self {
+        Self { check, ..self }
     }
 
     /// Checks the limits in the topic's settings.

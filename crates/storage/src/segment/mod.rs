@@ -1,4 +1,4 @@
-//! One segment of a log: a file of batches and its two indexes (Kafka: `LogSegment`).
+//! One segment of a log: a file of batches and its indexes (Kafka: `LogSegment`).
 
 mod recovery;
 pub(crate) mod scan;
@@ -16,13 +16,18 @@ use self::scan::{BatchScanner, ScannedBatch, to_usize};
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{FileSystem, OpenMode, SharedFile, is_out_of_descriptors, read_exact_len};
 use crate::index::{OffsetIndex, OffsetPosition, TimeIndex, TimestampEntry};
+use crate::transaction_index::TransactionIndex;
 
 /// `.log`: the batches.
 pub(crate) const LOG_SUFFIX: &str = "log";
 /// `.index`: from offsets to file positions.
-pub(crate) const INDEX_SUFFIX: &str = "index";
+const INDEX_SUFFIX: &str = "index";
 /// `.timeindex`: from timestamps to offsets.
-pub(crate) const TIME_INDEX_SUFFIX: &str = "timeindex";
+const TIME_INDEX_SUFFIX: &str = "timeindex";
+/// `.txnindex`: aborted transactions.
+pub(crate) const TXN_INDEX_SUFFIX: &str = "txnindex";
+/// All files of a segment except the batches.
+pub(crate) const INDEXES: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX];
 
 /// The path of a segment's file: the base offset with 20 digits, and a suffix.
 pub(crate) fn segment_file(dir: &Path, base_offset: i64, suffix: &str) -> PathBuf {
@@ -48,6 +53,7 @@ pub(crate) struct LogSegment {
     next_offset: AtomicI64,
     offset_index: OffsetIndex,
     time_index: TimeIndex,
+    pub(crate) txn_index: TransactionIndex,
     progress: Mutex<SegmentProgress>,
 }
 
@@ -89,6 +95,7 @@ impl LogSegment {
             next_offset: AtomicI64::new(base_offset),
             offset_index: OffsetIndex::open(fs, &named(INDEX_SUFFIX))?,
             time_index: TimeIndex::open(fs, &named(TIME_INDEX_SUFFIX))?,
+            txn_index: TransactionIndex::new(named(TXN_INDEX_SUFFIX)),
             progress: Mutex::new(SegmentProgress::new(base_offset, now_ms)),
             path,
         })
@@ -373,6 +380,7 @@ impl LogSegment {
     pub(crate) fn sync(&self) -> Result<()> {
         self.sync_data()?;
         self.offset_index.sync()?;
+        self.txn_index.sync()?;
         self.time_index.sync()
     }
 
@@ -388,7 +396,7 @@ fn has_timestamp(header: &BatchHeader) -> bool {
 
 /// Deletes the files of a segment, the batches last. So a crash cannot leave indexes that a later segment would use.
 pub(crate) fn remove_files(fs: &dyn FileSystem, dir: &Path, base_offset: i64, extra: &str) -> Result<()> {
-    for suffix in [INDEX_SUFFIX, TIME_INDEX_SUFFIX, LOG_SUFFIX] {
+    for suffix in INDEXES.into_iter().chain([LOG_SUFFIX]) {
         let path = segment_file(dir, base_offset, &format!("{suffix}{extra}"));
         if fs.exists(&path) {
             fs.remove_file(&path).at(&path)?;
