@@ -181,6 +181,7 @@ impl Broker {
         let background = Background::start(&node);
         // The clients of a broker that was restarted need not ask again.
         node.groups.runtime().wait_until_loaded().await;
+        node.transactions.runtime().wait_until_loaded().await;
         let period = node.registry.heartbeat_interval();
         let membership = is_member.then(|| Membership::start(node.clone(), info, period));
         let broker = Self { sockets, background, membership, listeners, node };
@@ -265,6 +266,7 @@ impl Broker {
         }
         node.replica_manager.complete_waiting_requests();
         node.groups.runtime().stop();
+        node.transactions.runtime().stop();
         sockets.shutdown(DRAIN_TIMEOUT).await;
         drop(background);
         let is_member = membership.is_some();

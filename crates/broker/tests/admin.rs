@@ -44,7 +44,7 @@ async fn api_versions_lists_the_supported_versions() {
         assert_eq!(range(ApiKey::Metadata), Some((0, 13)));
         assert_eq!(range(ApiKey::ApiVersions), Some((0, 5)));
         assert_eq!(range(ApiKey::InitProducerId), Some((0, 5)), "version 6 is unstable");
-        assert_eq!(range(ApiKey::WriteTxnMarkers), None);
+        assert_eq!(range(ApiKey::WriteTxnMarkers), Some((1, 2)));
     }
 
     let unnamed = ApiVersionsRequest { client_software_name: "-".to_owned(), ..Default::default() };
@@ -411,13 +411,14 @@ async fn configs_are_described_with_their_sources() {
 }
 
 #[tokio::test]
-async fn producer_ids_are_unique_after_restarts() {
+async fn transactions_39_producer_ids_are_unique_after_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut ids = Vec::new();
     for kill in [true, false, true] {
         let broker = start(dir.path()).await;
         let mut client = Client::to(&broker).await;
-        for version in 0..=5 {
+        // More than one block.
+        for version in (0..=5).cycle().take(1_010) {
             let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
             let response = client.call(version, &request).await;
             assert_eq!((response.error_code, response.producer_epoch), (ErrorCode::NONE, 0));
@@ -437,7 +438,7 @@ async fn producer_ids_are_unique_after_restarts() {
     let broker = start(dir.path()).await;
     let request = InitProducerIdRequest { transactional_id: Some("tx".to_owned()), ..Default::default() };
     let response = Client::to(&broker).await.call(4, &request).await;
-    assert_eq!((response.error_code, response.producer_id), (ErrorCode::UNSUPPORTED_VERSION, -1));
+    assert_eq!((response.error_code, response.producer_id), (ErrorCode::NOT_COORDINATOR, -1));
 }
 
 #[tokio::test]
@@ -470,7 +471,7 @@ async fn describe_cluster_and_find_coordinator_return_the_broker() {
         }
     }
     let transactions = FindCoordinatorRequest { key: "tx".to_owned(), key_type: 1, ..Default::default() };
-    assert_eq!(client.call(3, &transactions).await.error_code, ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(client.call(3, &transactions).await.error_code, ErrorCode::NONE);
 }
 
 #[tokio::test]

@@ -6,12 +6,17 @@
 mod support;
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
+use milena_protocol::records::Seal;
 use support::Client;
 
-/// Runs a client against a broker with an authorizer. Returns the client's result and the broker's warnings.
-fn warnings_of<T>(client: impl AsyncFnOnce(Client) -> T) -> (T, Vec<String>) {
+/// Runs a client against a broker with these settings. Returns the client's result and the broker's warnings.
+fn warnings_of<T>(
+    settings: &[(&str, &str)],
+    client: impl AsyncFnOnce(Client, &Mutex<Vec<String>>) -> T,
+) -> (T, Vec<String>) {
     let written = Arc::new(Mutex::new(Vec::new()));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // The broker runs on this thread only, so the subscriber gets all of its log lines.
@@ -19,9 +24,9 @@ fn warnings_of<T>(client: impl AsyncFnOnce(Client) -> T) -> (T, Vec<String>) {
         runtime.block_on(async {
             let dir = tempfile::tempdir().unwrap();
             let mut config = BrokerConfig::new(dir.path());
-            config.authorizer.enabled = true;
+            settings.iter().for_each(|(name, value)| config.set(name, value).unwrap());
             let broker = Broker::start(config).await.unwrap();
-            client(Client::to(&broker).await).await
+            client(Client::to(&broker).await, &written).await
         })
     });
     (result, written.lock().unwrap().clone())
@@ -29,7 +34,7 @@ fn warnings_of<T>(client: impl AsyncFnOnce(Client) -> T) -> (T, Vec<String>) {
 
 #[test]
 fn bad_input_33_log_line_names_the_client() {
-    let (address, written) = warnings_of(async |mut client| {
+    let (address, written) = warnings_of(&[], async |mut client, _| {
         let address = client.stream.local_addr().unwrap();
         client.send_raw(&(-3i32).to_be_bytes()).await;
         client.expect_closed().await;
@@ -42,7 +47,8 @@ fn bad_input_33_log_line_names_the_client() {
 
 #[test]
 fn security_51_denials_are_logged_at_a_limited_rate() {
-    let ((), written) = warnings_of(async |mut client| {
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let ((), written) = warnings_of(&[authorizer], async |mut client, _| {
         for _ in 0..300 {
             client.metadata(&["t"]).await;
         }
@@ -54,6 +60,36 @@ fn security_51_denials_are_logged_at_a_limited_rate() {
 }
 
 #[test]
+fn transactions_49_hanging_transaction_is_logged_once() {
+    let settings =
+        [("transaction.partition.verification.enable", "false"), ("transaction.max.timeout.ms", "5")];
+    let command = |offset| format!("transactions abort --topic t --partition 0 --start-offset {offset}");
+    let ((), written) = warnings_of(&settings, async |mut client, written| {
+        client.create_topic("t", 1, &[]).await;
+        // The second line proves that the broker has looked at the first transaction again.
+        for producer_id in [0, 1] {
+            let seal = Seal {
+                producer_id,
+                producer_epoch: 0,
+                base_sequence: 0,
+                transactional: true,
+                ..Seal::default()
+            };
+            let mut request = support::produce_request("t", 0, support::sealed(&["a"], seal), -1);
+            request.transactional_id = Some("x".to_owned());
+            client.call(9, &request).await;
+            let logged = async {
+                while !written.lock().unwrap().concat().contains(&command(producer_id)) {
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+            };
+            tokio::time::timeout(support::SOON, logged).await.unwrap();
+        }
+    });
+    assert_eq!(written.concat().matches(&command(0)).count(), 1, "{written:?}");
+}
+
+#[test]
 fn security_55_both_brokers_log_a_wrong_password() {
     let builder = EmbeddedCluster::builder().brokers(2).session_timeout(support::SOON).configure(|config| {
         let jaas = format!("PlainLoginModule required username=b password=of{};", config.node_id);
@@ -61,7 +97,7 @@ fn security_55_both_brokers_log_a_wrong_password() {
         config.set("listener.security.protocol.map", "INTERNAL:SASL_PLAINTEXT").unwrap();
         config.set("sasl.mechanism.inter.broker.protocol", "PLAIN").unwrap();
     });
-    let (_, written) = warnings_of(async |_| builder.start().await.unwrap_err());
+    let (_, written) = warnings_of(&[], async |_, _| builder.start().await.unwrap_err());
     for text in ["the login with PLAIN failed: the password of user", "cannot log in to another broker"] {
         assert!(written.iter().any(|line| line.contains(text)), "{written:?}");
     }

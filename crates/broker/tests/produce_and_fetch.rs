@@ -111,7 +111,7 @@ async fn invalid_batches_get_the_same_errors_as_in_kafka() {
         ("no records", Bytes::new(), ErrorCode::INVALID_RECORD),
         ("too large", large, ErrorCode::MESSAGE_TOO_LARGE),
         ("from the future", early.seal(Seal::default()).into(), ErrorCode::INVALID_TIMESTAMP),
-        ("transaction", sealed(&["a"], transactional), ErrorCode::INVALID_TXN_STATE),
+        ("transaction", sealed(&["a"], transactional), ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
     ];
     for (what, records, expected) in cases {
         let answer = client.produce("t", 0, records).await;

@@ -10,6 +10,7 @@ use milena_storage::{FsyncPolicy, LogConfig};
 use super::authorizer_config::AuthorizerConfig;
 use super::group_configs::GroupConfig;
 use super::security_config::SecurityConfig;
+use super::transaction_config::TransactionConfig;
 use crate::BrokerError;
 use crate::tasks::open_files;
 
@@ -54,6 +55,8 @@ pub struct BrokerConfig {
     pub offsets_topic_segment_bytes: i32,
     /// Limits for consumer groups.
     pub groups: GroupConfig,
+    /// The settings of transactions.
+    pub transactions: TransactionConfig,
     /// Whether and how ACLs are checked.
     pub authorizer: AuthorizerConfig,
     /// `delete.topic.enable`.
@@ -121,6 +124,7 @@ impl BrokerConfig {
             offsets_topic_replication_factor: 3,
             offsets_topic_segment_bytes: 100 * 1024 * 1024,
             groups: GroupConfig::default(),
+            transactions: TransactionConfig::default(),
             authorizer: AuthorizerConfig::default(),
             delete_topics: true,
             auto_leader_rebalance: true,

@@ -2,6 +2,7 @@
 //!
 //! - `broker_config`: [`BrokerConfig`], the configuration of a broker.
 //! - `group_configs`: the settings of groups, and their overrides for individual groups.
+//! - `transaction_config`: the settings of transactions.
 //! - `listeners`, `security_config`: the addresses of the listeners, and their TLS and SASL.
 //! - `settings`: the table of broker settings for `server.properties` and DescribeConfigs.
 //! - `dynamic_settings`: the table of the settings that clients change. The registry saves it.
@@ -21,6 +22,7 @@ mod scram_users;
 mod security_config;
 mod settings;
 mod snapshot;
+mod transaction_config;
 
 pub(crate) use acl_index::{AclIndex, parse_acl_host};
 pub use authorizer_config::AuthorizerConfig;
@@ -35,3 +37,4 @@ pub(crate) use quota_index::{ClientQuotaEntity, QuotaEntityType, QuotaType};
 pub use security_config::SecurityConfig;
 pub(crate) use settings::BrokerSetting;
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
+pub use transaction_config::TransactionConfig;

@@ -172,6 +172,17 @@ macro_rules! millis {
 }
 
 static SETTINGS: &[BrokerSetting] = &[
+    millis!(
+        "add.partitions.to.txn.retry.backoff.max.ms",
+        transactions.add_partitions_timeout,
+        from 0,
+        "Milliseconds for which a leader tries to add a partition to a transaction."
+    ),
+    millis!(
+        "add.partitions.to.txn.retry.backoff.ms",
+        transactions.add_partitions_backoff,
+        "Longest pause between two tries to add a partition to a transaction."
+    ),
     boolean!(
         "allow.everyone.if.no.acl.found",
         authorizer.allow_everyone_if_no_acl_found,
@@ -493,6 +504,59 @@ static SETTINGS: &[BrokerSetting] = &[
         "principals such as User:admin, separated by semicolons",
         "The principals that no ACL restricts."
     ),
+    millis!(
+        "transaction.max.timeout.ms",
+        transactions.max_timeout,
+        "Longest allowed timeout of a transaction."
+    ),
+    boolean!(
+        "transaction.partition.verification.enable",
+        transactions.partition_verification,
+        "Whether leaders ask the coordinator before the first batch of a transaction."
+    ),
+    from_one!(
+        "transaction.state.log.min.isr",
+        Int,
+        transactions.state_log_min_isr,
+        "min.insync.replicas of __transaction_state, at most the number of its replicas."
+    ),
+    from_one!(
+        "transaction.state.log.num.partitions",
+        Int,
+        transactions.state_log_num_partitions,
+        "Number of partitions of __transaction_state."
+    ),
+    from_one!(
+        "transaction.state.log.replication.factor",
+        Int,
+        transactions.state_log_replication_factor,
+        "Replication factor of __transaction_state, at most the number of brokers."
+    ),
+    from_one!(
+        "transaction.state.log.segment.bytes",
+        Int,
+        transactions.state_log_segment_bytes,
+        "Segment size of __transaction_state."
+    ),
+    boolean!(
+        "transaction.two.phase.commit.enable",
+        transactions.two_phase_commit,
+        "Whether producers can take part in a two-phase commit."
+    ),
+    parsed!(
+        "transaction.version",
+        Int,
+        transactions.version,
+        |value| at_least(value, 0).filter(|level| *level <= 2),
+        ToString::to_string,
+        "0, 1 or 2",
+        "The level of the feature transaction.version."
+    ),
+    millis!(
+        "transactional.id.expiration.ms",
+        transactions.id_expiration,
+        "Milliseconds after which an unused transactional id is removed."
+    ),
 ];
 
 #[cfg(test)]
@@ -554,6 +618,7 @@ mod tests {
                 "replica.selector.class" => REPLICA_SELECTORS[1].0,
                 "authorizer.class.name" => STANDARD_AUTHORIZER,
                 "super.users" => "User:a;User:CN=b,O=c",
+                "transaction.version" => "1",
                 "group.consumer.assignors" => "range",
                 "group.consumer.migration.policy" => "upgrade",
                 _ if setting.config_type == ConfigType::Boolean => {

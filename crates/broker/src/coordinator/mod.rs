@@ -2,7 +2,7 @@
 //!
 //! - `runtime`: runs the coordinators. It writes each change to the log before it changes the state.
 //! - `group`: consumer groups and their offsets (`__consumer_offsets`).
-//! - `transaction`: producer ids.
+//! - `transaction`: transactions (`__transaction_state`) and producer ids.
 
 pub(crate) mod group;
 pub(crate) mod runtime;

@@ -42,7 +42,7 @@ impl Intercept {
         Self { api, client_id: None, broker: None, times: None }
     }
 
-    /// Selects only requests with this `client.id`. Brokers use `milena-broker`.
+    /// Selects only requests with this `client.id`. Brokers use `milena-broker`, except in WriteTxnMarkers.
     pub fn client_id(mut self, id: impl Into<String>) -> Self {
         self.client_id = Some(id.into());
         self

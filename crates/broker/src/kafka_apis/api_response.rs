@@ -34,6 +34,7 @@ impl ApiResponse for SaslAuthenticateResponse {}
 impl ApiResponse for SaslHandshakeResponse {}
 impl ApiResponse for StopReplicaResponse {}
 impl ApiResponse for UpdateMetadataResponse {}
+impl ApiResponse for WriteTxnMarkersResponse {}
 
 /// Implements [`ApiResponse`] for responses with `throttle_time_ms`. `.field` is the error message, `[field]` a list whose entries have one.
 macro_rules! throttled {
@@ -55,6 +56,8 @@ macro_rules! throttled {
 }
 
 throttled! {
+    AddOffsetsToTxnResponse,
+    AddPartitionsToTxnResponse,
     AlterClientQuotasResponse[entries],
     AlterPartitionReassignmentsResponse.error_message,
     AlterPartitionResponse,
@@ -77,7 +80,10 @@ throttled! {
     DescribeDelegationTokenResponse,
     DescribeGroupsResponse,
     DescribeLogDirsResponse,
+    DescribeProducersResponse,
+    DescribeTransactionsResponse,
     DescribeUserScramCredentialsResponse.error_message,
+    EndTxnResponse,
     ExpireDelegationTokenResponse,
     FetchResponse,
     FindCoordinatorResponse,
@@ -89,6 +95,7 @@ throttled! {
     ListGroupsResponse,
     ListOffsetsResponse,
     ListPartitionReassignmentsResponse.error_message,
+    ListTransactionsResponse,
     MetadataResponse,
     OffsetCommitResponse,
     OffsetDeleteResponse,
@@ -97,4 +104,5 @@ throttled! {
     ProduceResponse,
     RenewDelegationTokenResponse,
     SyncGroupResponse,
+    TxnOffsetCommitResponse,
 }

@@ -83,6 +83,9 @@ macro_rules! row {
     (@group $request:ident) => {
         Resource::Group(&$request.group_id)
     };
+    (@transactional_id $request:ident) => {
+        Resource::TransactionalId(&$request.transactional_id)
+    };
     (@inline $module:ident, $context:ident, $($argument:ident),+) => {
         $context.reply($module::handle(&$context, $($argument),+)).map(Reply::from)
     };

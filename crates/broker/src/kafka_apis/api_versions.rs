@@ -2,7 +2,7 @@
 //!
 //! The response lists all supported APIs with their versions. Produce is listed from version 0, like in Kafka 4, because librdkafka would
 //! assume a broker without idempotence otherwise (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, like in
-//! Kafka. The levels of features (KIP-584) are fixed.
+//! Kafka. The levels of features (KIP-584) are fixed when the broker starts.
 
 use milena_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
@@ -10,16 +10,14 @@ use milena_protocol::messages::api_versions_response::{
 use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 
-use super::{APIS, RequestContext, each};
+use super::{APIS, RequestContext, each, init_producer_id};
+use crate::configs::BrokerConfig;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
 
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
-
-/// The features with their levels. Level 1 of group.version is the consumer protocol (KIP-848).
-const FEATURES: [(&str, i16); 1] = [("group.version", 1)];
 
 /// The node id of a client that does not expect a certain broker.
 const ANY_NODE: i32 = -1;
@@ -33,21 +31,35 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
     if !error.is_ok() {
         return ApiVersionsResponse { error_code: error, ..Default::default() };
     }
+    let config = &context.node.config;
+    let features = features(config);
+    let api_keys = each(APIS, |row| match row.api {
+        ApiKey::InitProducerId if !config.transactions.two_phase_commit => {
+            listed(row.api, init_producer_id::STABLE_VERSIONS)
+        }
+        _ => listed(row.api, row.versions),
+    });
     ApiVersionsResponse {
-        api_keys: APIS.iter().map(|row| listed(row.api, row.versions)).collect(),
-        supported_features: each(&FEATURES, |&(name, level)| SupportedFeatureKey {
+        api_keys,
+        supported_features: each(&features, |&(name, level)| SupportedFeatureKey {
             name: name.to_owned(),
             min_version: level,
             max_version: level,
         }),
         finalized_features_epoch: 0,
-        finalized_features: each(&FEATURES, |&(name, level)| FinalizedFeatureKey {
+        finalized_features: each(&features, |&(name, level)| FinalizedFeatureKey {
             name: name.to_owned(),
             min_version_level: level,
             max_version_level: level,
         }),
         ..Default::default()
     }
+}
+
+/// The enabled features with their levels. Level 1 of group.version is the consumer protocol (KIP-848).
+pub(super) fn features(config: &BrokerConfig) -> Vec<(&'static str, i16)> {
+    let all = [("group.version", 1), ("transaction.version", config.transactions.version)];
+    all.into_iter().filter(|(_, level)| *level > 0).collect()
 }
 
 /// The response to an unsupported version of ApiVersions itself. It has version 0, which all clients can decode, and lists the supported

@@ -1,5 +1,5 @@
 //! Automatic creation of topics that clients ask for (Kafka: `AutoTopicCreationManager`). The controller creates them, on this broker or on
-//! another one. `__consumer_offsets` has its own settings.
+//! another one. The internal topics have their own settings.
 
 use std::io;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 use crate::control_plane::controller::CreateTopic;
-use crate::metadata_cache::OFFSETS_TOPIC;
+use crate::metadata_cache::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::node::BrokerContext;
 use crate::tasks::random_uuid;
 
@@ -70,20 +70,33 @@ fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
         replication_factor: -1,
         ..Default::default()
     };
-    if name == OFFSETS_TOPIC {
-        let config = &node.config;
-        let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
-        topic.num_partitions = config.offsets_topic_num_partitions;
-        // With fewer replicas than min.insync.replicas, no group could ever write. The creation then waits for more brokers.
-        let needed = i16::try_from(config.log.min_insync_replicas).unwrap_or(i16::MAX);
-        topic.replication_factor = config.offsets_topic_replication_factor.min(alive.max(needed)).max(1);
-        let set = |(name, value): (&str, String)| CreatableTopicConfig {
-            name: name.to_owned(),
-            value: Some(value),
-        };
-        let segment_bytes = config.offsets_topic_segment_bytes.to_string();
-        let configs = [("cleanup.policy", "compact".to_owned()), ("segment.bytes", segment_bytes)];
-        topic.configs = configs.into_iter().map(set).collect();
+    let (config, transactions) = (&node.config, &node.config.transactions);
+    let (partitions, replicas, segment_bytes) = match name {
+        OFFSETS_TOPIC => (
+            config.offsets_topic_num_partitions,
+            config.offsets_topic_replication_factor,
+            config.offsets_topic_segment_bytes,
+        ),
+        TRANSACTION_STATE_TOPIC => (
+            transactions.state_log_num_partitions,
+            transactions.state_log_replication_factor,
+            transactions.state_log_segment_bytes,
+        ),
+        _ => return topic,
+    };
+    let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
+    // With fewer replicas than min.insync.replicas, no coordinator could ever write. The creation then waits for more brokers.
+    let needed = i16::try_from(config.log.min_insync_replicas).unwrap_or(i16::MAX);
+    topic.num_partitions = partitions;
+    topic.replication_factor = replicas.min(alive.max(needed)).max(1);
+    let mut set = |name: &str, value: &dyn ToString| {
+        topic.configs.push(CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) });
+    };
+    set("cleanup.policy", &"compact");
+    set("segment.bytes", &segment_bytes);
+    if name == TRANSACTION_STATE_TOPIC {
+        set("min.insync.replicas", &transactions.state_log_min_isr.min(topic.replication_factor));
+        set("unclean.leader.election.enable", &false);
     }
     topic
 }

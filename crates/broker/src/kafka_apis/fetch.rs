@@ -5,7 +5,7 @@
 //!   watermark.
 //! - A consumer that sends its rack (from version 11) may read from followers (KIP-392), and is sent to one if `replica.selector.class`
 //!   says so.
-//! - Both isolation levels are equal: there are no transactions yet.
+//! - With `read_committed`, consumers read up to the last stable offset, and get the aborted transactions among the records.
 //!
 //! A fetch waits until `min_bytes` can be read or `max_wait_ms` is over; appends and high watermark changes wake it. The first batch may
 //! exceed `max_bytes` and `partition_max_bytes` (KIP-74).
@@ -18,11 +18,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::fetch_request::ForgottenTopic;
-use milena_protocol::messages::fetch_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionData};
+use milena_protocol::messages::fetch_response::{
+    AbortedTransaction, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+};
 use milena_protocol::messages::{FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse};
 use milena_protocol::{ErrorCode, Frame, Uuid, VersionRange};
 use milena_security::acl::AclOperation;
-use milena_storage::StorageError;
+use milena_storage::{FetchData, StorageError};
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
@@ -353,10 +355,11 @@ impl FetchParams {
                 return refused(requested, code, result);
             }
         };
+        let high_watermark = partition.high_watermark();
         let mut data = PartitionData {
             partition_index: requested.partition,
-            high_watermark: partition.high_watermark(),
-            last_stable_offset: partition.last_stable_offset(),
+            high_watermark,
+            last_stable_offset: partition.reader().last_stable_offset(high_watermark),
             log_start_offset: partition.reader().log_start_offset(),
             aborted_transactions: self.read_committed.then(Vec::new),
             preferred_read_replica: -1,
@@ -376,7 +379,15 @@ impl FetchParams {
             return data;
         }
         match self.read_records(partition, requested, self.max_offset(partition, &data), result) {
-            Ok(records) => {
+            Ok(FetchData { records, next_offset, .. }) => {
+                if self.read_committed && !records.is_empty() {
+                    let aborted =
+                        partition.reader().aborted_transactions(requested.fetch_offset, next_offset);
+                    data.aborted_transactions = Some(each(&aborted, |aborted| AbortedTransaction {
+                        producer_id: aborted.producer_id,
+                        first_offset: aborted.first_offset,
+                    }));
+                }
                 if let Some(follower) = self.follower {
                     if let Err(code) = self.check_follower(partition, requested, follower, is_first_read) {
                         return refused(requested, code, result);
@@ -433,13 +444,13 @@ impl FetchParams {
         requested: &FetchPartition,
         bound: i64,
         result: &mut PartitionReads,
-    ) -> Result<Bytes, StorageError> {
+    ) -> Result<FetchData, StorageError> {
         let reader = partition.reader();
         let limit = usize::try_from(requested.partition_max_bytes).unwrap_or(0);
         let limit = limit.min(self.max_bytes.saturating_sub(result.bytes));
         let first = result.bytes == 0;
         if self.follower.is_some() {
-            return Ok(reader.read(requested.fetch_offset, limit, bound, first)?.records);
+            return reader.read(requested.fetch_offset, limit, bound, first);
         }
         let memory = &self.node.fetch_memory;
         let mut reservation = memory.reserve_free(limit);
@@ -451,14 +462,14 @@ impl FetchParams {
                 result.reserved.take().filter(|reserved| reserved.bytes() >= first_batch_bytes_needed);
             let Some(reserved) = reserved.or_else(|| memory.try_reserve(first_batch_bytes_needed)) else {
                 result.first_batch_bytes_needed = Some(first_batch_bytes_needed);
-                return Ok(Bytes::new());
+                return Ok(read);
             };
             reservation = reserved;
             read = reader.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
         }
         reservation.shrink_to(read.records.len());
         result.keep(reservation, &read.records);
-        Ok(read.records)
+        Ok(read)
     }
 
     /// Checks that the leader epoch has not changed while records were read for a follower. The first read of a request also records the

@@ -1,8 +1,8 @@
 //! FindCoordinator (key 10), versions 0 to 6.
 //!
-//! Supported: consumer groups. A group's coordinator is the leader of its partition of `__consumer_offsets`. The first request
-//! creates this topic. Not supported: transactions and share groups. The answer is UNSUPPORTED_VERSION, because clients would
-//! repeat a retriable error without end.
+//! Supported: consumer groups and transactions. The coordinator is the leader of the id's partition of `__consumer_offsets` or
+//! `__transaction_state`. The first request creates that topic. Not supported: share groups. The answer is UNSUPPORTED_VERSION, because
+//! clients would repeat a retriable error without end.
 
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 use milena_protocol::{ErrorCode, VersionRange};
@@ -10,7 +10,7 @@ use milena_security::acl::AclOperation;
 
 use super::{RequestContext, auto_create, each};
 use crate::authorizer::{Resource, Rights};
-use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC};
+use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
 
@@ -22,14 +22,17 @@ pub(super) async fn handle(
     request: FindCoordinatorRequest,
     rights: Rights,
 ) -> FindCoordinatorResponse {
-    let has_topic = context.node.metadata_cache.load().topic(OFFSETS_TOPIC).is_some();
+    let missing =
+        topic_of(request.key_type).filter(|topic| context.node.metadata_cache.load().topic(topic).is_none());
     let keys =
         if context.version() >= 4 { &request.coordinator_keys } else { std::slice::from_ref(&request.key) };
-    let is_allowed = |key: &String| rights.allows(AclOperation::Describe, Resource::Group(key));
-    if request.key_type == GROUP && !has_topic && keys.iter().any(is_allowed) {
-        for (topic, code) in auto_create::create(&context.node, vec![OFFSETS_TOPIC.to_owned()]).await {
+    let is_allowed = |key: &String| rights.allows(AclOperation::Describe, resource(key, request.key_type));
+    if let Some(topic) = missing
+        && keys.iter().any(is_allowed)
+    {
+        for (topic, code) in auto_create::create(&context.node, vec![topic.to_owned()]).await {
             if !code.is_ok() && code != ErrorCode::TOPIC_ALREADY_EXISTS {
-                tracing::warn!(topic, %code, "cannot create the topic for committed offsets");
+                tracing::warn!(topic, %code, "cannot create the coordinators' topic");
             }
         }
     }
@@ -49,6 +52,18 @@ pub(super) async fn handle(
     }
 }
 
+fn topic_of(key_type: i8) -> Option<&'static str> {
+    match key_type {
+        GROUP => Some(OFFSETS_TOPIC),
+        TRANSACTION => Some(TRANSACTION_STATE_TOPIC),
+        _ => None,
+    }
+}
+
+fn resource(key: &str, key_type: i8) -> Resource<'_> {
+    if key_type == TRANSACTION { Resource::TransactionalId(key) } else { Resource::Group(key) }
+}
+
 fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) -> Coordinator {
     let no_coordinator = |key, error_code, message: &str| Coordinator {
         key,
@@ -58,33 +73,22 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         error_message: Some(message.to_owned()),
         ..Default::default()
     };
-    let resource =
-        if key_type == TRANSACTION { Resource::TransactionalId(&key) } else { Resource::Group(&key) };
-    if let Err(denied) = rights.authorize(AclOperation::Describe, resource) {
+    if let Err(denied) = rights.authorize(AclOperation::Describe, resource(&key, key_type)) {
         return no_coordinator(key.clone(), denied.code(), &denied.to_string());
     }
-    match key_type {
-        GROUP => {}
-        TRANSACTION => {
-            return no_coordinator(
-                key,
-                ErrorCode::UNSUPPORTED_VERSION,
-                "This broker does not serve transactions.",
-            );
-        }
-        _ => {
-            return no_coordinator(
-                key,
-                ErrorCode::UNSUPPORTED_VERSION,
-                "This broker does not serve this kind of group.",
-            );
-        }
-    }
-    let partition = context.node.groups.partition_for(&key);
+    let Some(topic) = topic_of(key_type) else {
+        return no_coordinator(
+            key,
+            ErrorCode::UNSUPPORTED_VERSION,
+            "This broker does not serve this kind of group.",
+        );
+    };
+    let partition = match key_type {
+        TRANSACTION => context.node.transactions.runtime().partition_for(&key),
+        _ => context.node.groups.runtime().partition_for(&key),
+    };
     let snapshot = context.node.metadata_cache.load();
-    let leader = partition
-        .and_then(|partition| snapshot.topic(OFFSETS_TOPIC)?.partition(partition))
-        .and_then(|partition| snapshot.broker(partition.leader));
+    let leader = partition.and_then(|partition| snapshot.leader(topic, partition));
     let endpoint = leader.and_then(|broker| Some((broker.id, broker.endpoint(&context.session.listener)?)));
     match endpoint {
         Some((node_id, endpoint)) => Coordinator {
@@ -98,7 +102,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         None => no_coordinator(
             key,
             ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            "The partition of __consumer_offsets that the group belongs to has no leader now.",
+            &format!("The partition of {topic} that the id belongs to has no leader now."),
         ),
     }
 }

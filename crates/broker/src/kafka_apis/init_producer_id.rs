@@ -1,7 +1,7 @@
-//! InitProducerId (key 22), versions 0 to 5.
+//! InitProducerId (key 22), versions 0 to 6.
 //!
-//! Returns a new producer id with epoch 0. Like in Kafka, producer id and epoch in the request (KIP-360) have an effect only with a
-//! transactional id. Not supported: transactional ids, which get UNSUPPORTED_VERSION; version 6 (KIP-939), which is unstable in Kafka.
+//! Without a transactional id, any broker returns a new producer id with epoch 0. With one, its coordinator returns the next epoch.
+//! Version 6 (KIP-939) is unstable in Kafka, so ApiVersions lists it only with transaction.two.phase.commit.enable.
 
 use milena_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use milena_protocol::{ErrorCode, VersionRange};
@@ -9,42 +9,67 @@ use milena_security::acl::AclOperation;
 
 use super::RequestContext;
 use crate::authorizer::{Resource, Rights};
+use crate::coordinator::runtime::ProducerInstance;
+use crate::coordinator::transaction::{InitProducer, InitializedProducer};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
+
+/// The first version with PRODUCER_FENCED.
+const FENCED_VERSION: i16 = 4;
+pub(super) const STABLE_VERSIONS: VersionRange = VersionRange::new(0, 5);
 
 pub(super) async fn handle(
     context: &RequestContext,
     request: InitProducerIdRequest,
     rights: Rights,
 ) -> InitProducerIdResponse {
-    let refuse = |error_code| InitProducerIdResponse {
+    let (error_code, producer, ongoing) = match init_producer(context, &request, &rights).await {
+        Ok(InitializedProducer { producer, ongoing }) => (ErrorCode::NONE, producer, ongoing),
+        Err(error) => (context.fit_fenced_error(error, FENCED_VERSION), ProducerInstance::NONE, None),
+    };
+    let ongoing = ongoing.unwrap_or(ProducerInstance::NONE);
+    InitProducerIdResponse {
         error_code,
-        producer_id: -1,
-        producer_epoch: -1,
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        ongoing_txn_producer_id: ongoing.id,
+        ongoing_txn_producer_epoch: ongoing.epoch,
         ..Default::default()
-    };
-    let denied = match &request.transactional_id {
-        Some(id) => rights.authorize(AclOperation::Write, Resource::TransactionalId(id)).err(),
-        None if rights.allows_on_any_topic(AclOperation::Write) => None,
-        None => rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster).err(),
-    };
-    if let Some(denied) = denied {
-        return refuse(denied.code());
     }
-    match request.transactional_id.as_deref() {
-        None => {}
-        Some("") => return refuse(ErrorCode::INVALID_REQUEST),
-        Some(id) => {
-            tracing::debug!(transactional_id = id, "rejected InitProducerId: transactions are not supported");
-            return refuse(ErrorCode::UNSUPPORTED_VERSION);
+}
+
+async fn init_producer(
+    context: &RequestContext,
+    request: &InitProducerIdRequest,
+    rights: &Rights,
+) -> Result<InitializedProducer, ErrorCode> {
+    let node = &context.node;
+    let Some(id) = &request.transactional_id else {
+        if !rights.allows_on_any_topic(AclOperation::Write) {
+            rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster)?;
         }
+        return Ok(InitializedProducer {
+            producer: ProducerInstance::new(node.new_producer_id().await?, 0),
+            ongoing: None,
+        });
+    };
+    rights.authorize(AclOperation::Write, Resource::TransactionalId(id))?;
+    if request.enable2_pc {
+        rights.authorize(AclOperation::TwoPhaseCommit, Resource::TransactionalId(id))?;
     }
-    match context.node.producer_ids.next(&context.node.controller).await {
-        Ok(producer_id) => InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() },
-        Err(error) => {
-            tracing::warn!(%error, "cannot allocate a producer id: the client tries again");
-            // Retriable. A storage error would not fit: the client would relate it to a partition.
-            refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE)
-        }
+    if (request.enable2_pc || request.keep_prepared_txn) && !node.config.transactions.two_phase_commit {
+        return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
+    let sender = match ProducerInstance::new(request.producer_id, request.producer_epoch) {
+        ProducerInstance::NONE => None,
+        sender @ ProducerInstance { id: 0.., epoch: 0.. } => Some(sender),
+        _ => return Err(ErrorCode::INVALID_REQUEST),
+    };
+    let init = InitProducer {
+        timeout_ms: (!request.enable2_pc).then_some(request.transaction_timeout_ms),
+        sender,
+        keeps_transaction: request.keep_prepared_txn,
+        new_id: node.new_producer_id().await?,
+    };
+    node.transactions.init_producer(id, init).await.receive().await
 }

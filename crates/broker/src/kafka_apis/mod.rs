@@ -7,6 +7,8 @@
 #![allow(clippy::needless_pass_by_value, reason = "all rows call `handle` with the request by value")]
 
 mod acls;
+mod add_offsets_to_txn;
+mod add_partitions_to_txn;
 mod alter_client_quotas;
 mod alter_partition;
 mod alter_partition_reassignments;
@@ -33,8 +35,11 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
+mod describe_producers;
+mod describe_transactions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
+mod end_txn;
 #[cfg(test)]
 mod error_response_tests;
 mod fetch;
@@ -51,6 +56,7 @@ mod leave_group;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
+mod list_transactions;
 mod metadata;
 #[cfg(test)]
 mod metadata_tests;
@@ -66,7 +72,10 @@ mod sasl_handshake;
 mod stop_replica;
 mod sync_group;
 mod throttling;
+mod transactional_produce;
+mod txn_offset_commit;
 mod update_metadata;
+mod write_txn_markers;
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -130,6 +139,32 @@ static APIS: &[ApiRow] = &[
     row!(DeleteTopicsRequest, delete_topics, waits, [rights], delete_topics::error_response),
     row!(DeleteRecordsRequest, delete_records, replies, [rights], delete_records::error_response),
     row!(InitProducerIdRequest, init_producer_id, waits, [rights], error_code),
+    row!(
+        AddPartitionsToTxnRequest,
+        add_partitions_to_txn,
+        waits,
+        [rights],
+        add_partitions_to_txn::error_response
+    ),
+    row!(AddOffsetsToTxnRequest, add_offsets_to_txn, waits, [Write on transactional_id, rights], error_code),
+    row!(EndTxnRequest, end_txn, waits, [Write on transactional_id], error_code),
+    row!(WriteTxnMarkersRequest, write_txn_markers, waits, [rights], write_txn_markers::error_response),
+    row!(TxnOffsetCommitRequest, txn_offset_commit, waits, [Write on transactional_id, rights], txn_offset_commit::error_response),
+    row!(
+        DescribeProducersRequest,
+        describe_producers,
+        blocking,
+        [rights],
+        describe_producers::error_response
+    ),
+    row!(
+        DescribeTransactionsRequest,
+        describe_transactions,
+        waits,
+        [rights],
+        describe_transactions::error_response
+    ),
+    row!(ListTransactionsRequest, list_transactions, waits, [rights], error_code),
     row!(
         OffsetForLeaderEpochRequest,
         offset_for_leader_epoch,
@@ -225,6 +260,7 @@ impl KafkaApis {
             | ApiKey::DescribeGroups
             | ApiKey::ConsumerGroupDescribe
             | ApiKey::ListGroups
+            | ApiKey::ListTransactions
             | ApiKey::DeleteAcls => true,
             ApiKey::Metadata => {
                 let snapshot = self.node.metadata_cache.load();
@@ -329,6 +365,16 @@ impl RequestContext {
         match self.node.controller.alter_settings(alter).await {
             Ok(()) => parts,
             Err(error) => parts.into_iter().map(|part| part.and(Err(error.clone()))).collect(),
+        }
+    }
+
+    /// Replaces PRODUCER_FENCED for requests below `fenced_version`, which do not know it (KIP-588).
+    fn fit_fenced_error(&self, error: ErrorCode, fenced_version: i16) -> ErrorCode {
+        match error {
+            ErrorCode::PRODUCER_FENCED if self.version() < fenced_version => {
+                ErrorCode::INVALID_PRODUCER_EPOCH
+            }
+            _ => error,
         }
     }
 

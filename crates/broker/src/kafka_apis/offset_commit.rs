@@ -6,12 +6,11 @@
 
 use std::sync::Arc;
 
-use milena_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use milena_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use milena_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetCommitValue};
-use milena_protocol::{ErrorCode, VersionRange};
+use milena_protocol::{ErrorCode, Uuid, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::{RequestContext, each};
@@ -33,32 +32,24 @@ pub(super) async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
-    let now_ms = context.node.clock.now_ms();
-    let max_metadata = context.node.config.groups.offset_metadata_max_bytes;
     let mut accepted = Vec::new();
     let mut topics = Vec::new();
     for topic in request.topics {
-        let known = known_topic(&context, &rights, &topic);
+        let known = known_topic(
+            &context,
+            &rights,
+            &topic.name,
+            (version >= TOPIC_ID_VERSION).then_some(topic.topic_id),
+        );
         let partitions = topic.partitions.into_iter().map(|partition| {
             let number = partition.partition_index;
-            let metadata = partition.committed_metadata.unwrap_or_default();
-            let taken = known.clone().and_then(|topic| {
-                topic.partition(number).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-                if metadata.len() > max_metadata {
-                    return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
-                }
-                let offset = OffsetCommitValue {
-                    topic_id: topic.id,
-                    offset: partition.committed_offset,
-                    leader_epoch: partition.committed_leader_epoch,
-                    metadata,
-                    commit_timestamp: now_ms,
-                    ..Default::default()
-                };
-                accepted.push((topic.name.to_string(), number, offset));
-                Ok(())
-            });
-            let error_code = taken.err().unwrap_or(ErrorCode::NONE);
+            let offset = OffsetCommitValue {
+                offset: partition.committed_offset,
+                leader_epoch: partition.committed_leader_epoch,
+                metadata: partition.committed_metadata.unwrap_or_default(),
+                ..Default::default()
+            };
+            let error_code = accept_offset(&context, &known, number, offset, &mut accepted);
             OffsetCommitResponsePartition { partition_index: number, error_code }
         });
         let partitions = partitions.collect();
@@ -71,7 +62,7 @@ pub(super) async fn handle(
         generation: request.generation_id_or_member_epoch,
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
-    let answer = context.node.groups.commit(committer, accepted).await;
+    let answer = context.node.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
         if let Err(error) = answer.receive().await {
             let error = commit_error(error, version);
@@ -97,15 +88,43 @@ fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
     }
 }
 
-fn known_topic(
+/// Adds an offset to `accepted`, with its topic id and the time, or returns the error of its partition.
+pub(super) fn accept_offset(
+    context: &RequestContext,
+    topic: &Result<Arc<TopicMetadata>, ErrorCode>,
+    partition: i32,
+    offset: OffsetCommitValue,
+    accepted: &mut Vec<(String, i32, OffsetCommitValue)>,
+) -> ErrorCode {
+    match topic {
+        Err(error) => *error,
+        Ok(topic) if topic.partition(partition).is_none() => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        Ok(_) if offset.metadata.len() > context.node.config.groups.offset_metadata_max_bytes => {
+            ErrorCode::OFFSET_METADATA_TOO_LARGE
+        }
+        Ok(topic) => {
+            let offset = OffsetCommitValue {
+                topic_id: topic.id,
+                commit_timestamp: context.node.clock.now_ms(),
+                ..offset
+            };
+            accepted.push((topic.name.to_string(), partition, offset));
+            ErrorCode::NONE
+        }
+    }
+}
+
+/// Finds a topic that the client may read, by id if the request has one.
+pub(super) fn known_topic(
     context: &RequestContext,
     rights: &Rights,
-    topic: &OffsetCommitRequestTopic,
+    name: &str,
+    id: Option<Uuid>,
 ) -> Result<Arc<TopicMetadata>, ErrorCode> {
     let snapshot = context.node.metadata_cache.load();
-    let name: &str = match context.version() {
-        TOPIC_ID_VERSION.. => &snapshot.topic_by_id(topic.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name,
-        _ => &topic.name,
+    let name: &str = match id {
+        Some(id) => &snapshot.topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name,
+        None => name,
     };
     rights.authorize(AclOperation::Read, Resource::Topic(name))?;
     snapshot.topic(name).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)

@@ -1,7 +1,7 @@
 //! OffsetFetch (key 9), versions 1 to 10.
 //!
 //! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
-//! Ignored: `require_stable`, because there are no transactions.
+//! With `require_stable`, a partition with an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use milena_security::acl::AclOperation;
 
 use super::{RequestContext, distinct, each};
 use crate::authorizer::{Resource, Rights};
-use crate::coordinator::group::GroupOffsets;
+use crate::coordinator::group::FetchedOffsets;
 use crate::coordinator::runtime::PendingAnswer;
 use crate::metadata_cache::MetadataSnapshot;
 use crate::network::{CloseReason, Reply};
@@ -43,7 +43,7 @@ struct RequestedTopic {
 struct GroupFetch {
     /// None for all committed offsets.
     requested: Option<Vec<RequestedTopic>>,
-    answer: PendingAnswer<GroupOffsets>,
+    answer: PendingAnswer<FetchedOffsets>,
 }
 
 pub(super) async fn handle(
@@ -69,7 +69,7 @@ pub(super) async fn handle(
         return Ok(context.reply_later(async move {
             let mut groups = Vec::with_capacity(fetches.len());
             for (group_id, fetch) in fetches {
-                let (error_code, topics) = match fetch.answer.receive().await {
+                let (error_code, topics) = match receive(fetch.answer, request.require_stable).await {
                     Ok(offsets) => {
                         (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
                     }
@@ -89,7 +89,7 @@ pub(super) async fn handle(
     let requested = request.topics.map(|topics| topics.into_iter().map(requested).collect());
     let fetch = start_fetch(&context, &rights, request.group_id, None, requested).await;
     Ok(context.reply_later(async move {
-        let (error_code, topics) = match fetch.answer.receive().await {
+        let (error_code, topics) = match receive(fetch.answer, request.require_stable).await {
             Ok(offsets) => {
                 (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
             }
@@ -110,6 +110,17 @@ pub(super) async fn handle(
         });
         OffsetFetchResponse { topics: topics.collect(), error_code, ..Default::default() }
     }))
+}
+
+async fn receive(
+    answer: PendingAnswer<FetchedOffsets>,
+    require_stable: bool,
+) -> Result<FetchedOffsets, ErrorCode> {
+    let mut offsets = answer.receive().await?;
+    if !require_stable {
+        offsets.unstable.clear();
+    }
+    Ok(offsets)
 }
 
 fn all_failed(requested: Vec<RequestedTopic>, code: ErrorCode) -> Vec<OffsetFetchResponseTopics> {
@@ -167,7 +178,7 @@ fn committed(
     rights: &Rights,
     version: i16,
     requested: Option<Vec<RequestedTopic>>,
-    offsets: &GroupOffsets,
+    offsets: &FetchedOffsets,
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(snapshot, rights, version, offsets));
     let mut answered = BTreeSet::new();
@@ -190,9 +201,9 @@ fn all(
     snapshot: &MetadataSnapshot,
     rights: &Rights,
     version: i16,
-    offsets: &GroupOffsets,
+    offsets: &FetchedOffsets,
 ) -> Vec<RequestedTopic> {
-    let visible = offsets.iter().filter(|(topic, _)| rights.can_describe_topic(topic));
+    let visible = offsets.committed.iter().filter(|(topic, _)| rights.can_describe_topic(topic));
     let requested = visible.map(|(topic, partitions)| RequestedTopic {
         topic: Ok(topic.clone()),
         name: topic.clone(),
@@ -202,8 +213,14 @@ fn all(
     requested.filter(|topic| version < TOPIC_ID_VERSION || !topic.topic_id.is_zero()).collect()
 }
 
-fn offset_of(offsets: &GroupOffsets, topic: &str, partition: i32) -> OffsetFetchResponsePartitions {
-    match offsets.get(topic).and_then(|partitions| partitions.get(&partition)) {
+fn offset_of(offsets: &FetchedOffsets, topic: &str, partition: i32) -> OffsetFetchResponsePartitions {
+    if offsets.unstable.contains(&(topic.to_owned(), partition)) {
+        return OffsetFetchResponsePartitions {
+            error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
+            ..none(partition)
+        };
+    }
+    match offsets.committed.get(topic).and_then(|partitions| partitions.get(&partition)) {
         Some(committed) => OffsetFetchResponsePartitions {
             partition_index: partition,
             committed_offset: committed.offset,

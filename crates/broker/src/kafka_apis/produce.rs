@@ -7,9 +7,9 @@
 //!   largest timestamp in its header.
 //! - Topic ids are supported in version 13, and the current leader in the response from version 10 (KIP-951).
 //! - Versions 0 to 2 close the connection, like in Kafka 4, although ApiVersions lists them.
+//! - The first batch of a transaction waits for the coordinator, and so do later requests of the connection.
 //!
-//! Not supported: transactional batches (INVALID_TXN_STATE); `record_errors`, because a batch is rejected as a whole, with the reason in
-//! `error_message`.
+//! Not supported: `record_errors`, because a batch is rejected as a whole, with the reason in `error_message`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,7 @@ use milena_storage::AppendOrigin;
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
+use super::transactional_produce::TransactionalBatches;
 use super::{RequestContext, each};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::QuotaType;
@@ -77,7 +78,13 @@ async fn append(
     }
     // The response may come much later, or never.
     context.throttle_response();
-    let appender = RequestAppender { node: context.node.clone(), version, request, waiting: Vec::new() };
+    let appender = RequestAppender {
+        node: context.node.clone(),
+        version,
+        request,
+        transaction: None,
+        waiting: Vec::new(),
+    };
     let (mut response, waiting) = appender.append_all(&rights).await;
     if acks == NO_ACKS {
         return reply_without_acks(&response);
@@ -195,16 +202,42 @@ struct RequestAppender {
     version: i16,
     request: ProduceRequest,
     waiting: Vec<DelayedProduce>,
+    transaction: Option<TransactionalBatches>,
 }
 
 impl RequestAppender {
     async fn append_all(mut self, rights: &Rights) -> (ProduceResponse, Vec<DelayedProduce>) {
         let topics = std::mem::take(&mut self.request.topic_data);
+        if let Some(id) = &self.request.transactional_id {
+            let batches =
+                topics.iter().filter_map(|topic| self.batches_of(topic, rights)).flatten().collect();
+            // Boxed, so that the future of other requests stays small.
+            self.transaction =
+                Some(Box::pin(TransactionalBatches::verify(&self.node, id, self.version, batches)).await);
+        }
         let mut responses = Vec::with_capacity(topics.len());
         for (number, topic) in topics.into_iter().enumerate() {
             responses.push(self.append_topic(number, topic, rights).await);
         }
         (ProduceResponse { responses, ..Default::default() }, self.waiting)
+    }
+
+    /// Returns the headers of the batches that the client may write, with their partitions.
+    fn batches_of(
+        &self,
+        topic: &TopicProduceData,
+        rights: &Rights,
+    ) -> Option<Vec<(Arc<Partition>, BatchHeader)>> {
+        let name = self.topic_name(topic).ok()?;
+        let name = self.authorize(rights, &name).ok()?;
+        let batches = topic.partition_data.iter().filter_map(|data| {
+            let records = data.records.as_ref()?;
+            Some((
+                self.find_partition(name, topic.topic_id, data.index, records).ok()?,
+                BatchHeader::parse(records).ok()?,
+            ))
+        });
+        Some(batches.collect())
     }
 
     async fn append_topic(
@@ -272,19 +305,13 @@ impl RequestAppender {
         index: i32,
         records: Option<Bytes>,
     ) -> Result<(Arc<Partition>, Appended), AppendRejection> {
-        if ![NO_ACKS, LEADER_ACKS, ALL_ACKS].contains(&self.request.acks) {
-            return Err(ErrorCode::INVALID_REQUIRED_ACKS.into());
-        }
-        if is_internal_topic(topic.name()) {
-            return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
-        }
         let records = records.unwrap_or_default();
-        self.check_first_batch(&records)?;
-        let partition = match self.version < TOPIC_ID_VERSION {
-            true => self.node.partition(topic, index)?,
-            false => self.node.partition_of(topic, topic_id, index)?,
-        };
+        let partition = self.find_partition(topic, topic_id, index, &records)?;
         let append = LeaderAppend {
+            check: self
+                .transaction
+                .as_ref()
+                .map_or(Ok(None), |batches| batches.check_for(&partition, &records))?,
             records,
             origin: AppendOrigin::Client,
             led_since: None,
@@ -294,6 +321,27 @@ impl RequestAppender {
         };
         let appended = partition.append(append).await?;
         Ok((partition, appended))
+    }
+
+    /// Returns the partition, if the request may write these records to it.
+    fn find_partition(
+        &self,
+        topic: Authorized<'_>,
+        topic_id: Uuid,
+        index: i32,
+        records: &Bytes,
+    ) -> Result<Arc<Partition>, AppendRejection> {
+        if ![NO_ACKS, LEADER_ACKS, ALL_ACKS].contains(&self.request.acks) {
+            return Err(ErrorCode::INVALID_REQUIRED_ACKS.into());
+        }
+        if is_internal_topic(topic.name()) {
+            return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
+        }
+        self.check_first_batch(records)?;
+        Ok(match self.version < TOPIC_ID_VERSION {
+            true => self.node.partition(topic, index)?,
+            false => self.node.partition_of(topic, topic_id, index)?,
+        })
     }
 
     /// Checks the first batch against the request's version and transactional id (Kafka: `ProduceRequest.validateRecords`).
@@ -307,8 +355,11 @@ impl RequestAppender {
         }
         // The log's validation rejects a batch that cannot be parsed.
         let Ok(header) = BatchHeader::parse(records) else { return Ok(()) };
-        if header.attributes.is_transactional() || self.request.transactional_id.is_some() {
-            return refuse(ErrorCode::INVALID_TXN_STATE, "Transactions are not supported.");
+        if header.attributes.is_transactional() && self.request.transactional_id.is_none() {
+            return refuse(
+                ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                "A transactional batch needs a transactional id in its request.",
+            );
         }
         if self.version < ZSTD_VERSION && header.attributes.compression() == Ok(Compression::Zstd) {
             return refuse(

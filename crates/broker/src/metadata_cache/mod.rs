@@ -12,6 +12,7 @@ use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub(crate) use snapshot::TRANSACTION_STATE_TOPIC;
 pub use snapshot::{
     BrokerEndpoint, BrokerInfo, MetadataSnapshot, NO_LEADER, OFFSETS_TOPIC, PartitionMetadata, TopicMetadata,
     is_internal_topic,

@@ -12,9 +12,12 @@ pub const NO_LEADER: i32 = -1;
 /// The topic of committed offsets (`Topic.GROUP_METADATA_TOPIC_NAME`).
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
+/// The topic of the transaction coordinators (`Topic.TRANSACTION_STATE_TOPIC_NAME`).
+pub(crate) const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+
 /// Whether Kafka uses the topic for its own records (`Topic.isInternal`).
 pub fn is_internal_topic(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | "__transaction_state" | "__share_group_state")
+    matches!(name, OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | "__share_group_state")
 }
 
 /// The state of the cluster at one moment.
@@ -77,6 +80,11 @@ impl MetadataSnapshot {
     /// A topic by name.
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicMetadata>> {
         self.topics.get(name)
+    }
+
+    /// The leader of a partition, if it is alive.
+    pub(crate) fn leader(&self, topic: &str, partition: i32) -> Option<&BrokerInfo> {
+        self.broker(self.topic(topic)?.partition(partition)?.leader)
     }
 
     /// A topic by id.

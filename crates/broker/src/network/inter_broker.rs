@@ -11,6 +11,9 @@ use crate::tasks::Stream;
 /// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes` plus one batch that may exceed it.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 
+/// The client id in requests between brokers.
+pub(crate) const BROKER_CLIENT_ID: &str = "milena-broker";
+
 /// A connection to another broker for one request at a time. After a timeout, drop it: the response may still arrive.
 #[derive(Debug)]
 pub(crate) struct InterBrokerConnection {
@@ -28,9 +31,19 @@ impl InterBrokerConnection {
 
     /// Sends a request and waits for its response. After an error, the connection cannot be used any more.
     pub(crate) async fn call<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
+        self.call_as(BROKER_CLIENT_ID, version, request).await
+    }
+
+    /// Like [`call`](Self::call), with another client id.
+    pub(crate) async fn call_as<R: Request>(
+        &mut self,
+        client_id: &str,
+        version: i16,
+        request: &R,
+    ) -> io::Result<R::Response> {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
-        let frame = encode_request(request, version, id, Some("milena-broker"))
+        let frame = encode_request(request, version, id, Some(client_id))
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
         for chunk in frame.chunks() {
             self.stream.write_all(chunk).await?;

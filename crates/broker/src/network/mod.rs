@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Before its first request, a connection passes TLS (`transport`) and SASL (`login`), within the limits of `pending_logins`.
-//! `broker_connector` is the other end, for connections between brokers.
+//! `broker_connector` is the other end, for connections between brokers, and `connection_pool` keeps some of them open.
 //!
 //! Dropping the [`SocketServer`] ends its acceptors, and each acceptor ends its connections.
 
@@ -16,6 +16,7 @@ mod broker_connector;
 mod broker_login;
 mod client_quotas;
 mod connection;
+mod connection_pool;
 mod connection_quotas;
 mod inter_broker;
 mod listener_security;
@@ -41,8 +42,9 @@ use crate::tasks::{BoxFuture, ClientMemory, Clock, MemoryReservation, TaskGate};
 pub(crate) use acceptor::{BoundListener, SocketServer};
 pub(crate) use broker_connector::BrokerConnector;
 pub(crate) use client_quotas::{ClientQuota, ClientQuotaManager};
+pub(crate) use connection_pool::ConnectionPool;
 use connection_quotas::ConnectionQuotas;
-pub(crate) use inter_broker::InterBrokerConnection;
+pub(crate) use inter_broker::{BROKER_CLIENT_ID, InterBrokerConnection};
 pub(crate) use listener_security::ListenerSecurity;
 pub(crate) use peer_log::PeerLog;
 use pending_logins::PendingLogins;

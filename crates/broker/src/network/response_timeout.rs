@@ -18,9 +18,9 @@ const EXCHANGE_FACTOR: u32 = 3;
 /// Kafka's brokers always wait for 30 s. If a firewall drops a connection without a reset, followers fetch nothing and brokers get no new
 /// leaders during that time.
 ///
-/// Use it only for requests that can be sent twice: Fetch, AlterPartition (protected by its epochs), and control requests (protected by
-/// their sequence number).
-#[derive(Debug)]
+/// Use it only for requests that can be sent twice: Fetch, AlterPartition and AddPartitionsToTxn (protected by their epochs), control
+/// requests and WriteTxnMarkers (protected by a sequence number).
+#[derive(Debug, Clone)]
 pub(crate) struct ResponseTimeout(Duration);
 
 impl ResponseTimeout {

@@ -9,6 +9,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::context::BrokerContext;
 use super::log_dir_failure::LogDirFailureHandler;
+use super::transactions;
 use crate::replica_manager::{Replication, ReplicationDeps};
 use crate::tasks::{MAX_TIMEOUT, blocking};
 
@@ -50,6 +51,10 @@ impl Background {
         tasks.push(node.gate.spawn(LogDirFailureHandler::new(node.clone()).run()));
         let groups = node.clone();
         tasks.push(node.gate.spawn(async move { groups.groups.runtime().run().await }));
+        let coordinator = Arc::clone(node);
+        tasks.push(node.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
+        tasks.push(node.gate.spawn(transactions::send_markers(Arc::clone(node))));
+        tasks.push(node.gate.spawn(transactions::report_hanging(Arc::clone(node))));
         if node.config.auto_leader_rebalance {
             tasks.push(node.gate.spawn(node.controller.clone().run_timeouts()));
         }

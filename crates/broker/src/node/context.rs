@@ -16,10 +16,10 @@ use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::Controller;
 use crate::control_plane::registry::ClusterRegistry;
 use crate::coordinator::group::GroupCoordinator;
-use crate::coordinator::transaction::ProducerIdManager;
+use crate::coordinator::transaction::{MarkerFence, ProducerIdManager, TransactionCoordinator};
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
-use crate::network::{BrokerConnector, ClientQuotaManager};
+use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate};
@@ -51,6 +51,8 @@ pub(crate) struct BrokerContext {
     pub(crate) control_requests: Arc<ControlRequestHandler>,
     pub(crate) producer_ids: ProducerIdManager,
     pub(crate) groups: GroupCoordinator,
+    pub(crate) transactions: TransactionCoordinator,
+    pub(crate) transaction_channels: TransactionChannels,
     /// Memory for the records of fetch responses, until they are written to the socket.
     pub(crate) fetch_memory: Arc<ClientMemory>,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache>>,
@@ -62,7 +64,24 @@ pub(crate) struct BrokerContext {
     pub(crate) data_dir: DataDir,
 }
 
+/// The connections between transaction coordinators and the leaders of partitions.
+#[derive(Debug)]
+pub(crate) struct TransactionChannels {
+    pub(super) to_coordinators: ConnectionPool,
+    pub(super) to_leaders: ConnectionPool,
+    pub(super) fence: MarkerFence,
+}
+
 impl BrokerContext {
+    /// Returns a producer id that was never used before.
+    pub(crate) async fn new_producer_id(&self) -> Result<i64, ErrorCode> {
+        self.producer_ids.next(&self.controller, &self.gate).await.map_err(|error| {
+            tracing::warn!(%error, "cannot allocate a producer id: the client tries again");
+            // Retriable. A storage error would not fit: the client would relate it to a partition.
+            ErrorCode::COORDINATOR_NOT_AVAILABLE
+        })
+    }
+
     /// A partition for a client's request (Kafka: `ReplicaManager.getPartitionOrError`).
     ///
     /// # Errors

@@ -4,6 +4,7 @@
 //! - `startup`: recovers the data on disk and registers the broker.
 //! - `data_dir`: the locked data directory with the broker's address.
 //! - `background_tasks`: retention, compaction, checkpoints, replication.
+//! - `transactions`: the requests between transaction coordinators and leaders.
 //! - `membership`: the broker's session with the registry.
 //! - `log_dir_failure`: takes the partitions offline when the disk fails, and online again.
 //! - `controlled_shutdown`: moves the leaderships to other brokers before a stop.
@@ -15,6 +16,7 @@ mod data_dir;
 mod log_dir_failure;
 mod membership;
 mod startup;
+pub(crate) mod transactions;
 
 pub(crate) use background_tasks::Background;
 pub(crate) use context::BrokerContext;

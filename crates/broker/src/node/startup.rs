@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use milena_storage::checkpoint::MetaProperties;
 use milena_storage::{LogManager, LogManagerOptions};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 
-use super::context::{BrokerContext, LARGE_READS};
+use super::context::{BrokerContext, LARGE_READS, TransactionChannels};
 use super::data_dir::{DataDir, LOGS};
 use crate::BrokerError;
 use crate::authorizer::Authorizer;
@@ -22,10 +22,12 @@ use crate::control_plane::registry::{
 };
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::runtime::RuntimeDeps;
-use crate::coordinator::transaction::ProducerIdManager;
+use crate::coordinator::transaction::{
+    MarkerFence, ProducerIdManager, TransactionCoordinator, TransactionShardConfig,
+};
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
-use crate::network::{BrokerConnector, ClientQuotaManager};
+use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool};
 use crate::replica_manager::{ReplicaManager, rename_stray_logs};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, MAX_TIMEOUT, TaskGate, random_uuid};
 
@@ -108,7 +110,7 @@ pub(crate) fn create_context(
             return Err(BrokerError::Log("cannot save the controller's state".to_owned()));
         }
     }
-    let groups = GroupCoordinator::new(RuntimeDeps {
+    let deps = RuntimeDeps {
         replica_manager: replica_manager.clone(),
         metadata_cache: metadata_cache.clone(),
         registry: registry.clone(),
@@ -116,7 +118,14 @@ pub(crate) fn create_context(
         gate: gate.clone(),
         config: Arc::new(GroupConfigs { broker: config.groups.clone(), overrides: configs.clone() }),
         write_timeout: config.groups.offsets_commit_timeout.min(MAX_TIMEOUT),
-    });
+    };
+    let (decided, receiver) = mpsc::unbounded_channel();
+    let shard_config = TransactionShardConfig { broker: config.transactions.clone(), decided };
+    let transactions = TransactionCoordinator::new(deps.with_config(shard_config), receiver);
+    let groups = GroupCoordinator::new(deps);
+    let pool = || ConnectionPool::new(connector.clone(), config.inter_broker_listener());
+    let transaction_channels =
+        TransactionChannels { to_coordinators: pool(), to_leaders: pool(), fence: MarkerFence::default() };
     if let Err(error) = disk_reserve.allocate() {
         replica_manager.logs().fail(&error);
         // Before the first request, which could come before the failure is handled.
@@ -138,8 +147,10 @@ pub(crate) fn create_context(
         registry,
         controller,
         control_requests,
-        producer_ids: ProducerIdManager::new(),
+        producer_ids: ProducerIdManager::default(),
         groups,
+        transactions,
+        transaction_channels,
         fetch_memory,
         fetch_sessions: Arc::default(),
         large_reads: Arc::new(Semaphore::new(LARGE_READS)),

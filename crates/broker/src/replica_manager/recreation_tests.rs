@@ -59,7 +59,7 @@ pub(super) fn records() -> Bytes {
 /// A producer's append with acks=1.
 pub(super) fn leader_append(records: Bytes, now: Duration) -> LeaderAppend {
     let (origin, now_ms) = (AppendOrigin::Client, Clock::default().now_ms());
-    LeaderAppend { records, origin, led_since: None, acks_all: false, now_ms, now }
+    LeaderAppend { records, origin, check: None, led_since: None, acks_all: false, now_ms, now }
 }
 
 #[test]

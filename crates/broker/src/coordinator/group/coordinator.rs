@@ -8,13 +8,13 @@ use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValu
 
 use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
 use super::consumer_membership::{self, ConsumerHeartbeat};
-use super::context::{GroupContext, GroupShard};
+use super::context::GroupShard;
 use super::description::{GroupDescription, GroupListing};
-use super::offsets::{self, TopicPartitions};
-use super::state::GroupOffsets;
+use super::offsets::{self, FetchedOffsets, TopicPartitions};
 use super::{listing, membership};
-use crate::coordinator::runtime::{CoordinatorRuntime, OperationKey, PendingAnswer, Responder, RuntimeDeps};
-use crate::metadata_cache::OFFSETS_TOPIC;
+use crate::coordinator::runtime::{
+    CoordinatorRuntime, OperationKey, PendingAnswer, RuntimeDeps, TransactionalWrite, TxnMarker,
+};
 use crate::tasks::random_uuid;
 
 /// Coordinates the groups whose partition of `__consumer_offsets` this broker leads.
@@ -35,32 +35,24 @@ impl GroupCoordinator {
         &self.runtime
     }
 
-    /// Returns the partition of `__consumer_offsets` whose leader coordinates the group; None while the topic does
-    /// not exist.
-    pub(crate) fn partition_for(&self, group_id: &str) -> Option<i32> {
-        let snapshot = self.runtime.deps().metadata_cache.load();
-        let partitions = snapshot.topic(OFFSETS_TOPIC)?.partitions().len();
-        Some(java_hash(group_id).checked_abs().unwrap_or(0) % i32::try_from(partitions).ok()?)
-    }
-
     /// Joins a group. The answer comes when the generation begins, at the latest after the longest rebalance timeout
     /// of the members.
     pub(crate) async fn join(&self, join: JoinGroup) -> PendingAnswer<JoinAnswer> {
         let prefix = join.instance_id.as_ref().unwrap_or(&join.client_id);
         let new_id = format!("{prefix}-{}", random_uuid());
         let key = OperationKey::Exclusive(join.group_id.clone());
-        self.submit(key, |context, to| membership::join(context, to, join, new_id)).await
+        self.runtime.submit_by_key(key, |context, to| membership::join(context, to, join, new_id)).await
     }
 
     /// Fetches a member's assignment. The answer comes when the leader has sent the assignments.
     pub(crate) async fn sync(&self, sync: SyncGroup) -> PendingAnswer<SyncAnswer> {
         let key = OperationKey::Exclusive(sync.group_id.clone());
-        self.submit(key, move |context, to| membership::sync(context, to, &sync)).await
+        self.runtime.submit_by_key(key, move |context, to| membership::sync(context, to, &sync)).await
     }
 
     pub(crate) async fn heartbeat(&self, member: MemberInGeneration) -> PendingAnswer<()> {
         let key = OperationKey::Shared(member.group_id.clone());
-        self.submit(key, move |context, to| membership::heartbeat(context, to, &member)).await
+        self.runtime.submit_by_key(key, move |context, to| membership::heartbeat(context, to, &member)).await
     }
 
     /// Removes members from a group. The answer has one result for each member.
@@ -70,7 +62,9 @@ impl GroupCoordinator {
         members: Vec<LeavingMember>,
     ) -> PendingAnswer<Vec<Result<(), ErrorCode>>> {
         let key = OperationKey::Exclusive(group_id.clone());
-        self.submit(key, move |context, to| membership::leave(context, to, &group_id, &members)).await
+        self.runtime
+            .submit_by_key(key, move |context, to| membership::leave(context, to, &group_id, &members))
+            .await
     }
 
     pub(crate) async fn consumer_heartbeat(
@@ -78,12 +72,16 @@ impl GroupCoordinator {
         heartbeat: ConsumerHeartbeat,
     ) -> PendingAnswer<ConsumerGroupHeartbeatResponse> {
         let key = OperationKey::Exclusive(heartbeat.request.group_id.clone());
-        self.submit(key, move |context, to| consumer_membership::heartbeat(context, to, &heartbeat)).await
+        self.runtime
+            .submit_by_key(key, move |context, to| consumer_membership::heartbeat(context, to, &heartbeat))
+            .await
     }
 
     pub(crate) async fn describe_consumer_group(&self, group_id: String) -> PendingAnswer<DescribedGroup> {
         let key = OperationKey::Shared(group_id.clone());
-        self.submit(key, |context, to| consumer_membership::describe(context, to, group_id)).await
+        self.runtime
+            .submit_by_key(key, |context, to| consumer_membership::describe(context, to, group_id))
+            .await
     }
 
     /// Commits offsets, given by topic and partition, if `committer` is allowed to.
@@ -91,9 +89,23 @@ impl GroupCoordinator {
         &self,
         committer: MemberInGeneration,
         offsets: Vec<(String, i32, OffsetCommitValue)>,
+        transaction: Option<TransactionalWrite>,
     ) -> PendingAnswer<()> {
         let key = OperationKey::Shared(committer.group_id.clone());
-        self.submit(key, move |context, to| offsets::commit(context, to, &committer, offsets)).await
+        self.runtime
+            .submit_by_key(key, move |context, to| {
+                offsets::commit(context, to, &committer, offsets, transaction);
+            })
+            .await
+    }
+
+    /// Writes a marker to a partition of `__consumer_offsets`, which commits or discards the offsets of its transaction.
+    pub(crate) async fn write_marker(&self, partition: i32, marker: TxnMarker) -> PendingAnswer<()> {
+        self.runtime
+            .submit(partition, OperationKey::All, move |context, to| {
+                offsets::write_marker(context, to, marker);
+            })
+            .await
     }
 
     /// Fetches the committed offsets for `topics`, or all of them if that is None. `member` is the sender's member id and epoch.
@@ -102,9 +114,12 @@ impl GroupCoordinator {
         group_id: String,
         member: Option<(String, i32)>,
         topics: Option<TopicPartitions>,
-    ) -> PendingAnswer<GroupOffsets> {
+    ) -> PendingAnswer<FetchedOffsets> {
         let key = OperationKey::Shared(group_id.clone());
-        self.submit(key, move |context, to| offsets::fetch(context, to, &group_id, member, topics.as_ref()))
+        self.runtime
+            .submit_by_key(key, move |context, to| {
+                offsets::fetch(context, to, &group_id, member, topics.as_ref());
+            })
             .await
     }
 
@@ -115,19 +130,23 @@ impl GroupCoordinator {
         topics: TopicPartitions,
     ) -> PendingAnswer<BTreeMap<String, ErrorCode>> {
         let key = OperationKey::Exclusive(group_id.clone());
-        self.submit(key, move |context, to| offsets::delete_offsets(context, to, &group_id, topics)).await
+        self.runtime
+            .submit_by_key(key, move |context, to| offsets::delete_offsets(context, to, &group_id, topics))
+            .await
     }
 
     /// Deletes a group that has no members, with its offsets.
     pub(crate) async fn delete(&self, group_id: String) -> PendingAnswer<()> {
         let key = OperationKey::Exclusive(group_id.clone());
-        self.submit(key, move |context, to| offsets::delete_group(context, to, &group_id)).await
+        self.runtime
+            .submit_by_key(key, move |context, to| offsets::delete_group(context, to, &group_id))
+            .await
     }
 
     /// Describes a classic group. The answer is None when there is none with this id.
     pub(crate) async fn describe(&self, group_id: String) -> PendingAnswer<Option<GroupDescription>> {
         let key = OperationKey::Shared(group_id.clone());
-        self.submit(key, move |context, to| listing::describe(context, to, &group_id)).await
+        self.runtime.submit_by_key(key, move |context, to| listing::describe(context, to, &group_id)).await
     }
 
     /// Lists the groups that this broker coordinates.
@@ -135,46 +154,6 @@ impl GroupCoordinator {
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS while a partition of `__consumer_offsets` is still being loaded.
     pub(crate) async fn list(&self) -> Result<Vec<GroupListing>, ErrorCode> {
-        let mut groups = Vec::new();
-        for partition in self.runtime.partitions() {
-            let listed = self.runtime.submit(partition, OperationKey::All, listing::list).await;
-            match listed.receive().await {
-                Ok(listed) => groups.extend(listed),
-                // Another broker has just become the coordinator of this partition's groups.
-                Err(ErrorCode::NOT_COORDINATOR) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(groups)
-    }
-
-    async fn submit<T: Send + 'static>(
-        &self,
-        key: OperationKey,
-        operation: impl FnOnce(&mut GroupContext<'_>, Responder<T>) + Send + 'static,
-    ) -> PendingAnswer<T> {
-        match key.id().and_then(|group_id| self.partition_for(group_id)) {
-            Some(partition) => self.runtime.submit(partition, key, operation).await,
-            // Dropping the responder answers with NOT_COORDINATOR.
-            None => Responder::new().1,
-        }
-    }
-}
-
-/// `String.hashCode`.
-fn java_hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn coordinator_39_groups_hash_as_in_java() {
-        assert_eq!(java_hash(""), 0);
-        assert_eq!(java_hash("g"), 103);
-        assert_eq!(java_hash("polygenelubricants"), i32::MIN);
-        assert_eq!(java_hash("Größe 🐙"), 240_247_819);
+        self.runtime.collect(listing::list).await
     }
 }

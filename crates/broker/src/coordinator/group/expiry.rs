@@ -79,9 +79,14 @@ fn lost_offsets(
         Cleanup::DeletedTopics => Retention::Never,
         Cleanup::Expiry => Retention::of(group, is_live),
     };
-    let (mut records, mut stays) = (Vec::new(), false);
+    let pending = context.state.pending.partitions(group_id);
+    let (mut records, mut stays) = (Vec::new(), !pending.is_empty());
     for (topic, partitions) in &group.offsets {
         for (partition, offset) in partitions {
+            // A record for this partition would replace the offset of the open transaction.
+            if !pending.is_empty() && pending.contains(&(topic.clone(), *partition)) {
+                continue;
+            }
             let key = || OffsetCommitKey {
                 group: group_id.to_owned(),
                 topic: topic.clone(),

@@ -14,8 +14,7 @@
 //! - `consumer_protocol`: the subscriptions and assignments of classic consumers.
 //! - `records`, `state`: the records, and the state that they build.
 //! - `description`: groups as clients see them.
-//!
-//! Not supported yet: offsets in transactions.
+//! - `pending_offsets`: the offsets of open transactions.
 
 mod classic;
 mod classic_membership;
@@ -29,6 +28,7 @@ mod expiry;
 mod listing;
 mod membership;
 mod offsets;
+mod pending_offsets;
 mod records;
 #[cfg(test)]
 mod request_tests;
@@ -40,7 +40,8 @@ mod tests;
 pub(crate) use classic::{
     JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
 };
+pub(crate) use consumer::compile_pattern;
 pub(crate) use consumer_membership::ConsumerHeartbeat;
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use description::GroupDescription;
-pub(crate) use state::GroupOffsets;
+pub(crate) use offsets::FetchedOffsets;

@@ -1,6 +1,6 @@
 //! Operations on the committed offsets of a group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
@@ -12,10 +12,18 @@ use super::expiry::{is_of_existing_topic, subscribed_topics};
 use super::records::GroupRecord;
 use super::state::{GroupOffsets, GroupState, MAX_STATE_BYTES, new_offset_bytes};
 use super::{classic_membership, consumer_membership};
-use crate::coordinator::runtime::Responder;
+use crate::coordinator::runtime::{Responder, TransactionalWrite, TxnMarker};
 
 /// Partitions by topic.
 pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
+
+/// The answer to an OffsetFetch.
+#[derive(Debug)]
+pub(crate) struct FetchedOffsets {
+    pub(crate) committed: GroupOffsets,
+    /// The topics and partitions that have offsets in open transactions.
+    pub(crate) unstable: BTreeSet<(String, i32)>,
+}
 
 /// Commits offsets, if `committer` is allowed to.
 pub(super) fn commit(
@@ -23,6 +31,7 @@ pub(super) fn commit(
     to: Responder<()>,
     committer: &MemberInGeneration,
     offsets: Vec<(String, i32, OffsetCommitValue)>,
+    transaction: Option<TransactionalWrite>,
 ) {
     let group = &committer.group_id;
     let is_new = |(topic, partition, _): &&(String, i32, OffsetCommitValue)| {
@@ -31,12 +40,20 @@ pub(super) fn commit(
     let new_bytes: usize =
         offsets.iter().filter(is_new).map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
     let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES;
+    let has_no_member =
+        committer.generation < 0 && committer.member_id.is_empty() && committer.instance_id.is_none();
     let checked = match context.state.consumer(group) {
+        // Producers from before KIP-447 send only the group id.
+        _ if transaction.is_some() && has_no_member && !group.is_empty() => Ok(()),
         Some(group) => {
             let partitions = offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
             consumer_membership::check_commit(group, committer, partitions)
         }
-        None => classic_membership::check_commit(context, committer),
+        None => match classic_membership::check_commit(context, committer) {
+            // The next owner of the partitions waits for the end of the transaction.
+            Err(ErrorCode::REBALANCE_IN_PROGRESS) if transaction.is_some() => Ok(()),
+            checked => checked,
+        },
     };
     if checked.is_ok() && is_full {
         tracing::warn!(group, limit = MAX_STATE_BYTES, "no room for more committed offsets");
@@ -50,17 +67,26 @@ pub(super) fn commit(
                 context.write(GroupRecord::Offset(key, Some(offset)));
             }
         }
+        if let Some(transaction) = transaction {
+            context.write_for_transaction(transaction);
+        }
         // Offsets are independent of each other, so they need not be in one batch.
         context.allow_several_batches();
     }
     context.answer(to, checked);
 }
 
+/// Commits or discards the offsets of a transaction.
+pub(super) fn write_marker(context: &mut GroupContext<'_>, to: Responder<()>, marker: TxnMarker) {
+    context.write_for_transaction(TransactionalWrite::Marker(marker));
+    context.answer(to, Ok(()));
+}
+
 /// Fetches the committed offsets for `topics`, or all of them if that is None. The answer leaves out partitions without
 /// an offset. `member` is the id and epoch of the sender, if it is a member of a consumer group.
 pub(super) fn fetch(
     context: &mut GroupContext<'_>,
-    to: Responder<GroupOffsets>,
+    to: Responder<FetchedOffsets>,
     group_id: &str,
     member: Option<(String, i32)>,
     topics: Option<&TopicPartitions>,
@@ -93,7 +119,7 @@ pub(super) fn fetch(
             }
         }
     }
-    context.answer(to, Ok(found));
+    context.answer(to, Ok(FetchedOffsets { committed: found, unstable: state.pending.partitions(group_id) }));
 }
 
 /// Deletes offsets of a group. The answer has a result for each topic: an error if members subscribe to it.
@@ -115,6 +141,7 @@ pub(super) fn delete_offsets(
         Some((CONSUMER_PROTOCOL_TYPE, subscribed)) => subscribed,
         Some(_) => return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
+    let pending = context.state.pending.partitions(group_id);
     let mut answers = BTreeMap::new();
     for (topic, partitions) in topics {
         // If the subscriptions cannot be read, every topic may be in use.
@@ -123,7 +150,9 @@ pub(super) fn delete_offsets(
             continue;
         }
         for partition in partitions {
-            if context.state.offset(group_id, &topic, partition).is_some() {
+            if context.state.offset(group_id, &topic, partition).is_some()
+                || pending.contains(&(topic.clone(), partition))
+            {
                 let key = OffsetCommitKey { group: group_id.to_owned(), topic: topic.clone(), partition };
                 context.write(GroupRecord::Offset(key, None));
             }
@@ -143,12 +172,15 @@ pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, gr
     let Some(group) = known else {
         return context.answer(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
     };
+    let mut deleted = context.state.pending.partitions(group_id);
     for (topic, partitions) in &group.offsets {
-        for partition in partitions.keys() {
-            let key =
-                OffsetCommitKey { group: group_id.to_owned(), topic: topic.clone(), partition: *partition };
-            context.write(GroupRecord::Offset(key, None));
-        }
+        deleted.extend(partitions.keys().map(|partition| (topic.clone(), *partition)));
+    }
+    for (topic, partition) in deleted {
+        context.write(GroupRecord::Offset(
+            OffsetCommitKey { group: group_id.to_owned(), topic, partition },
+            None,
+        ));
     }
     // These records must be the last: if a crash loses some of the tombstones, the group still exists and can be deleted again.
     group.tombstones(group_id).for_each(|record| context.write(record));

@@ -9,13 +9,12 @@ use milena_protocol::messages::{
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataKey, GroupMetadataKey,
     GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
-use milena_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, RecordKey};
+use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey};
 
 use super::consumer::{ConsumerGroupRecord, ConsumerMember, by_topic, of_topic};
+use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
 
-/// All keys have only this version.
-const KEY_VERSION: i16 = 0;
 /// The version that Kafka writes. It is the first one with a topic id.
 const OFFSET_VERSION: i16 = 4;
 /// The version that Kafka writes.
@@ -152,31 +151,4 @@ fn decode_consumer(
         _ => return Ok(None),
     };
     Ok(Some(GroupRecord::Consumer(group_id, record)))
-}
-
-fn encode<K: RecordKey>(
-    key: &K,
-    value: Option<&K::Value>,
-    version: i16,
-) -> Result<EncodedRecord, EncodeError> {
-    Ok(EncodedRecord {
-        key: encode_with_prefix(K::RECORD_TYPE, key, KEY_VERSION)?,
-        value: value.map(|value| encode_with_prefix(version, value, version)).transpose()?,
-    })
-}
-
-fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Vec<u8>, EncodeError> {
-    let mut encoder = Encoder::new();
-    encoder.i16(prefix);
-    message.encode(&mut encoder, version)?;
-    Ok(encoder.finish().concat())
-}
-
-fn decode_value<M: Message>(value: Option<Bytes>) -> Result<Option<M>, DecodeError> {
-    let decode = |value| {
-        let mut value = Decoder::new(value);
-        let version = value.i16("record version")?;
-        M::decode(&mut value, version)
-    };
-    value.map(decode).transpose()
 }

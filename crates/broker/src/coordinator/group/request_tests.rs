@@ -194,6 +194,7 @@ async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {
         let replica_manager = &cluster.brokers[&2].node().replica_manager;
         let partition = replica_manager.partition(OFFSETS_TOPIC, 0).unwrap();
         let append = LeaderAppend {
+            check: None,
             records: offset_without_topic_id(7),
             origin: AppendOrigin::Coordinator,
             led_since: None,

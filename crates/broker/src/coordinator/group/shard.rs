@@ -10,6 +10,7 @@ use crate::metadata_cache::OFFSETS_TOPIC;
 
 impl CoordinatorShard for GroupShard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
+    const WATCHES_TOPICS: bool = true;
 
     type Record = GroupRecord;
     type State = GroupShardState;
@@ -19,6 +20,16 @@ impl CoordinatorShard for GroupShard {
 
     fn replay(state: &mut GroupShardState, record: GroupRecord) {
         state.replay(record);
+    }
+
+    fn replay_pending(state: &mut GroupShardState, producer_id: i64, record: GroupRecord) {
+        if let GroupRecord::Offset(key, Some(offset)) = record {
+            state.replay_pending(producer_id, &key, offset);
+        }
+    }
+
+    fn replay_marker(state: &mut GroupShardState, producer_id: i64, commit: bool) {
+        state.replay_marker(producer_id, commit);
     }
 
     fn on_loaded(context: &mut GroupContext<'_>) {

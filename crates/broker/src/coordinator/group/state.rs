@@ -4,9 +4,10 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::HashMap;
-use milena_protocol::messages::{GroupMetadataValue, OffsetCommitValue};
+use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
 use super::consumer::ConsumerGroup;
+use super::pending_offsets::PendingOffsets;
 use super::records::GroupRecord;
 
 /// The memory limit for the groups of one partition of `__consumer_offsets`. Above it, new groups and new offsets are refused. It
@@ -24,6 +25,7 @@ pub(crate) struct GroupShardState {
     pub(super) groups: HashMap<String, GroupState>,
     /// The keys of `groups`, for a cleanup that continues after an id.
     pub(super) sorted_ids: BTreeSet<String>,
+    pub(super) pending: PendingOffsets,
     /// The estimated memory of all groups.
     pub(super) bytes: usize,
 }
@@ -68,6 +70,33 @@ impl GroupShardState {
     }
 
     pub(super) fn replay(&mut self, record: GroupRecord) {
+        if let GroupRecord::Offset(key, _) = &record {
+            self.pending.supersede(key);
+        }
+        self.apply(record);
+    }
+
+    pub(super) fn replay_pending(
+        &mut self,
+        producer_id: i64,
+        key: &OffsetCommitKey,
+        offset: OffsetCommitValue,
+    ) {
+        let bytes = |offset: &OffsetCommitValue| new_offset_bytes(&key.group, &key.topic, offset);
+        self.bytes += bytes(&offset);
+        self.bytes -= self.pending.insert(producer_id, key.clone(), offset).as_ref().map_or(0, bytes);
+    }
+
+    pub(super) fn replay_marker(&mut self, producer_id: i64, commit: bool) {
+        for (key, offset, is_committed) in self.pending.complete(producer_id, commit) {
+            self.bytes -= new_offset_bytes(&key.group, &key.topic, &offset);
+            if is_committed {
+                self.apply(GroupRecord::Offset(key, Some(offset)));
+            }
+        }
+    }
+
+    fn apply(&mut self, record: GroupRecord) {
         match record {
             GroupRecord::Classic(key, Some(value)) => {
                 self.bytes += classic_bytes(&value);

@@ -22,3 +22,18 @@ pub(crate) struct RuntimeDeps<S: CoordinatorShard> {
     /// How long an answer waits for replication.
     pub(crate) write_timeout: Duration,
 }
+
+impl<S: CoordinatorShard> RuntimeDeps<S> {
+    /// The same parts for another type of shard.
+    pub(crate) fn with_config<T: CoordinatorShard>(&self, config: T::Config) -> RuntimeDeps<T> {
+        RuntimeDeps {
+            replica_manager: Arc::clone(&self.replica_manager),
+            metadata_cache: Arc::clone(&self.metadata_cache),
+            registry: Arc::clone(&self.registry),
+            clock: self.clock.clone(),
+            gate: self.gate.clone(),
+            config: Arc::new(config),
+            write_timeout: self.write_timeout,
+        }
+    }
+}

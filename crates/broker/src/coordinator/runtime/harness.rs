@@ -34,6 +34,7 @@ pub(in crate::coordinator) struct ShardHarness<S: CoordinatorShard> {
     /// The state that a replay of the log gives.
     replayed: Loading<S>,
     log_end: i64,
+    coordinator_epoch: i32,
     pub(in crate::coordinator) now: Instant,
     pub(in crate::coordinator) now_ms: i64,
     pub(in crate::coordinator) cluster: ClusterState,
@@ -60,6 +61,7 @@ where
             log: Vec::new(),
             replayed: Loading::default(),
             log_end: 0,
+            coordinator_epoch: -1,
             now: Instant::now(),
             now_ms: 1_767_225_600_000,
             shared_cluster: Arc::new(cluster.clone()),
@@ -80,6 +82,7 @@ where
     /// Simulates a change of the leader: loads the log again. Waiting requests are answered with
     /// NOT_COORDINATOR.
     pub(in crate::coordinator) fn change_leader(&mut self) {
+        self.coordinator_epoch += 1;
         let state = self.compacted(false);
         assert_eq!(state, self.replayed.state);
         assert_eq!(state, self.compacted(true), "without tombstones");
@@ -174,6 +177,7 @@ where
         Environment {
             now: self.now,
             now_ms: self.now_ms,
+            coordinator_epoch: self.coordinator_epoch,
             cluster,
             racks: Arc::new(self.racks.clone()),
             config,
@@ -232,15 +236,20 @@ where
         self.log.push(batches);
     }
 
-    /// Returns the state that a compacted log gives, with or without its tombstones.
+    /// Returns the state that a compacted log gives, with or without its tombstones. A log with transactions is not compacted.
     fn compacted(&self, without_tombstones: bool) -> S::State {
+        let mut loading = Loading::<S>::default();
+        let batches = || self.log.iter().cloned().flat_map(RecordBatches::new).map(Result::unwrap);
+        if batches().any(|batch| batch.header().has_producer_id()) {
+            batches().for_each(|batch| loading.replay(&batch).unwrap());
+            return loading.state;
+        }
         let mut last = BTreeMap::new();
         for (index, record) in self.records().into_iter().enumerate() {
             last.insert(record.key.unwrap(), (index, record.value));
         }
         let mut records: Vec<_> = last.into_iter().collect();
         records.sort_by_key(|(_, (index, _))| *index);
-        let mut loading = Loading::<S>::default();
         let mut batch = BatchBuilder::new(Vec::new());
         for (key, (_, value)) in records {
             if value.is_some() || !without_tombstones {

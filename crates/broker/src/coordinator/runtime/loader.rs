@@ -1,7 +1,7 @@
 //! Reads a shard's state from its partition's log (Kafka: `CoordinatorLoaderImpl`).
 
 use milena_protocol::DecodeError;
-use milena_protocol::records::{RecordBatch, RecordBatches, RecordsError};
+use milena_protocol::records::{BatchHeader, EndTransactionMarker, RecordBatch, RecordBatches, RecordsError};
 use milena_storage::StorageError;
 
 use super::{CoordinatorRecord, CoordinatorShard};
@@ -62,17 +62,22 @@ impl<S: CoordinatorShard> Default for Loading<S> {
 
 impl<S: CoordinatorShard> Loading<S> {
     pub(super) fn replay(&mut self, batch: &RecordBatch) -> Result<(), LoadError> {
-        // Transaction markers, which this broker does not write.
-        if batch.is_control() {
-            return Ok(());
-        }
-        let offset = batch.header().base_offset;
+        let BatchHeader { base_offset: offset, producer_id, attributes, .. } = *batch.header();
         let malformed = |source| LoadError::Batch { offset, source };
         batch.check_crc().map_err(malformed)?;
+        if batch.is_control() {
+            if let Some(marker) = EndTransactionMarker::from_batch(batch) {
+                S::replay_marker(&mut self.state, producer_id, marker.commit);
+            }
+            return Ok(());
+        }
         for record in batch.records(MAX_BATCH_INFLATED).map_err(malformed)? {
             let record = record.map_err(malformed)?;
             let offset = record.offset;
             match S::Record::decode(record.key.unwrap_or_default(), record.value) {
+                Ok(Some(record)) if attributes.is_transactional() => {
+                    S::replay_pending(&mut self.state, producer_id, record);
+                }
                 Ok(Some(record)) => S::replay(&mut self.state, record),
                 Ok(None) => self.unknown += 1,
                 Err(source) => return Err(LoadError::Record { offset, source }),

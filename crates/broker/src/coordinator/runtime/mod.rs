@@ -13,8 +13,10 @@
 //! - `shard`: [`CoordinatorShard`], the logic of one topic, and the context of its operations. No clock, no lock, no
 //!   disk.
 //! - `operation_key`: decides which operations can share a turn.
+//! - `record_format`: the type and version before the keys and values of records.
 //! - `responder`: the two ends of an answer.
 //! - `timers`: a shard's deadlines.
+//! - `transactional_write`: records and markers of producers' transactions.
 //! - `turn`: runs the operations of a shard in turns. No clock, no lock, no disk.
 //! - `deferred_answers`: answers that wait for replication.
 //! - `loader`: reads the state from a partition's log.
@@ -22,8 +24,6 @@
 //! - `partition_task`: the task of a partition.
 //! - `running_shards`: starts and stops these tasks, and passes operations to them.
 //! - `harness`: runs a shard in tests, with a vector as the log.
-//!
-//! Not supported, because no shard needs it yet: effects outside of the shard that wait for replication, and transaction markers.
 
 mod deferred_answers;
 mod deps;
@@ -32,10 +32,12 @@ pub(super) mod harness;
 mod loader;
 mod operation_key;
 mod partition_task;
+pub(super) mod record_format;
 mod responder;
 mod running_shards;
 mod shard;
 mod timers;
+mod transactional_write;
 mod turn;
 
 pub(crate) use deps::RuntimeDeps;
@@ -43,6 +45,7 @@ pub(crate) use operation_key::OperationKey;
 pub(crate) use responder::{PendingAnswer, Responder};
 pub(crate) use running_shards::CoordinatorRuntime;
 pub(crate) use shard::{CoordinatorRecord, CoordinatorShard, EncodedRecord, ShardContext};
+pub(crate) use transactional_write::{ProducerInstance, TransactionalWrite, TxnMarker};
 
 /// The maximum number of operations in a turn.
 const MAX_OPERATIONS: usize = 64;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use milena_protocol::ErrorCode;
-use milena_storage::AppendOrigin;
+use milena_storage::{AppendOrigin, TransactionCheck};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -16,7 +16,7 @@ use super::loader::load;
 use super::operation_key::OperationKey;
 use super::shard::{BlockingWork, Environment, Operation};
 use super::turn::{Decision, LoadedShard};
-use super::{CoordinatorShard, MAX_OPERATIONS, RuntimeDeps};
+use super::{CoordinatorShard, MAX_OPERATIONS, RuntimeDeps, TransactionalWrite};
 use crate::replica_manager::{LeaderAppend, Partition, Waiter};
 use crate::tasks::blocking;
 
@@ -25,6 +25,13 @@ const RELOAD_BACKOFF: Duration = Duration::from_secs(10);
 /// The largest write, unless segment.bytes is smaller. A larger one would delay the answers of its first
 /// operations.
 const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
+
+/// The errors with which the log refuses a write for the state of its producer.
+const TRANSACTION_ERRORS: [ErrorCode; 3] = [
+    ErrorCode::INVALID_PRODUCER_EPOCH,
+    ErrorCode::INVALID_TXN_STATE,
+    ErrorCode::TRANSACTION_COORDINATOR_FENCED,
+];
 
 /// Whether a partition is loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,7 +148,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 Ok((Err(error), _)) => {
                     self.status.send_replace(LoadStatus::Failed);
                     let partition = self.partition.name();
-                    tracing::error!(%partition, %error, "cannot load the coordinator's partition; its groups are unavailable, and loading is retried");
+                    tracing::error!(%partition, %error, "cannot load the coordinator's partition; its groups or transactions are unavailable, and loading is retried");
                     sleep(RELOAD_BACKOFF).await;
                 }
                 // The broker is shutting down, and aborts this task.
@@ -154,6 +161,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         Environment {
             now: Instant::now(),
             now_ms: self.deps.clock.now_ms(),
+            coordinator_epoch: self.led_since,
             cluster: self.deps.registry.cluster_state(),
             racks: Arc::clone(&self.deps.metadata_cache.load().racks),
             config: Arc::clone(&self.deps.config),
@@ -174,7 +182,9 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         let mut turn = VecDeque::from(turn);
         while !turn.is_empty() {
             let (records, count) = next_write(&turn, loaded.max_write_bytes);
-            let appended = if records.is_empty() { Ok(None) } else { self.append(records).await.map(Some) };
+            let check = turn[0].transaction().and_then(TransactionalWrite::check);
+            let appended =
+                if records.is_empty() { Ok(None) } else { self.append(records, check).await.map(Some) };
             let environment = self.environment();
             let deadline = environment.now + self.deps.write_timeout;
             loaded.answers.advance_high_watermark(self.current_high_watermark());
@@ -208,10 +218,11 @@ impl<S: CoordinatorShard> PartitionTask<S> {
     }
 
     /// Appends batches. Returns the offset after the last record.
-    async fn append(&self, records: Bytes) -> Result<i64, ErrorCode> {
+    async fn append(&self, records: Bytes, check: Option<TransactionCheck>) -> Result<i64, ErrorCode> {
         let append = LeaderAppend {
             records,
             origin: AppendOrigin::Coordinator,
+            check,
             led_since: Some(self.led_since),
             acks_all: true,
             now_ms: self.deps.clock.now_ms(),
@@ -219,6 +230,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         };
         match self.partition.append(append).await {
             Ok(appended) => Ok(appended.info.last_offset + 1),
+            Err(refusal) if TRANSACTION_ERRORS.contains(&refusal.code) => Err(refusal.code),
             Err(refusal) => {
                 let partition = self.partition.name();
                 tracing::warn!(%partition, ?refusal, "cannot write the coordinator's records");
@@ -234,7 +246,8 @@ fn next_write<S: CoordinatorShard>(turn: &VecDeque<Decision<S>>, max_bytes: usiz
     let mut count = 0;
     for decision in turn {
         let batches = decision.batches.as_deref().unwrap_or_default();
-        if !records.is_empty() && records.len() + batches.len() > max_bytes {
+        let needs_own_write = count > 0 && turn[0].transaction().or(decision.transaction()).is_some();
+        if needs_own_write || (!records.is_empty() && records.len() + batches.len() > max_bytes) {
             break;
         }
         records.extend_from_slice(batches);

@@ -69,8 +69,15 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         }
     }
 
-    pub(crate) fn deps(&self) -> &RuntimeDeps<S> {
-        &self.deps
+    /// Returns the partition whose leader coordinates a group id or transactional id; None while the topic does not exist.
+    pub(crate) fn partition_for(&self, id: &str) -> Option<i32> {
+        let partitions = self.deps.metadata_cache.load().topic(S::TOPIC)?.partitions().len();
+        java_hash(id).checked_abs().unwrap_or(0).checked_rem(i32::try_from(partitions).ok()?)
+    }
+
+    /// The leader epoch since which this broker coordinates a partition; None if it does not.
+    pub(crate) fn coordinator_epoch(&self, partition: i32) -> Option<i32> {
+        self.shards.lock().get(&partition).map(|shard| shard.led_since)
     }
 
     /// Starts and ends tasks when roles change. This future never completes; dropping it ends all tasks.
@@ -82,7 +89,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             tokio::select! {
                 biased;
                 () = roles.notified() => {}
-                () = self.deps.metadata_cache.wait_for_deleted_topic() => {
+                () = self.deps.metadata_cache.wait_for_deleted_topic(), if S::WATCHES_TOPICS => {
                     self.shards.lock().values().for_each(|shard| shard.topics_deleted.notify_one());
                 }
             }
@@ -131,8 +138,37 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         answer
     }
 
+    /// Like [`submit`](Self::submit), on the partition of the key's id.
+    pub(crate) async fn submit_by_key<T: Send + 'static>(
+        &self,
+        key: OperationKey,
+        operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
+    ) -> PendingAnswer<T> {
+        match key.id().and_then(|id| self.partition_for(id)) {
+            Some(partition) => self.submit(partition, key, operation).await,
+            None => PendingAnswer::failed(ErrorCode::NOT_COORDINATOR),
+        }
+    }
+
+    /// Runs an operation on each partition that this broker coordinates, and joins the answers.
+    pub(crate) async fn collect<T: Send + 'static>(
+        &self,
+        list: impl FnOnce(&mut ShardContext<'_, S>, Responder<Vec<T>>) + Clone + Send + 'static,
+    ) -> Result<Vec<T>, ErrorCode> {
+        let mut all = Vec::new();
+        for partition in self.partitions() {
+            match self.submit(partition, OperationKey::All, list.clone()).await.receive().await {
+                Ok(listed) => all.extend(listed),
+                // Another broker has just become the coordinator of this partition.
+                Err(ErrorCode::NOT_COORDINATOR) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(all)
+    }
+
     /// The partitions that this broker coordinates.
-    pub(crate) fn partitions(&self) -> Vec<i32> {
+    fn partitions(&self) -> Vec<i32> {
         let mut shards = self.shards.lock();
         self.update_tasks(&mut shards);
         shards.keys().copied().collect()
@@ -194,5 +230,23 @@ struct StopOnDrop<'a, S: CoordinatorShard>(&'a CoordinatorRuntime<S>);
 impl<S: CoordinatorShard> Drop for StopOnDrop<'_, S> {
     fn drop(&mut self) {
         self.0.stop();
+    }
+}
+
+/// `String.hashCode`.
+fn java_hash(text: &str) -> i32 {
+    text.encode_utf16().fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn coordinator_39_groups_hash_as_in_java() {
+        assert_eq!(java_hash(""), 0);
+        assert_eq!(java_hash("g"), 103);
+        assert_eq!(java_hash("polygenelubricants"), i32::MIN);
+        assert_eq!(java_hash("Größe 🐙"), 240_247_819);
     }
 }

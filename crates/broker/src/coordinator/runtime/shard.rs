@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::operation_key::OperationKey;
 use super::responder::Responder;
 use super::timers::Timers;
+use super::transactional_write::TransactionalWrite;
 use crate::cluster_state::ClusterState;
 
 /// A record of an internal topic.
@@ -37,6 +38,8 @@ pub(crate) struct EncodedRecord {
 pub(crate) trait CoordinatorShard: Sized + Send + 'static {
     /// The internal topic.
     const TOPIC: &'static str;
+    /// Whether [`on_topics_deleted`](Self::on_topics_deleted) runs. The metadata cache can notify only one type of shard.
+    const WATCHES_TOPICS: bool = false;
 
     type Record: CoordinatorRecord;
     /// The state that the log gives. It is the same for every leader of the partition.
@@ -51,19 +54,26 @@ pub(crate) trait CoordinatorShard: Sized + Send + 'static {
     /// Applies a record that is in the log to the state.
     fn replay(state: &mut Self::State, record: Self::Record);
 
+    /// Applies a record of an open transaction. Only shards that write in transactions have any.
+    fn replay_pending(_state: &mut Self::State, _producer_id: i64, _record: Self::Record) {}
+
+    /// Applies the end of a transaction.
+    fn replay_marker(_state: &mut Self::State, _producer_id: i64, _commit: bool) {}
+
     /// Runs when the log has been read to its end.
     fn on_loaded(context: &mut ShardContext<'_, Self>);
 
     fn on_timer(context: &mut ShardContext<'_, Self>, timer: Self::Timer);
 
     /// Runs when topics may have been deleted, or deleted and created again.
-    fn on_topics_deleted(context: &mut ShardContext<'_, Self>);
+    fn on_topics_deleted(_context: &mut ShardContext<'_, Self>) {}
 }
 
 /// The clock, the cluster and the configuration during a turn.
 pub(super) struct Environment<S: CoordinatorShard> {
     pub(super) now: Instant,
     pub(super) now_ms: i64,
+    pub(super) coordinator_epoch: i32,
     pub(super) cluster: Arc<ClusterState>,
     pub(super) racks: Arc<BTreeMap<i32, String>>,
     pub(super) config: Arc<S::Config>,
@@ -74,6 +84,8 @@ pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
     pub(crate) now: Instant,
     /// The time of day in milliseconds.
     pub(crate) now_ms: i64,
+    /// The leader epoch in which this broker became the coordinator.
+    pub(crate) coordinator_epoch: i32,
     /// The topics that exist, from the registry. The metadata cache cannot be used: it is empty after a
     /// start.
     pub(crate) cluster: &'a Arc<ClusterState>,
@@ -106,13 +118,20 @@ pub(in crate::coordinator) struct Operation<S: CoordinatorShard> {
 pub(super) struct Output<S: CoordinatorShard> {
     pub(super) records: Vec<S::Record>,
     pub(super) may_split: bool,
+    pub(super) transaction: Option<TransactionalWrite>,
     pub(super) answers: Vec<Answer>,
     pub(super) after_write: Vec<AfterWrite<S>>,
 }
 
 impl<S: CoordinatorShard> Default for Output<S> {
     fn default() -> Self {
-        Self { records: Vec::new(), may_split: false, answers: Vec::new(), after_write: Vec::new() }
+        Self {
+            records: Vec::new(),
+            may_split: false,
+            transaction: None,
+            answers: Vec::new(),
+            after_write: Vec::new(),
+        }
     }
 }
 
@@ -120,6 +139,11 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
     /// Writes a record. All records of an operation are one batch, so that a crash leaves all of them or none.
     pub(crate) fn write(&mut self, record: S::Record) {
         self.output.records.push(record);
+    }
+
+    /// Makes the operation's write a part of a producer's transaction.
+    pub(crate) fn write_for_transaction(&mut self, write: TransactionalWrite) {
+        self.output.transaction = Some(write);
     }
 
     /// Allows several batches when the records do not fit into one.

@@ -9,6 +9,7 @@ use milena_protocol::records::{BatchBuilder, Seal};
 use super::operation_key::OperationKey;
 use super::shard::{Answer, BlockingWork, Environment, Operation, Output};
 use super::timers::Timers;
+use super::transactional_write::TransactionalWrite;
 use super::{CoordinatorRecord, CoordinatorShard, EncodedRecord, MAX_OPERATIONS, ShardContext};
 
 /// The result of an operation, before its records are written.
@@ -21,7 +22,11 @@ pub(super) struct Decision<S: CoordinatorShard> {
 
 impl<S: CoordinatorShard> Decision<S> {
     pub(super) fn has_records(&self) -> bool {
-        !self.output.records.is_empty()
+        !self.output.records.is_empty() || matches!(self.transaction(), Some(TransactionalWrite::Marker(_)))
+    }
+
+    pub(super) fn transaction(&self) -> Option<TransactionalWrite> {
+        self.output.transaction
     }
 }
 
@@ -97,9 +102,17 @@ impl<S: CoordinatorShard> LoadedShard<S> {
         written: Result<(), ErrorCode>,
         environment: &Environment<S>,
     ) -> Vec<Answer> {
-        let Output { records, mut answers, after_write, .. } = decision.output;
-        match written {
-            Ok(()) => records.into_iter().for_each(|record| S::replay(&mut self.state, record)),
+        let Output { records, transaction, mut answers, after_write, .. } = decision.output;
+        match written.map(|()| transaction) {
+            Ok(Some(TransactionalWrite::Marker(marker))) => {
+                S::replay_marker(&mut self.state, marker.producer.id, marker.end.commit);
+            }
+            Ok(Some(TransactionalWrite::Records(producer, _))) => {
+                records
+                    .into_iter()
+                    .for_each(|record| S::replay_pending(&mut self.state, producer.id, record));
+            }
+            Ok(None) => records.into_iter().for_each(|record| S::replay(&mut self.state, record)),
             Err(error) => answers.drain(..).for_each(|answer| answer(Err(error))),
         }
         let mut output = Output::default();
@@ -119,6 +132,7 @@ impl<S: CoordinatorShard> LoadedShard<S> {
         ShardContext {
             now: environment.now,
             now_ms: environment.now_ms,
+            coordinator_epoch: environment.coordinator_epoch,
             cluster: &environment.cluster,
             racks: &environment.racks,
             blocking_work: &mut self.blocking_work,
@@ -142,6 +156,16 @@ fn encode<S: CoordinatorShard>(
     max_batch_bytes: usize,
     now_ms: i64,
 ) -> Result<Bytes, ErrorCode> {
+    let seal = match output.transaction {
+        None => Seal::default(),
+        Some(TransactionalWrite::Records(producer, _)) => Seal {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            transactional: true,
+            ..Seal::default()
+        },
+        Some(TransactionalWrite::Marker(marker)) => return Ok(marker.to_batch(now_ms)),
+    };
     let mut batches = BytesMut::new();
     let mut batch = BatchBuilder::new(Vec::new());
     for record in &output.records {
@@ -152,12 +176,12 @@ fn encode<S: CoordinatorShard>(
                 return Err(ErrorCode::MESSAGE_TOO_LARGE);
             }
             let full = std::mem::replace(&mut batch, BatchBuilder::new(Vec::new()));
-            batches.extend_from_slice(&full.seal(Seal::default()));
+            batches.extend_from_slice(&full.seal(seal));
         }
         batch.append(now_ms, Some(&key), value.as_deref(), &[]);
     }
     if !batch.is_empty() {
-        batches.extend_from_slice(&batch.seal(Seal::default()));
+        batches.extend_from_slice(&batch.seal(seal));
     }
     Ok(batches.freeze())
 }

@@ -1,32 +1,54 @@
-//! [`ProducerIdManager`]: gives idempotent producers their ids.
+//! [`ProducerIdManager`]: gives producers their ids.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 
 use crate::control_plane::controller::{Controller, ControllerError};
+use crate::tasks::TaskGate;
+
+/// The next block is requested when this many ids are left, so that no producer waits for the controller's disk.
+const PREFETCH_AT: i64 = 100;
 
 /// Assigns producer ids from a block. The controller gives each block to one broker only. The unused ids of a block are
 /// lost when the broker stops.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ProducerIdManager {
-    block: Mutex<Range<i64>>,
+    blocks: Mutex<ProducerIdBlocks>,
+}
+
+#[derive(Debug, Default)]
+struct ProducerIdBlocks {
+    current: Range<i64>,
+    next: Option<JoinHandle<Result<Range<i64>, ControllerError>>>,
 }
 
 impl ProducerIdManager {
-    pub(crate) fn new() -> Self {
-        Self { block: Mutex::new(0..0) }
-    }
-
     /// Returns a producer id that was never used before.
-    pub(crate) async fn next(&self, controller: &Arc<Controller>) -> Result<i64, ControllerError> {
-        let mut block = self.block.lock().await;
-        if block.is_empty() {
-            *block = controller.allocate_producer_ids().await?;
+    pub(crate) async fn next(
+        &self,
+        controller: &Arc<Controller>,
+        gate: &TaskGate,
+    ) -> Result<i64, ControllerError> {
+        let mut blocks = self.blocks.lock().await;
+        if blocks.current.is_empty() {
+            let prefetched = match blocks.next.take() {
+                Some(next) => next.await.ok(),
+                None => None,
+            };
+            blocks.current = match prefetched {
+                Some(Ok(block)) => block,
+                _ => controller.allocate_producer_ids().await?,
+            };
         }
-        let id = block.start;
-        block.start += 1;
+        let id = blocks.current.start;
+        blocks.current.start += 1;
+        if blocks.current.end - id == PREFETCH_AT {
+            let controller = Arc::clone(controller);
+            blocks.next = Some(gate.spawn(async move { controller.allocate_producer_ids().await }));
+        }
         Ok(id)
     }
 }

@@ -87,6 +87,7 @@ async fn security_49_each_version_of_each_api_needs_its_rights() {
         .flat_map(|row| (row.versions.min..=row.versions.max).map(|version| (row.api.name(), version)));
     let mut table = RightsTable { broker: start().await, unchecked: all.collect() };
     Box::pin(records(&mut table)).await;
+    Box::pin(transactions(&mut table)).await;
     Box::pin(topics(&mut table)).await;
     Box::pin(offsets(&mut table)).await;
     Box::pin(groups(&mut table)).await;
@@ -94,19 +95,77 @@ async fn security_49_each_version_of_each_api_needs_its_rights() {
     assert!(table.unchecked.is_empty(), "add these APIs to the table: {:?}", table.unchecked);
 }
 
-async fn records(table: &mut RightsTable) {
-    let on_id = |operation| {
-        AclBinding::allow("User:alice", operation, ResourcePattern::new(ResourceType::TransactionalId, "x"))
+fn on_id(operation: AclOperation) -> AclBinding {
+    AclBinding::allow("User:alice", operation, ResourcePattern::new(ResourceType::TransactionalId, "x"))
+}
+
+async fn transactions(table: &mut RightsTable) {
+    let init = message!(InitProducerIdRequest {
+        transactional_id: Some("x".into()),
+        transaction_timeout_ms: 60_000
+    });
+    table.needs(.., init.clone(), &[on_id(Write)]).await;
+    table
+        .needs(
+            6..,
+            InitProducerIdRequest { enable2_pc: true, ..init },
+            &[on_id(Write), on_id(AclOperation::TwoPhaseCommit)],
+        )
+        .await;
+    table.hides(ListTransactionsRequest::default(), "\"x\"", on_id(Describe)).await;
+    table
+        .needs(.., DescribeTransactionsRequest { transactional_ids: vec!["x".into()] }, &[on_id(Describe)])
+        .await;
+    table.needs(.., message!(EndTxnRequest { transactional_id: "x".into() }), &[on_id(Write)]).await;
+
+    let topics =
+        each(&["t", "secret"], |name| AddPartitionsToTxnTopic { name: (*name).into(), partitions: vec![0] });
+    let add = message!(AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: "x".into(),
+        v3_and_below_topics: topics
+    });
+    let acls = [on_id(Write), on_topic(Write, "t"), on_topic(Write, "secret")];
+    assert!(table.ask(3, &add, acls[..2].to_vec()).await.contains("OPERATION_NOT_ATTEMPTED"));
+    table.needs(..4, add, &acls).await;
+    for version in [4, 5] {
+        let response = table.ask(version, &AddPartitionsToTxnRequest::default(), everything()).await;
+        assert!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), "{response}");
+    }
+
+    let acls = [on_id(Write), on_group(Read), on_topic(Read, "t")];
+    table
+        .needs(
+            ..,
+            message!(AddOffsetsToTxnRequest { transactional_id: "x".into(), group_id: "g".into() }),
+            &acls[..2],
+        )
+        .await;
+    let topic = TxnOffsetCommitRequestTopic {
+        name: "t".into(),
+        topic_id: topic_id(&table.broker, "t"),
+        partitions: vec![Default::default()],
     };
+    let commit = message!(TxnOffsetCommitRequest {
+        transactional_id: "x".into(),
+        group_id: "g".into(),
+        topics: vec![topic]
+    });
+    table.needs(.., commit, &acls).await;
+
+    let topic = WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] };
+    let markers = vec![message!(WritableTxnMarker { topics: vec![topic] })];
+    table.needs(.., WriteTxnMarkersRequest { markers }, &[on_cluster(Alter)]).await;
+    let topic = describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] };
+    table.needs(.., DescribeProducersRequest { topics: vec![topic] }, &[on_topic(Read, "t")]).await;
+}
+
+async fn records(table: &mut RightsTable) {
     let produce = produce(&table.broker, &["t"], 1);
     table.needs(.., produce.clone(), &[on_topic(Write, "t")]).await;
     let transactional = ProduceRequest { transactional_id: Some("x".into()), ..produce };
     table.needs(.., transactional, &[on_id(Write), on_topic(Write, "t")]).await;
     table
         .needs(.., message!(InitProducerIdRequest { transactional_id: None }), &[on_cluster(IdempotentWrite)])
-        .await;
-    table
-        .needs(.., message!(InitProducerIdRequest { transactional_id: Some("x".into()) }), &[on_id(Write)])
         .await;
     table
         .needs(1..4, message!(FindCoordinatorRequest { key: "x".into(), key_type: 1 }), &[on_id(Describe)])

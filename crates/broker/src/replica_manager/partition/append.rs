@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_protocol::ErrorCode;
 use milena_storage::{
-    AppendOrigin, ErrorKind, Log, LogAppendInfo, StorageError, TopicPartition, ValidatedRecords,
+    AppendOrigin, ErrorKind, Log, LogAppendInfo, StorageError, TopicPartition, TransactionCheck,
+    ValidatedRecords,
 };
 
 use super::{Partition, error_code, min_in_sync};
@@ -18,6 +19,7 @@ use crate::tasks::blocking;
 pub(crate) struct LeaderAppend {
     pub(crate) records: Bytes,
     pub(crate) origin: AppendOrigin,
+    pub(crate) check: Option<TransactionCheck>,
     /// The leader epoch since which this broker had been leader when it decided about these records ([`Partition::leads_since`]). The
     /// append is refused if that has changed. `None` for producers' records, which depend on no state of this broker.
     pub(crate) led_since: Option<i32>,
@@ -60,16 +62,46 @@ impl Partition {
         if let Some(appended) = self.append_at_once(&append) {
             return appended;
         }
-        let Ok(permit) = self.blocking_appends.clone().acquire_owned().await else {
-            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
-        };
-        let partition = self.clone();
-        let appended = blocking(move || {
+        self.run_blocking(move |partition| partition.append_and_wait(&append)).await?
+    }
+
+    /// Runs a short function on the leader's log, without blocking the calling thread.
+    pub(crate) async fn with_leader_log<T: Send + 'static>(
+        self: &Arc<Self>,
+        access: impl FnOnce(&mut Log) -> T + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        self.check_leader(-1)?;
+        if let Some(mut log) = self.log.log().try_lock() {
+            return Ok(access(&mut log));
+        }
+        self.run_blocking(|partition| access(&mut partition.log.log().lock())).await
+    }
+
+    /// Waits until all in-sync replicas have the records.
+    pub(crate) async fn wait_for_replication(&self, appended: &Appended) -> Result<(), ErrorCode> {
+        let waiter = Arc::default();
+        let _registration = self.register(&waiter, 0);
+        loop {
+            if let Some(outcome) = self.check_enough_replicas(appended) {
+                return outcome;
+            }
+            waiter.wait_for_changes().await;
+        }
+    }
+
+    async fn run_blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        // The semaphore is never closed.
+        let permit = Arc::clone(&self.blocking_appends).acquire_owned().await;
+        let partition = Arc::clone(self);
+        let done = blocking(move || {
             let _permit = permit;
-            partition.append_and_wait(&append)
+            work(&partition)
         });
         // The task was cancelled: the broker is stopping.
-        appended.await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()))
+        done.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
     /// Appends on this thread, or returns `None` if that may take longer than a switch to another thread: the append may sync or roll a
@@ -122,12 +154,16 @@ impl Partition {
             );
             return Err(AppendRejection { code: ErrorCode::NOT_ENOUGH_REPLICAS, message: Some(message) });
         }
-        let appended = records.and_then(|records| log.append_validated(records, leader_epoch, append.now_ms));
+        let appended = records.and_then(|records| {
+            log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms)
+        });
         let info = appended.map_err(|error| refusal(self.name(), &error))?;
         if !info.duplicate {
             let bytes = info.size_in_bytes as u64;
             let mut state = self.state.lock();
-            let nothing_waited = state.high_watermark() == info.first_offset;
+            // A coordinator's marker also makes earlier records readable.
+            let nothing_waited =
+                state.high_watermark() == info.first_offset && append.origin == AppendOrigin::Client;
             let changes = state.record_leader_append(log.log_end_offset(), append.now);
             self.progress.add_appended(bytes);
             if nothing_waited && state.high_watermark() == log.log_end_offset() {

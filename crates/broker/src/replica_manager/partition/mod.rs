@@ -194,9 +194,9 @@ impl Partition {
         self.high_watermark.load(Ordering::SeqCst)
     }
 
-    /// The offset after the last record that is not in an open transaction. Equals the high watermark: there are no transactions yet.
+    /// The offset up to which all transactions have a replicated marker.
     pub(crate) fn last_stable_offset(&self) -> i64 {
-        self.high_watermark()
+        self.reader().last_stable_offset(self.high_watermark())
     }
 
     /// Whether this new leader's high watermark has reached the start of its epoch, so that it can answer ListOffsets (KIP-207).
@@ -543,6 +543,7 @@ impl Partition {
     fn publish(&self, state: &ReplicationState, changes: &Changes) {
         self.high_watermark.store(state.high_watermark(), Ordering::SeqCst);
         if changes.high_watermark.is_some() {
+            self.reader().remove_replicated_transactions(state.high_watermark());
             self.progress.add_unknown_bytes();
         }
     }
@@ -573,6 +574,8 @@ pub(crate) fn error_code(error: &StorageError) -> ErrorCode {
         ErrorKind::InvalidTimestamp => ErrorCode::INVALID_TIMESTAMP,
         ErrorKind::OutOfOrderSequence => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ErrorKind::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorKind::InvalidTxnState => ErrorCode::INVALID_TXN_STATE,
+        ErrorKind::CoordinatorFenced => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
         ErrorKind::OffsetOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
         ErrorKind::InvalidConfig => ErrorCode::INVALID_CONFIG,
         ErrorKind::InvalidState => ErrorCode::UNKNOWN_SERVER_ERROR,

@@ -19,5 +19,5 @@ pub(super) use assignors::{Subscriber, assign};
 pub(super) use current_assignment::{CurrentAssignment, ReconciliationState};
 pub(super) use group::{ConsumerGroup, ConsumerGroupRecord, ConsumerMember, INITIAL_EPOCH, pattern_of};
 pub(super) use partitions::{OwnedPartitions, PartitionSet, by_topic, of_topic};
-pub(super) use pattern::compile_pattern;
+pub(crate) use pattern::compile_pattern;
 pub(super) use sessions::{ConsumerGroupSessions, MemberDeadlines, SeenCluster};

@@ -9,6 +9,7 @@ mod migration;
 mod offsets;
 mod random;
 mod random_mixed;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -165,7 +166,7 @@ impl Groups {
     ) -> PendingAnswer<()> {
         let offsets = vec![(topic.to_owned(), 0, offset)];
         let key = OperationKey::Shared(committer.group_id.clone());
-        self.shard.submit(key, move |context, to| committed::commit(context, to, &committer, offsets))
+        self.shard.submit(key, move |context, to| committed::commit(context, to, &committer, offsets, None))
     }
 
     /// Commits offset 7 of partition 0 of topic `t`.
@@ -178,7 +179,7 @@ impl Groups {
         let key = OperationKey::Shared(group_id.to_owned());
         let fetch =
             move |context: &mut GroupContext<'_>, to| committed::fetch(context, to, group_id, None, None);
-        answer(self.shard.submit(key, fetch)).unwrap()
+        answer(self.shard.submit(key, fetch)).unwrap().committed
     }
 
     fn delete(&mut self, group_id: &'static str) -> Result<(), ErrorCode> {

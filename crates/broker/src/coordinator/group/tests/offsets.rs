@@ -48,7 +48,7 @@ fn coordinator_33_commit_and_fetch_are_answered_when_replicated() {
     assert_eq!(groups.offsets("quiet"), GroupOffsets::new(), "other groups do not wait");
     groups.shard.replicate();
     assert_eq!(answer(commit), Ok(()));
-    assert_eq!(answer(fetched).unwrap()["t"][&0], first);
+    assert_eq!(answer(fetched).unwrap().committed["t"][&0], first);
 
     groups.shard.is_stalled = true;
     let late = groups.commit(member("m1", 2), "t", offset(1, 8, 0));
@@ -86,8 +86,9 @@ fn commit_after_a_new_generation_waits_for_the_next_turn() {
     let commit = |committer: MemberInGeneration| {
         let key = OperationKey::Shared(committer.group_id.clone());
         let offsets = vec![("t".to_owned(), 0, offset(1, 7, 0))];
-        let commit =
-            move |context: &mut GroupContext<'_>, to| committed::commit(context, to, &committer, offsets);
+        let commit = move |context: &mut GroupContext<'_>, to| {
+            committed::commit(context, to, &committer, offsets, None);
+        };
         ShardHarness::<GroupShard>::operation(key, commit)
     };
     let (sync, synced) =

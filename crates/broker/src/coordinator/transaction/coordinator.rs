@@ -1,0 +1,127 @@
+//! [`TransactionCoordinator`]: passes requests to the transactional ids that this broker coordinates.
+
+use std::collections::BTreeSet;
+
+use milena_protocol::ErrorCode;
+use milena_storage::TopicPartition;
+use tokio::sync::Mutex;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::metadata::TransactionMetadata;
+use super::operations::{self, AddPartitions, EndTransaction, InitProducer, InitializedProducer};
+use super::shard::{DecidedTransaction, TransactionContext, TransactionShard};
+use crate::coordinator::runtime::{
+    CoordinatorRuntime, OperationKey, PendingAnswer, ProducerInstance, RuntimeDeps, TxnMarker,
+};
+
+/// The longest id that the key of a record can hold.
+const MAX_ID_BYTES: usize = i16::MAX as usize;
+
+/// Coordinates the transactional ids whose partition of `__transaction_state` this broker leads.
+///
+/// Awaiting a method queues the request. The [`PendingAnswer`] completes when the id's last record is replicated.
+#[derive(Debug)]
+pub(crate) struct TransactionCoordinator {
+    runtime: CoordinatorRuntime<TransactionShard>,
+    decided: Mutex<UnboundedReceiver<DecidedTransaction>>,
+}
+
+impl TransactionCoordinator {
+    pub(crate) fn new(
+        deps: RuntimeDeps<TransactionShard>,
+        decided: UnboundedReceiver<DecidedTransaction>,
+    ) -> Self {
+        Self { runtime: CoordinatorRuntime::new(deps), decided: Mutex::new(decided) }
+    }
+
+    pub(crate) fn runtime(&self) -> &CoordinatorRuntime<TransactionShard> {
+        &self.runtime
+    }
+
+    pub(crate) async fn init_producer(
+        &self,
+        id: &str,
+        init: InitProducer,
+    ) -> PendingAnswer<InitializedProducer> {
+        self.submit(id, move |context, id| operations::init_producer(context, id, init)).await
+    }
+
+    /// Adds or verifies partitions. The answer has those that are not in the transaction.
+    pub(crate) async fn add_partitions(
+        &self,
+        id: &str,
+        add: AddPartitions,
+    ) -> PendingAnswer<BTreeSet<TopicPartition>> {
+        self.submit(id, |context, id| operations::add_partitions(context, id, add)).await
+    }
+
+    /// Commits or aborts. The answer has the id and epoch for the next transaction, and does not wait for the markers.
+    pub(crate) async fn end_transaction(
+        &self,
+        id: &str,
+        end: EndTransaction,
+    ) -> PendingAnswer<ProducerInstance> {
+        self.submit(id, move |context, id| operations::end_transaction(context, id, end)).await
+    }
+
+    /// Waits for the next transaction that needs markers.
+    pub(crate) async fn next_decided(&self) -> Option<DecidedTransaction> {
+        self.decided.lock().await.recv().await
+    }
+
+    /// Returns a transaction's marker and partitions. The answer is NOT_COORDINATOR if a later coordinator has taken over.
+    pub(crate) async fn pending_markers(
+        &self,
+        decided: &DecidedTransaction,
+    ) -> PendingAnswer<(TxnMarker, BTreeSet<TopicPartition>)> {
+        let epoch = decided.coordinator_epoch;
+        self.submit(&decided.id, move |context, id| operations::pending_markers(context, id, epoch)).await
+    }
+
+    /// Whether this broker has lost the role in which it decided a transaction.
+    pub(crate) fn is_deposed(&self, decided: &DecidedTransaction) -> bool {
+        // A broker that has just started gets its roles before its metadata, and does not know the id's partition yet.
+        let partition = self.runtime.partition_for(&decided.id);
+        partition.is_some_and(|partition| {
+            self.runtime.coordinator_epoch(partition) != Some(decided.coordinator_epoch)
+        })
+    }
+
+    /// Reports that all markers of a transaction are replicated.
+    pub(crate) async fn complete_transaction(&self, decided: DecidedTransaction) {
+        let epoch = decided.coordinator_epoch;
+        self.submit(&decided.id, move |context, id| operations::complete_transaction(context, id, epoch))
+            .await;
+    }
+
+    pub(crate) async fn describe(&self, id: &str) -> PendingAnswer<TransactionMetadata> {
+        self.submit(id, |context, id| {
+            context.state.ids.get(id).cloned().ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND)
+        })
+        .await
+    }
+
+    /// Lists the ids that this broker coordinates.
+    pub(crate) async fn list(&self) -> Result<Vec<(String, TransactionMetadata)>, ErrorCode> {
+        self.runtime
+            .collect(|context, to| context.answer(to, Ok(context.state.ids.clone().into_iter().collect())))
+            .await
+    }
+
+    async fn submit<T: Send + 'static>(
+        &self,
+        id: &str,
+        operation: impl FnOnce(&mut TransactionContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> PendingAnswer<T> {
+        if !(1..=MAX_ID_BYTES).contains(&id.len()) {
+            return PendingAnswer::failed(ErrorCode::INVALID_REQUEST);
+        }
+        let id = id.to_owned();
+        let submitted =
+            self.runtime.submit_by_key(OperationKey::Exclusive(id.clone()), move |context, to| {
+                let answer = operation(context, &id);
+                context.answer(to, answer);
+            });
+        submitted.await
+    }
+}

@@ -1,0 +1,59 @@
+//! [`MarkerFence`]: refuses a WriteTxnMarkers request that arrives after its own retry.
+//!
+//! Below transaction version 2, such a late marker has the epochs of the producer's next transaction, and would end it. Kafka has no
+//! protection against that. Here the sender counts its failed requests, and sends the count in its client id.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+
+const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";
+
+/// Both sides of the fence on one broker.
+#[derive(Debug, Default)]
+pub(crate) struct MarkerFence {
+    own_failures: AtomicI64,
+    /// The highest broker epoch and count of each sender.
+    senders: Mutex<BTreeMap<i64, (i64, i64)>>,
+}
+
+impl MarkerFence {
+    /// The client id for this broker's next request.
+    pub(crate) fn client_id(&self, broker: i32, broker_epoch: i64) -> String {
+        format!("{CLIENT_ID_PREFIX}{broker}:{broker_epoch}:{}", self.own_failures.load(Ordering::SeqCst))
+    }
+
+    /// Notes that a request of this broker got no response.
+    pub(crate) fn record_failure(&self) {
+        self.own_failures.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// Notes another broker's request. Returns false if that broker may have repeated it already.
+    pub(crate) fn admit(&self, client_id: &str) -> bool {
+        let fields = client_id.strip_prefix(CLIENT_ID_PREFIX).unwrap_or_default().split(':');
+        let numbers: Vec<i64> = fields.flat_map(str::parse).collect();
+        let [broker, broker_epoch, failures] = numbers[..] else { return true };
+        let mut senders = self.senders.lock();
+        let highest = senders.entry(broker).or_insert((broker_epoch, failures));
+        *highest = (broker_epoch, failures).max(*highest);
+        *highest == (broker_epoch, failures)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_after_its_retry_is_refused() {
+        let (sender, leader) = (MarkerFence::default(), MarkerFence::default());
+        let first = sender.client_id(1, 7);
+        assert!(leader.admit(&first));
+        sender.record_failure();
+        assert!(leader.admit(&sender.client_id(1, 7)));
+        assert!(!leader.admit(&first));
+        assert!(leader.admit(&MarkerFence::default().client_id(2, 3)), "another broker");
+        assert!(leader.admit(&MarkerFence::default().client_id(1, 8)), "after a restart");
+    }
+}

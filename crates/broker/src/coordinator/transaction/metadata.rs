@@ -1,0 +1,155 @@
+//! [`TransactionMetadata`]: the state of one transactional id.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milena_protocol::ErrorCode;
+use milena_storage::TopicPartition;
+
+use crate::coordinator::runtime::ProducerInstance;
+
+/// The highest epoch that a producer gets. The one above it is reserved for markers.
+pub(crate) const LAST_EPOCH: i16 = i16::MAX - 1;
+/// The timeout of a producer that takes part in a two-phase commit (KIP-939).
+pub(super) const NO_TIMEOUT: i32 = i32::MAX;
+
+/// The states that are written to the log, with Kafka's names and numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TransactionStatus {
+    Empty = 0,
+    Ongoing = 1,
+    PrepareCommit = 2,
+    PrepareAbort = 3,
+    CompleteCommit = 4,
+    CompleteAbort = 5,
+}
+
+impl TransactionStatus {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Empty,
+        Self::Ongoing,
+        Self::PrepareCommit,
+        Self::PrepareAbort,
+        Self::CompleteCommit,
+        Self::CompleteAbort,
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Empty => "Empty",
+            Self::Ongoing => "Ongoing",
+            Self::PrepareCommit => "PrepareCommit",
+            Self::PrepareAbort => "PrepareAbort",
+            Self::CompleteCommit => "CompleteCommit",
+            Self::CompleteAbort => "CompleteAbort",
+        }
+    }
+
+    pub(super) fn needs_markers(self) -> bool {
+        matches!(self, Self::PrepareCommit | Self::PrepareAbort)
+    }
+
+    /// Whether the last transaction was committed; None if there is no decision.
+    pub(super) fn is_committed(self) -> Option<bool> {
+        match self {
+            Self::Empty | Self::Ongoing => None,
+            Self::PrepareCommit | Self::CompleteCommit => Some(true),
+            Self::PrepareAbort | Self::CompleteAbort => Some(false),
+        }
+    }
+}
+
+/// The state of one transactional id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TransactionMetadata {
+    /// The id and epoch in the batches of the open transaction, or in the markers of the decided one.
+    pub(crate) producer: ProducerInstance,
+    /// The client's id and epoch while they differ from `producer`: the epochs ran out, or a new instance kept the transaction.
+    pub(super) next_producer: Option<ProducerInstance>,
+    /// The producer id whose epochs ran out at the end of a transaction.
+    pub(super) previous_producer_id: Option<i64>,
+    pub(crate) timeout_ms: i32,
+    pub(crate) status: TransactionStatus,
+    pub(crate) partitions: BTreeSet<TopicPartition>,
+    /// −1 before the first transaction of an instance.
+    pub(crate) started_at_ms: i64,
+    pub(super) updated_at_ms: i64,
+    /// Whether the last change followed transaction version 2.
+    pub(super) is_v2: bool,
+}
+
+impl TransactionMetadata {
+    pub(super) fn new(producer: ProducerInstance, timeout_ms: i32) -> Self {
+        Self {
+            producer,
+            next_producer: None,
+            previous_producer_id: None,
+            timeout_ms,
+            status: TransactionStatus::Empty,
+            partitions: BTreeSet::new(),
+            started_at_ms: -1,
+            updated_at_ms: -1,
+            is_v2: false,
+        }
+    }
+
+    /// The id and epoch that the client must send.
+    pub(super) fn client(&self) -> ProducerInstance {
+        self.next_producer.unwrap_or(self.producer)
+    }
+
+    pub(super) fn check_client(&self, sender: ProducerInstance) -> Result<(), ErrorCode> {
+        if sender == self.client() && sender.epoch <= LAST_EPOCH {
+            Ok(())
+        } else if [self.client().id, self.producer.id].contains(&sender.id)
+            || self.previous_producer_id == Some(sender.id)
+        {
+            Err(ErrorCode::PRODUCER_FENCED)
+        } else {
+            Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING)
+        }
+    }
+
+    /// Whether the sender has the epoch before the client's current one.
+    pub(super) fn is_one_epoch_behind(&self, sender: ProducerInstance) -> bool {
+        match self.client() {
+            ProducerInstance { id, epoch: epoch @ 1.. } => sender == ProducerInstance::new(id, epoch - 1),
+            _ => self.previous_producer_id == Some(sender.id) && sender.epoch == LAST_EPOCH,
+        }
+    }
+
+    /// Fences the batches and the requests of the current epoch.
+    pub(super) fn bump_epoch(&mut self) {
+        for producer in std::iter::once(&mut self.producer).chain(&mut self.next_producer) {
+            producer.epoch = producer.epoch.saturating_add(1);
+        }
+    }
+
+    /// Gives the client `new_id` if its epochs have run out. Returns whether it did.
+    pub(super) fn replace_exhausted_id(&mut self, new_id: Option<i64>) -> bool {
+        let Some(new_id) = new_id.filter(|_| self.client().epoch > LAST_EPOCH) else { return false };
+        self.previous_producer_id = Some(self.client().id);
+        self.next_producer = Some(ProducerInstance::new(new_id, 0));
+        true
+    }
+
+    /// Changes to the state after the markers.
+    pub(super) fn complete(&mut self) {
+        let is_committed = self.status.is_committed() == Some(true);
+        self.status =
+            if is_committed { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
+        self.producer = self.next_producer.take().unwrap_or(self.producer);
+        self.partitions.clear();
+    }
+}
+
+/// Groups partitions by topic, and creates a message's entry for each topic.
+pub(crate) fn by_topic<T>(
+    partitions: &BTreeSet<TopicPartition>,
+    entry: impl Fn(String, Vec<i32>) -> T,
+) -> Vec<T> {
+    let mut topics = BTreeMap::<&str, Vec<i32>>::new();
+    for name in partitions {
+        topics.entry(&name.topic).or_default().push(name.partition);
+    }
+    topics.into_iter().map(|(topic, numbers)| entry(topic.to_owned(), numbers)).collect()
+}

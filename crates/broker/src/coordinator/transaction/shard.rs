@@ -1,0 +1,170 @@
+//! Runs the transactional ids of one partition of `__transaction_state` as a shard of the coordinator runtime.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::metadata::{NO_TIMEOUT, TransactionMetadata, TransactionStatus};
+use super::records::TransactionRecord;
+use crate::configs::TransactionConfig;
+use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, ShardContext};
+use crate::metadata_cache::TRANSACTION_STATE_TOPIC;
+use crate::tasks::MAX_TIMEOUT;
+
+/// Pause before a timer runs again because its record could not be written.
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+/// Estimated memory of an id with its timer, without the copies of its text.
+const ENTRY_BYTES: usize = 500;
+
+pub(super) type TransactionContext<'a> = ShardContext<'a, TransactionShard>;
+
+/// The logic behind `__transaction_state`.
+#[derive(Debug)]
+pub(crate) struct TransactionShard;
+
+#[derive(Debug, Clone)]
+pub(crate) struct TransactionShardConfig {
+    pub(crate) broker: TransactionConfig,
+    /// Gets each transaction that needs markers. An id has at most one, which bounds the queue.
+    pub(crate) decided: UnboundedSender<DecidedTransaction>,
+}
+
+/// A transaction whose Prepare record is in the log, but may not be replicated yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DecidedTransaction {
+    pub(crate) id: String,
+    pub(super) coordinator_epoch: i32,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct TransactionShardState {
+    pub(super) ids: BTreeMap<String, TransactionMetadata>,
+    /// The estimated memory of `ids`.
+    pub(super) bytes: usize,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct TransactionTransient {
+    /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka: `lastProducerEpoch`.
+    pub(super) last_producers: BTreeMap<String, ProducerInstance>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TransactionTimer {
+    /// The timeout of an id's open transaction, or else the expiry of the id.
+    Deadline(String),
+    /// Writes the Complete record of a transaction that has all its markers.
+    Complete(String),
+}
+
+impl CoordinatorShard for TransactionShard {
+    const TOPIC: &'static str = TRANSACTION_STATE_TOPIC;
+
+    type Record = TransactionRecord;
+    type State = TransactionShardState;
+    type Transient = TransactionTransient;
+    type Timer = TransactionTimer;
+    type Config = TransactionShardConfig;
+
+    fn replay(state: &mut TransactionShardState, record: TransactionRecord) {
+        let bytes = ENTRY_BYTES + 4 * record.id.len();
+        if state.ids.remove(&record.id).is_some() {
+            state.bytes -= bytes;
+        }
+        if let Some(metadata) = record.metadata {
+            state.ids.insert(record.id, metadata);
+            state.bytes += bytes;
+        }
+    }
+
+    fn on_loaded(context: &mut TransactionContext<'_>) {
+        for id in context.state.ids.keys() {
+            schedule_next_step(context, id);
+        }
+    }
+
+    fn on_timer(context: &mut TransactionContext<'_>, timer: TransactionTimer) {
+        let (TransactionTimer::Deadline(id) | TransactionTimer::Complete(id)) = &timer;
+        let Some(mut metadata) = context.state.ids.get(id).cloned() else { return };
+        match (&timer, metadata.status) {
+            (TransactionTimer::Complete(_), _) => {
+                metadata.complete();
+                let last_producer = context.transient.last_producers.get(id).copied();
+                write_state(context, id, Some(metadata), last_producer);
+            }
+            (_, TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort) => {}
+            (_, TransactionStatus::Ongoing) if metadata.timeout_ms == NO_TIMEOUT => {}
+            (_, TransactionStatus::Ongoing) => {
+                tracing::info!(
+                    transactional_id = id,
+                    metadata.timeout_ms,
+                    "aborting a transaction that timed out"
+                );
+                abort_and_fence(context, id, &metadata, Some(metadata.client()));
+            }
+            _ => write_state(context, id, None, None),
+        }
+        context.after_write(|context, outcome| {
+            if outcome.is_err() {
+                context.set_timer(timer, context.now + RETRY_BACKOFF);
+            }
+        });
+    }
+}
+
+/// Aborts an open transaction under a higher epoch, without a request of its producer.
+pub(super) fn abort_and_fence(
+    context: &mut TransactionContext<'_>,
+    id: &str,
+    open: &TransactionMetadata,
+    last_producer: Option<ProducerInstance>,
+) {
+    let is_v2 = context.config.broker.version >= 2;
+    let mut aborted = TransactionMetadata { status: TransactionStatus::PrepareAbort, is_v2, ..open.clone() };
+    aborted.bump_epoch();
+    write_state(context, id, Some(aborted), last_producer);
+}
+
+/// Writes the new state of an id, or a tombstone. `last_producer` is its new entry in [`TransactionTransient::last_producers`].
+pub(super) fn write_state(
+    context: &mut TransactionContext<'_>,
+    id: &str,
+    metadata: Option<TransactionMetadata>,
+    last_producer: Option<ProducerInstance>,
+) {
+    let id = id.to_owned();
+    let metadata = metadata.map(|metadata| TransactionMetadata { updated_at_ms: context.now_ms, ..metadata });
+    context.write(TransactionRecord {
+        id: id.clone(),
+        metadata,
+        is_flexible: context.config.broker.version >= 1,
+    });
+    context.after_write(move |context, outcome| {
+        if outcome.is_ok() {
+            schedule_next_step(context, &id);
+            match last_producer {
+                Some(producer) => context.transient.last_producers.insert(id, producer),
+                None => context.transient.last_producers.remove(&id),
+            };
+        }
+    });
+}
+
+/// Requests the markers of a decided transaction, or sets the deadline of any other state.
+fn schedule_next_step(context: &mut TransactionContext<'_>, id: &str) {
+    let Some(metadata) = context.state.ids.get(id) else { return };
+    let millis = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
+    let (since_ms, timeout) = match metadata.status {
+        TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
+            let decided =
+                DecidedTransaction { id: id.to_owned(), coordinator_epoch: context.coordinator_epoch };
+            let _broker_is_stopping = context.config.decided.send(decided);
+            return;
+        }
+        TransactionStatus::Ongoing => (metadata.started_at_ms, millis(metadata.timeout_ms.into())),
+        _ => (metadata.updated_at_ms, context.config.broker.id_expiration),
+    };
+    let remaining = timeout.saturating_sub(millis(context.now_ms.saturating_sub(since_ms)));
+    context.set_timer(TransactionTimer::Deadline(id.to_owned()), context.now + remaining.min(MAX_TIMEOUT));
+}

@@ -1,0 +1,50 @@
+//! AddOffsetsToTxn (key 25), versions 0 to 4.
+//!
+//! Adds the group's partition of `__consumer_offsets` to the transaction. Creates that topic if no client has used a group yet.
+
+use milena_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
+use milena_storage::TopicPartition;
+
+use super::{RequestContext, auto_create};
+use crate::authorizer::{Resource, Rights};
+use crate::coordinator::runtime::ProducerInstance;
+use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode};
+use crate::metadata_cache::OFFSETS_TOPIC;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 4);
+
+/// The first version with PRODUCER_FENCED.
+const FENCED_VERSION: i16 = 2;
+
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: AddOffsetsToTxnRequest,
+    rights: Rights,
+) -> AddOffsetsToTxnResponse {
+    let error = add_offsets(context, &request, &rights).await.err().unwrap_or(ErrorCode::NONE);
+    AddOffsetsToTxnResponse {
+        error_code: context.fit_fenced_error(error, FENCED_VERSION),
+        ..Default::default()
+    }
+}
+
+async fn add_offsets(
+    context: &RequestContext,
+    request: &AddOffsetsToTxnRequest,
+    rights: &Rights,
+) -> Result<(), ErrorCode> {
+    rights.authorize(AclOperation::Read, Resource::Group(&request.group_id))?;
+    let partition = || context.node.groups.runtime().partition_for(&request.group_id);
+    if partition().is_none() {
+        auto_create::create(&context.node, vec![OFFSETS_TOPIC.to_owned()]).await;
+    }
+    let partition = partition().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+    let add = AddPartitions {
+        sender: ProducerInstance::new(request.producer_id, request.producer_epoch),
+        partitions: [TopicPartition::new(OFFSETS_TOPIC, partition)].into(),
+        mode: AddPartitionsMode::ByProducer,
+    };
+    context.node.transactions.add_partitions(&request.transactional_id, add).await.receive().await.map(drop)
+}

@@ -1,0 +1,68 @@
+//! DescribeProducers (key 61), version 0.
+//!
+//! Lists the idempotent and transactional producers of partitions. Followers answer too, like in Kafka.
+
+use milena_protocol::messages::describe_producers_response::{
+    PartitionResponse, ProducerState, TopicResponse,
+};
+use milena_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
+
+use super::{RequestContext, distinct, each};
+use crate::authorizer::{Resource, Rights};
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+
+/// Call it on a blocking thread: it waits for the locks of logs.
+pub(super) fn handle(
+    context: &RequestContext,
+    mut request: DescribeProducersRequest,
+    rights: Rights,
+) -> DescribeProducersResponse {
+    request.topics = distinct(request.topics, |topic| topic.name.clone()).collect();
+    for topic in &mut request.topics {
+        topic.partition_indexes.sort_unstable();
+        topic.partition_indexes.dedup();
+    }
+    response(&request, |topic, number| {
+        let partition =
+            context.node.partition(rights.authorize(AclOperation::Read, Resource::Topic(topic))?, number)?;
+        let log = partition.log().log().lock();
+        let producers = log.producer_state().producers().map(|(producer_id, entry)| ProducerState {
+            producer_id,
+            producer_epoch: entry.producer_epoch.into(),
+            last_sequence: entry.last_sequence(),
+            last_timestamp: entry.last_timestamp,
+            coordinator_epoch: entry.coordinator_epoch,
+            current_txn_start_offset: entry.current_txn_first_offset.unwrap_or(-1),
+        });
+        Ok(producers.collect())
+    })
+}
+
+fn response(
+    request: &DescribeProducersRequest,
+    describe: impl Fn(&str, i32) -> Result<Vec<ProducerState>, ErrorCode>,
+) -> DescribeProducersResponse {
+    let topics = each(&request.topics, |topic| TopicResponse {
+        name: topic.name.clone(),
+        partitions: each(&topic.partition_indexes, |&partition_index| {
+            match describe(&topic.name, partition_index) {
+                Ok(active_producers) => {
+                    PartitionResponse { partition_index, active_producers, ..Default::default() }
+                }
+                Err(error_code) => PartitionResponse { partition_index, error_code, ..Default::default() },
+            }
+        }),
+    });
+    DescribeProducersResponse { topics, ..Default::default() }
+}
+
+/// The answer to a request that fails as a whole.
+pub(super) fn error_response(
+    request: &DescribeProducersRequest,
+    code: ErrorCode,
+) -> DescribeProducersResponse {
+    response(request, |_, _| Err(code))
+}

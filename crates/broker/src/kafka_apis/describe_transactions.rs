@@ -1,0 +1,63 @@
+//! DescribeTransactions (key 65), version 0.
+//!
+//! The response leaves out the topics that the client may not describe.
+
+use milena_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use milena_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
+
+use super::{RequestContext, distinct, each};
+use crate::authorizer::{Resource, Rights};
+use crate::coordinator::transaction::by_topic;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: DescribeTransactionsRequest,
+    rights: Rights,
+) -> DescribeTransactionsResponse {
+    let mut transaction_states = Vec::new();
+    for id in distinct(request.transactional_ids, String::clone) {
+        transaction_states
+            .push(describe(context, &id, &rights).await.unwrap_or_else(|code| failed(&id, code)));
+    }
+    DescribeTransactionsResponse { transaction_states, ..Default::default() }
+}
+
+async fn describe(
+    context: &RequestContext,
+    id: &str,
+    rights: &Rights,
+) -> Result<TransactionState, ErrorCode> {
+    rights.authorize(AclOperation::Describe, Resource::TransactionalId(id))?;
+    let metadata = context.node.transactions.describe(id).await.receive().await?;
+    let mut topics = by_topic(&metadata.partitions, |topic, partitions| TopicData { topic, partitions });
+    topics.retain(|topic| rights.can_describe_topic(&topic.topic));
+    Ok(TransactionState {
+        error_code: ErrorCode::NONE,
+        transactional_id: id.to_owned(),
+        transaction_state: metadata.status.name().to_owned(),
+        transaction_timeout_ms: metadata.timeout_ms,
+        transaction_start_time_ms: metadata.started_at_ms,
+        producer_id: metadata.producer.id,
+        producer_epoch: metadata.producer.epoch,
+        topics,
+    })
+}
+
+fn failed(id: &str, error_code: ErrorCode) -> TransactionState {
+    TransactionState { error_code, transactional_id: id.to_owned(), ..Default::default() }
+}
+
+/// The answer to a request that fails as a whole.
+pub(super) fn error_response(
+    request: &DescribeTransactionsRequest,
+    code: ErrorCode,
+) -> DescribeTransactionsResponse {
+    DescribeTransactionsResponse {
+        transaction_states: each(&request.transactional_ids, |id| failed(id, code)),
+        ..Default::default()
+    }
+}

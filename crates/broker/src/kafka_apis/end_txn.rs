@@ -1,0 +1,39 @@
+//! EndTxn (key 26), versions 0 to 5.
+//!
+//! The response is sent when the decision is replicated. The markers follow.
+
+use milena_protocol::messages::{EndTxnRequest, EndTxnResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+use crate::coordinator::runtime::ProducerInstance;
+use crate::coordinator::transaction::{EndTransaction, LAST_EPOCH};
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+
+/// The first version with PRODUCER_FENCED.
+const FENCED_VERSION: i16 = 2;
+/// The first version that gives each transaction its own epoch (KIP-890).
+const EPOCH_BUMP_VERSION: i16 = 5;
+
+pub(super) async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnResponse {
+    match end_transaction(context, &request).await {
+        Ok(next) => EndTxnResponse { producer_id: next.id, producer_epoch: next.epoch, ..Default::default() },
+        Err(error) => EndTxnResponse {
+            error_code: context.fit_fenced_error(error, FENCED_VERSION),
+            ..Default::default()
+        },
+    }
+}
+
+async fn end_transaction(
+    context: &RequestContext,
+    request: &EndTxnRequest,
+) -> Result<ProducerInstance, ErrorCode> {
+    let sender = ProducerInstance::new(request.producer_id, request.producer_epoch);
+    let is_v2 = context.version() >= EPOCH_BUMP_VERSION;
+    let new_id =
+        if is_v2 && sender.epoch == LAST_EPOCH { Some(context.node.new_producer_id().await?) } else { None };
+    let end = EndTransaction { sender, commit: request.committed, is_v2, new_id };
+    context.node.transactions.end_transaction(&request.transactional_id, end).await.receive().await
+}

@@ -1,0 +1,65 @@
+//! ListTransactions (key 66), versions 0 to 2.
+//!
+//! All filters are supported. Lists the transactional ids that this broker coordinates and that the client may describe.
+
+use std::collections::BTreeSet;
+
+use milena_protocol::messages::list_transactions_response::TransactionState;
+use milena_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
+
+use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
+use crate::coordinator::group::compile_pattern;
+use crate::coordinator::transaction::TransactionStatus;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+
+/// States of Kafka that are valid filters, but that no id has here.
+const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
+
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: ListTransactionsRequest,
+    rights: Rights,
+) -> ListTransactionsResponse {
+    list(context, request, &rights)
+        .await
+        .unwrap_or_else(|error_code| ListTransactionsResponse { error_code, ..Default::default() })
+}
+
+async fn list(
+    context: &RequestContext,
+    request: ListTransactionsRequest,
+    rights: &Rights,
+) -> Result<ListTransactionsResponse, ErrorCode> {
+    let mut all = context.node.transactions.list().await?;
+    let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
+    let pattern =
+        pattern.map(compile_pattern).transpose().map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
+    let mut states = BTreeSet::from_iter(request.state_filters);
+    let producer_ids = BTreeSet::from_iter(request.producer_id_filters);
+    let now_ms = context.node.clock.now_ms();
+    all.retain(|(id, metadata)| {
+        (states.is_empty() || states.contains(metadata.status.name()))
+            && (producer_ids.is_empty() || producer_ids.contains(&metadata.producer.id))
+            && (request.duration_filter < 0
+                || now_ms.saturating_sub(metadata.started_at_ms) > request.duration_filter)
+            && rights.allows(AclOperation::Describe, Resource::TransactionalId(id))
+            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
+    });
+    for known in TransactionStatus::ALL.map(TransactionStatus::name).into_iter().chain(UNUSED_STATES) {
+        states.remove(known);
+    }
+    let listed = all.into_iter().map(|(transactional_id, metadata)| TransactionState {
+        transactional_id,
+        producer_id: metadata.producer.id,
+        transaction_state: metadata.status.name().to_owned(),
+    });
+    Ok(ListTransactionsResponse {
+        transaction_states: listed.collect(),
+        unknown_state_filters: states.into_iter().collect(),
+        ..Default::default()
+    })
+}

@@ -1,0 +1,106 @@
+//! Logs hanging transactions (KIP-664): open in a partition, but unknown to their coordinator. They block `read_committed` consumers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use milena_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
+use milena_storage::TopicPartition;
+use tokio::time::sleep;
+
+use crate::metadata_cache::{BrokerInfo, TRANSACTION_STATE_TOPIC};
+use crate::network::BROKER_CLIENT_ID;
+use crate::node::context::BrokerContext;
+use crate::tasks::MAX_TIMEOUT;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct OpenTransaction {
+    partition: TopicPartition,
+    producer_id: i64,
+    first_offset: i64,
+}
+
+/// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps, because producers choose them.
+pub(crate) async fn report_hanging(node: Arc<BrokerContext>) {
+    let (mut open, mut reported) = (BTreeSet::new(), BTreeSet::new());
+    loop {
+        sleep(node.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
+        let mut unknown = Vec::new();
+        for old in &(&open_transactions(&node).await & &open) - &reported {
+            if is_known(&node, &old).await == Some(false) {
+                unknown.push(old);
+            }
+        }
+        // A transaction may have ended while the coordinators were asked.
+        open = open_transactions(&node).await;
+        reported.retain(|transaction| open.contains(transaction));
+        for hanging in unknown.into_iter().filter(|transaction| open.contains(transaction)) {
+            let OpenTransaction { partition: TopicPartition { topic, partition }, producer_id, first_offset } =
+                &hanging;
+            tracing::warn!(
+                producer_id,
+                "a hanging transaction blocks read_committed consumers: end it with \
+                 `milena transactions abort --topic {topic} --partition {partition} --start-offset {first_offset}`"
+            );
+            reported.insert(hanging);
+        }
+    }
+}
+
+/// Returns the open transactions of the partitions that this broker leads.
+async fn open_transactions(node: &BrokerContext) -> BTreeSet<OpenTransaction> {
+    let mut open = BTreeSet::new();
+    for partition in node.replica_manager.partitions() {
+        if partition.last_stable_offset() == partition.high_watermark() {
+            continue;
+        }
+        let found = partition.with_leader_log(|log| {
+            let transactions = log.producer_state().producers().filter_map(|(producer_id, entry)| {
+                let first_offset = entry.current_txn_first_offset?;
+                Some(OpenTransaction { partition: log.topic_partition().clone(), producer_id, first_offset })
+            });
+            transactions.collect::<Vec<_>>()
+        });
+        open.extend(found.await.unwrap_or_default());
+    }
+    open
+}
+
+/// Whether a coordinator will end the transaction. None if one of them is not available.
+async fn is_known(node: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
+    let snapshot = node.metadata_cache.snapshot();
+    let Some(topic) = snapshot.topic(TRANSACTION_STATE_TOPIC) else { return Some(false) };
+    let coordinators: BTreeSet<i32> = topic.partitions().iter().map(|partition| partition.leader).collect();
+    for coordinator in coordinators {
+        if is_known_to(node, snapshot.broker(coordinator)?, open).await? {
+            return Some(true);
+        }
+    }
+    Some(false)
+}
+
+async fn is_known_to(node: &BrokerContext, coordinator: &BrokerInfo, open: &OpenTransaction) -> Option<bool> {
+    let OpenTransaction { partition: name, producer_id, .. } = open;
+    if coordinator.id == node.config.node_id {
+        let all = node.transactions.list().await.ok()?;
+        return Some(
+            all.iter().any(|(_, known)| known.producer.id == *producer_id && known.partitions.contains(name)),
+        );
+    }
+    let pool = &node.transaction_channels.to_coordinators;
+    let list = ListTransactionsRequest { producer_id_filters: vec![*producer_id], ..Default::default() };
+    let mut listed = pool
+        .call(coordinator, BROKER_CLIENT_ID, 0, &list)
+        .await
+        .ok()
+        .filter(|listed| listed.error_code.is_ok())?;
+    let Some(listed) = listed.transaction_states.pop() else { return Some(false) };
+    let describe = DescribeTransactionsRequest { transactional_ids: vec![listed.transactional_id] };
+    let described = pool.call(coordinator, BROKER_CLIENT_ID, 0, &describe).await.ok()?;
+    let state = described.transaction_states.first().filter(|state| state.error_code.is_ok())?;
+    Some(
+        state
+            .topics
+            .iter()
+            .any(|topic| topic.topic == name.topic && topic.partitions.contains(&name.partition)),
+    )
+}

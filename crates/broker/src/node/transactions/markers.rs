@@ -1,0 +1,177 @@
+//! Ends decided transactions: sends their markers until each partition has replicated one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use milena_storage::{AppendOrigin, TopicPartition};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::coordinator::runtime::TxnMarker;
+use crate::coordinator::transaction::{DecidedTransaction, by_topic};
+use crate::metadata_cache::{OFFSETS_TOPIC, is_internal_topic};
+use crate::node::context::BrokerContext;
+use crate::replica_manager::LeaderAppend;
+use crate::tasks::BoxFuture;
+
+const VERSION: i16 = 2;
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(200);
+/// How long a leader waits for its followers before it answers with an error.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// The results after which a marker is not sent again. The errors mean that the partition has a later marker.
+const FINAL_RESULTS: [ErrorCode; 3] =
+    [ErrorCode::NONE, ErrorCode::INVALID_PRODUCER_EPOCH, ErrorCode::TRANSACTION_COORDINATOR_FENCED];
+
+/// Runs a task for each transaction that needs markers. Dropping the future ends all of them.
+pub(crate) async fn send_markers(node: Arc<BrokerContext>) {
+    let mut tasks = JoinSet::new();
+    while let Some(decided) = node.transactions.next_decided().await {
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(node.gate.guard(complete_transaction(Arc::clone(&node), decided)));
+    }
+}
+
+async fn complete_transaction(node: Arc<BrokerContext>, decided: DecidedTransaction) {
+    let (mut written, mut backoff) = (BTreeSet::new(), MIN_BACKOFF);
+    loop {
+        // The answer waits for the replication of the decision. Before that, the next coordinator could decide differently.
+        match node.transactions.pending_markers(&decided).await.receive().await {
+            Ok((marker, partitions)) => {
+                written.extend(send_to_leaders(&node, marker, &partitions - &written).await);
+                if partitions.is_subset(&written) {
+                    return node.transactions.complete_transaction(decided).await;
+                }
+            }
+            Err(_) if node.transactions.is_deposed(&decided) => return,
+            Err(error) => tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet"),
+        }
+        sleep(backoff).await;
+        backoff = MAX_BACKOFF.min(2 * backoff);
+    }
+}
+
+/// Sends one request to each leader. Returns the partitions that need no further one.
+async fn send_to_leaders(
+    node: &Arc<BrokerContext>,
+    marker: TxnMarker,
+    partitions: BTreeSet<TopicPartition>,
+) -> Vec<TopicPartition> {
+    let mut by_leader = BTreeMap::<i32, BTreeSet<TopicPartition>>::new();
+    for name in partitions {
+        if let Some(leader) = node.metadata_cache.load().leader(&name.topic, name.partition) {
+            by_leader.entry(leader.id).or_default().insert(name);
+        }
+    }
+    let send =
+        |(leader, partitions)| node.gate.guard(send_to_leader(Arc::clone(node), leader, marker, partitions));
+    let mut requests: JoinSet<_> = by_leader.into_iter().map(send).collect();
+    let mut written = Vec::new();
+    while let Some(results) = requests.join_next().await {
+        let results = results.unwrap_or_default().into_iter();
+        written.extend(results.filter(|(_, code)| FINAL_RESULTS.contains(code)).map(|(name, _)| name));
+    }
+    written
+}
+
+async fn send_to_leader(
+    node: Arc<BrokerContext>,
+    leader: i32,
+    marker: TxnMarker,
+    partitions: BTreeSet<TopicPartition>,
+) -> BTreeMap<TopicPartition, ErrorCode> {
+    if leader == node.config.node_id {
+        return write_markers(&node, marker, partitions, None).await;
+    }
+    let markers = vec![WritableTxnMarker {
+        producer_id: marker.producer.id,
+        producer_epoch: marker.producer.epoch,
+        transaction_result: marker.end.commit,
+        topics: by_topic(&partitions, |name, partition_indexes| WritableTxnMarkerTopic {
+            name,
+            partition_indexes,
+        }),
+        coordinator_epoch: marker.end.coordinator_epoch,
+        transaction_version: if marker.bumps_epoch { 2 } else { 0 },
+    }];
+    let (channels, snapshot) = (&node.transaction_channels, node.metadata_cache.snapshot());
+    let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
+    let client_id = channels.fence.client_id(node.config.node_id, node.replica_manager.broker_epoch());
+    let Ok(response) =
+        channels.to_leaders.call(leader, &client_id, VERSION, &WriteTxnMarkersRequest { markers }).await
+    else {
+        channels.fence.record_failure();
+        return BTreeMap::new();
+    };
+    let topics = response.markers.iter().flat_map(|marker| &marker.topics);
+    let results = topics.flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|result| (TopicPartition::new(&topic.name, result.partition_index), result.error_code))
+    });
+    results.collect()
+}
+
+/// Appends a marker to partitions that this broker leads, and waits for its replication. `sender` is the client id of another broker.
+pub(crate) async fn write_markers(
+    node: &BrokerContext,
+    marker: TxnMarker,
+    partitions: BTreeSet<TopicPartition>,
+    sender: Option<&str>,
+) -> BTreeMap<TopicPartition, ErrorCode> {
+    let mut appended = Vec::with_capacity(partitions.len());
+    for name in partitions {
+        let is_current = sender.is_none_or(|sender| node.transaction_channels.fence.admit(sender));
+        let replication = if is_current {
+            append_marker(node, marker, &name).await
+        } else {
+            Err(ErrorCode::REQUEST_TIMED_OUT)
+        };
+        appended.push((name, replication));
+    }
+    let mut results = BTreeMap::new();
+    for (name, replication) in appended {
+        let result = async { replication?.await }.await;
+        results.insert(name, result.err().unwrap_or(ErrorCode::NONE));
+    }
+    results
+}
+
+/// Returns a future that waits for the replication.
+async fn append_marker(
+    node: &BrokerContext,
+    marker: TxnMarker,
+    name: &TopicPartition,
+) -> Result<BoxFuture<'static, Result<(), ErrorCode>>, ErrorCode> {
+    let partition = node.replica_manager.partition(&name.topic, name.partition);
+    let partition =
+        partition.map_err(|code| node.error_for_other_replicas(&name.topic, name.partition, code))?;
+    if name.topic == OFFSETS_TOPIC {
+        partition.check_leader(-1)?;
+        return Ok(Box::pin(node.groups.write_marker(name.partition, marker).await.receive()));
+    }
+    if is_internal_topic(&name.topic) {
+        return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
+    }
+    let now_ms = node.clock.now_ms();
+    let append = LeaderAppend {
+        records: marker.to_batch(now_ms),
+        origin: AppendOrigin::Coordinator,
+        check: marker.check(),
+        led_since: None,
+        acks_all: true,
+        now_ms,
+        now: node.replica_manager.now(),
+    };
+    let appended = partition.append(append).await.map_err(|rejection| rejection.code)?;
+    let deadline = Instant::now() + REPLICATION_TIMEOUT;
+    Ok(Box::pin(async move {
+        timeout_at(deadline, partition.wait_for_replication(&appended))
+            .await
+            .unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))
+    }))
+}

@@ -1,0 +1,145 @@
+//! [`Verification`]: a leader appends a transactional batch only if the coordinator will send a marker for it (KIP-890).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use milena_storage::{TopicPartition, TransactionCheck};
+use tokio::time::{Instant, sleep};
+
+use crate::coordinator::runtime::ProducerInstance;
+use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode, by_topic};
+use crate::metadata_cache::TRANSACTION_STATE_TOPIC;
+use crate::network::BROKER_CLIENT_ID;
+use crate::node::context::BrokerContext;
+use crate::replica_manager::Partition;
+
+const VERSION: i16 = 5;
+/// The markers of the previous transaction usually take about this long.
+const MIN_BACKOFF: Duration = Duration::from_millis(1);
+
+/// For each partition, the condition for its append, or the error. An unreachable coordinator is COORDINATOR_NOT_AVAILABLE.
+pub(crate) type VerifiedPartitions = BTreeMap<TopicPartition, Result<Option<TransactionCheck>, ErrorCode>>;
+
+/// The transaction of a Produce or TxnOffsetCommit request.
+pub(crate) struct Verification<'a> {
+    pub(crate) node: &'a BrokerContext,
+    pub(crate) transactional_id: &'a str,
+    pub(crate) producer: ProducerInstance,
+    /// Whether the version of the request makes the leader add partitions to the transaction.
+    pub(crate) adds_partitions: bool,
+}
+
+impl Verification<'_> {
+    /// Verifies partitions, each with the first sequence number of its batch, in at most one request to the coordinator.
+    pub(crate) async fn run(&self, batches: Vec<(Arc<Partition>, i32)>) -> VerifiedPartitions {
+        let (config, producer) = (&self.node.config.transactions, self.producer);
+        if !self.adds_partitions && !config.partition_verification {
+            return batches.iter().map(|(partition, _)| (partition.name().clone(), Ok(None))).collect();
+        }
+        let has_own_epoch = self.adds_partitions && config.version >= 2;
+        let (mut verified, mut unknown) = (VerifiedPartitions::new(), BTreeSet::new());
+        for (partition, sequence) in batches {
+            let first_sequence = if has_own_epoch { 0 } else { sequence };
+            let guard = partition.with_leader_log(move |log| {
+                log.begin_verification(producer.id, producer.epoch, first_sequence)
+            });
+            let check = guard.await.map(|guard| {
+                if guard.needs_coordinator {
+                    unknown.insert(partition.name().clone());
+                }
+                // The previous transaction's marker may still come. This one's marker refuses the batch by its higher epoch.
+                let expects_marker = has_own_epoch && guard.needs_coordinator;
+                (!expects_marker).then_some(TransactionCheck::NoMarkerSince(guard))
+            });
+            verified.insert(partition.name().clone(), check);
+        }
+        if !unknown.is_empty() {
+            let (refused, error) = match self.ask_with_retries(&unknown).await {
+                Ok(missing) => (missing, ErrorCode::TRANSACTION_ABORTABLE),
+                Err(error) => (unknown, error),
+            };
+            verified.extend(refused.into_iter().map(|name| (name, Err(error))));
+        }
+        verified
+    }
+
+    async fn ask_with_retries(
+        &self,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
+        let config = &self.node.config.transactions;
+        let (started_at, mut backoff) = (Instant::now(), MIN_BACKOFF);
+        loop {
+            let error = match self.ask_coordinator(partitions).await {
+                Err(ErrorCode::PRODUCER_FENCED) => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
+                Err(error @ ErrorCode::CONCURRENT_TRANSACTIONS) if self.adds_partitions => error,
+                // The producer had to add the partition first, so the batch belongs to the transaction that is ending.
+                Err(ErrorCode::CONCURRENT_TRANSACTIONS) => return Err(ErrorCode::TRANSACTION_ABORTABLE),
+                Err(
+                    ErrorCode::NOT_COORDINATOR
+                    | ErrorCode::COORDINATOR_NOT_AVAILABLE
+                    | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+                ) => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                answer => return answer,
+            };
+            if started_at.elapsed() >= config.add_partitions_timeout {
+                return Err(error);
+            }
+            sleep(backoff).await;
+            backoff = config.add_partitions_backoff.min(2 * backoff);
+        }
+    }
+
+    /// Returns the partitions that are not in the transaction.
+    async fn ask_coordinator(
+        &self,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
+        let Self { node, transactional_id, producer, adds_partitions } = *self;
+        let snapshot = node.metadata_cache.snapshot();
+        let number = node.transactions.runtime().partition_for(transactional_id);
+        let coordinator = number.and_then(|number| snapshot.leader(TRANSACTION_STATE_TOPIC, number));
+        let coordinator = coordinator.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        if coordinator.id == node.config.node_id {
+            let mode =
+                if adds_partitions { AddPartitionsMode::ByLeader } else { AddPartitionsMode::VerifyOnly };
+            let add = AddPartitions { sender: producer, partitions: partitions.clone(), mode };
+            return node.transactions.add_partitions(transactional_id, add).await.receive().await;
+        }
+        let transactions = vec![AddPartitionsToTxnTransaction {
+            transactional_id: transactional_id.to_owned(),
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            verify_only: !adds_partitions,
+            topics: by_topic(partitions, |name, partitions| AddPartitionsToTxnTopic { name, partitions }),
+        }];
+        let request = AddPartitionsToTxnRequest { transactions, ..Default::default() };
+        let response = node
+            .transaction_channels
+            .to_coordinators
+            .call(coordinator, BROKER_CLIENT_ID, VERSION, &request)
+            .await;
+        let response = response
+            .ok()
+            .filter(|response| response.error_code.is_ok())
+            .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let mut missing = partitions.clone();
+        for topic in response.results_by_transaction.iter().flat_map(|result| &result.topic_results) {
+            for result in &topic.results_by_partition {
+                match result.partition_error_code {
+                    ErrorCode::NONE => {
+                        missing.remove(&TopicPartition::new(&topic.name, result.partition_index))
+                    }
+                    ErrorCode::TRANSACTION_ABORTABLE => continue,
+                    error => return Err(error),
+                };
+            }
+        }
+        Ok(missing)
+    }
+}
