@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use milena::{
-    Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, properties::ClientKind,
+    Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, TransactionalProducer,
+    properties::ClientKind,
 };
 
 use crate::{
@@ -47,9 +48,12 @@ impl<'a> ClientSettings<'a> {
         self.0.iter().copied()
     }
 
+    fn get(&self, setting: &str) -> Option<&'a str> {
+        self.0.iter().rfind(|(key, _)| *key == setting).map(|(_, value)| *value)
+    }
+
     fn limit(&self, setting: &'static str) -> Limit {
-        let millis =
-            self.0.iter().rfind(|(key, _)| *key == setting).and_then(|(_, value)| value.parse().ok());
+        let millis = self.get(setting).and_then(|value| value.parse().ok());
         Limit { time: millis.map_or(DEFAULT_TIMEOUT, Duration::from_millis), setting }
     }
 }
@@ -65,6 +69,21 @@ pub(crate) fn producer(
     let producer = Producer::from_properties(settings.pairs()).build().map_err(usage)?;
     silence::report_silence(cluster, producer.metadata(), Some(settings.limit(MAX_BLOCK)));
     Ok(producer)
+}
+
+/// Returns the transactional.id in the producer's settings.
+pub(crate) fn transactional_id<'a>(cluster: &'a Cluster, overrides: &'a [Property]) -> Option<&'a str> {
+    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).get("transactional.id")
+}
+
+/// # Errors
+/// A setting is invalid, or the coordinator has returned no producer id.
+pub(crate) async fn transactional_producer(
+    cluster: &Cluster,
+    overrides: &[Property],
+) -> anyhow::Result<TransactionalProducer> {
+    let settings = ClientSettings::new(cluster, ClientKind::Producer, &[], overrides);
+    TransactionalProducer::from_properties(settings.pairs()).build().await.map_err(usage)
 }
 
 /// # Errors

@@ -16,6 +16,7 @@ Examples:
   ' | milena produce -t quakes -K :     the key is before the colon
   milena produce -t logs -z zstd -X linger.ms=50 /var/log/syslog
   milena produce -t load --rate 1000 events.txt                 1,000 records per second
+  milena produce -t orders --transactional-id import orders.txt     all lines or none
   milena consume -t old -e --json | milena produce -t new --json     copies a topic, with keys, headers and timestamps
   echo 'us:' | milena produce -t quakes -K : -Z                 deletes the key `us` from a compacted topic";
 
@@ -73,6 +74,13 @@ pub(crate) struct ProduceArgs {
     /// The maximum number of records per second, evenly distributed
     #[arg(long, value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
+    /// Send the input in one transaction: consumers with isolation.level=read_committed get all records or none. An error or Ctrl-C aborts
+    /// it. A transaction must end within transaction.timeout.ms (60 s). A running producer with the same id is fenced
+    #[arg(long, value_name = "ID")]
+    transactional_id: Option<String>,
+    /// Commit a transaction after every N records, and at the end of the input
+    #[arg(long, value_name = "N", requires = "transactional_id", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) transaction_size: Option<u64>,
     #[command(flatten)]
     properties: Properties,
 }
@@ -121,7 +129,8 @@ impl ProduceArgs {
     pub(crate) fn settings(&self) -> Vec<Property> {
         let codec = self.compression.and_then(|codec| codec.to_possible_value());
         let compression = codec.map(|codec| Property::new("compression.type", codec.get_name()));
-        compression.into_iter().chain(self.properties.properties.iter().cloned()).collect()
+        let id = self.transactional_id.as_deref().map(|id| Property::new("transactional.id", id));
+        compression.into_iter().chain(id).chain(self.properties.properties.iter().cloned()).collect()
     }
 }
 

@@ -9,4 +9,4 @@ mod source;
 pub(crate) use key::KeyRule;
 pub(crate) use lines::{Chunk, ChunkReader};
 pub(crate) use record::{LineError, LineFormat, LineHeader, LineRecord};
-pub(crate) use source::Source;
+pub(crate) use source::{Source, SourceChunks};

@@ -5,10 +5,16 @@ mod pace;
 mod pipeline;
 mod progress;
 mod totals;
+mod transactions;
 
 use std::time::Instant;
 
-use self::{pipeline::Pipeline, progress::Progress, totals::Totals};
+use self::{
+    pipeline::{LineInput, Pipeline},
+    progress::Progress,
+    totals::Totals,
+    transactions::CommitTotals,
+};
 use crate::{
     Outcome,
     args::{Global, ProduceArgs},
@@ -28,10 +34,7 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
         say("one record per line; Ctrl-D ends the input");
     }
     let started = Instant::now();
-    let outcome = match client::producer(&cluster, &[], &args.settings()) {
-        Ok(producer) => Pipeline::new(producer, args, Progress::new(&source), stop).run(source).await,
-        Err(error) => Err(error),
-    };
+    let outcome = send(&cluster, args, source, stop).await;
     let took = started.elapsed();
     let to = format!("topic {} on {cluster}", args.topic);
     let closed = cluster.close().await;
@@ -39,7 +42,9 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     // If nothing was sent, the error is enough.
     if end.error.is_none() || end.totals.records() > 0 {
         let mut out = Sink::stdout();
-        out.print(|out| std::io::Write::write_all(out, end.totals.report(&to, took).as_bytes()))?;
+        let commits = end.commits.map(|commits| commits.report(end.error.is_none() && !end.interrupted));
+        let report = commits.unwrap_or_default() + &end.totals.report(&to, took);
+        out.print(|out| std::io::Write::write_all(out, report.as_bytes()))?;
         out.flush()?;
     }
     for line in end.totals.failures() {
@@ -56,9 +61,33 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     })
 }
 
+async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop) -> anyhow::Result<End> {
+    let (pipeline, settings) = (Pipeline::new(args, Progress::new(&source), stop.clone()), args.settings());
+    let Some(id) = client::transactional_id(cluster, &settings) else {
+        let producer = client::producer(cluster, &[], &settings)?;
+        return Ok(pipeline.run(producer, LineInput::new(source)?).await);
+    };
+    // This client also reports an unreachable cluster while the producer starts.
+    let admin = transactions::admin(cluster, &settings)?;
+    let producer = tokio::select! {
+        producer = client::transactional_producer(cluster, &settings) => producer?,
+        () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::Halt::Interrupted))),
+    };
+    let end = pipeline
+        .run_transactions(producer, LineInput::new(source)?, args.transaction_size.unwrap_or(u64::MAX))
+        .await;
+    tokio::select! {
+        _ = tokio::time::timeout(pipeline::FLUSH_LIMIT, transactions::wait_for_markers(&admin, id)) => {}
+        () = stop.asked(2) => {}
+    }
+    Ok(end)
+}
+
 /// The result of producing.
 struct End {
     totals: Totals,
+    /// None without transactions.
+    commits: Option<CommitTotals>,
     interrupted: bool,
     /// The error that ended the command before the end of the input.
     error: Option<anyhow::Error>,

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::anyhow;
-use milena::{Delivery, ErrorKind, Header, Producer, Record, RecordMetadata};
+use milena::{Delivery, ErrorKind, Header, Producer, Record, RecordMetadata, Transaction};
 
 use super::{
     End, Totals,
@@ -17,18 +17,17 @@ use super::{
 };
 use crate::{
     args::{HeaderArg, PartitionArg, ProduceArgs},
-    input::{Chunk, LineError, LineFormat, Source},
+    input::{Chunk, LineError, LineFormat, Source, SourceChunks},
     signals::Stop,
 };
 
 /// How long to wait for records in flight after Ctrl-C.
-const FLUSH_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const FLUSH_LIMIT: Duration = Duration::from_secs(10);
 /// The number of records to send before the results are checked again.
 const HARVEST_EVERY: u32 = 256;
 
 /// The state of one run of `milena produce`.
 pub(super) struct Pipeline<'a> {
-    producer: Producer,
     topic: &'a str,
     /// None to use the partition from the input line, if it has one.
     partition: Option<PartitionArg>,
@@ -39,15 +38,54 @@ pub(super) struct Pipeline<'a> {
     outstanding: Outstanding<Delivery>,
     totals: Totals,
     progress: Progress,
-    stop: Stop,
+    pub(super) stop: Stop,
     bytes_read: u64,
     since_harvest: u32,
 }
 
 /// The reason why sending ended before the end of the input.
-enum Halt {
+pub(super) enum Halt {
     Interrupted,
     Failed(anyhow::Error),
+}
+
+/// Where the records go.
+#[derive(Clone, Copy)]
+pub(super) enum Destination<'a> {
+    Producer(&'a Producer),
+    Transaction(&'a Transaction<'a>),
+}
+
+impl Destination<'_> {
+    async fn send(self, record: Record<'_>) -> milena::Result<Delivery> {
+        match self {
+            Self::Producer(producer) => producer.send(record).await,
+            Self::Transaction(transaction) => transaction.send_with_delivery(record).await,
+        }
+    }
+}
+
+/// The lines that were not sent yet.
+pub(super) struct LineInput {
+    name: String,
+    chunks: SourceChunks,
+    /// A chunk in which a transaction has ended, with the number of its lines that were sent.
+    rest: Option<(Chunk, usize)>,
+}
+
+impl LineInput {
+    pub(super) fn new(source: Source) -> anyhow::Result<Self> {
+        Ok(Self { name: source.name().to_owned(), chunks: source.read()?, rest: None })
+    }
+
+    /// Returns the next chunk, and the number of lines to skip. Cancel-safe.
+    async fn next(&mut self) -> Result<Option<(Chunk, usize)>, Halt> {
+        if self.rest.is_some() {
+            return Ok(self.rest.take());
+        }
+        let chunk = self.chunks.next().await.transpose();
+        Ok(chunk.map_err(|error| Halt::Failed(anyhow!("{}: {error}", self.name)))?.map(|chunk| (chunk, 0)))
+    }
 }
 
 impl Pending for Delivery {
@@ -57,11 +95,10 @@ impl Pending for Delivery {
 }
 
 impl<'a> Pipeline<'a> {
-    pub(super) fn new(producer: Producer, args: &'a ProduceArgs, progress: Progress, stop: Stop) -> Self {
+    pub(super) fn new(args: &'a ProduceArgs, progress: Progress, stop: Stop) -> Self {
         let header =
             |arg: &'a HeaderArg| Header { key: &arg.key, value: arg.value.as_deref().map(str::as_bytes) };
         Self {
-            producer,
             topic: &args.topic,
             partition: args.partition,
             headers: args.headers.iter().map(header).collect(),
@@ -77,74 +114,85 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Sends all input, until its end or an error, and then waits for the records in flight.
-    ///
-    /// # Errors
-    /// The input cannot be opened. Later errors are in [`End`].
-    pub(super) async fn run(mut self, source: Source) -> anyhow::Result<End> {
-        let halt = self.send_all(source).await.err();
-        let finished = self.finish(matches!(halt, Some(Halt::Interrupted))).await;
+    pub(super) async fn run(mut self, producer: Producer, mut input: LineInput) -> End {
+        let halt = self.send_lines(Destination::Producer(&producer), &mut input, u64::MAX).await.err();
+        let finished = self.finish(&producer, matches!(halt, Some(Halt::Interrupted))).await;
+        self.end(halt.or((!finished).then_some(Halt::Interrupted)))
+    }
+
+    pub(super) fn end(mut self, halt: Option<Halt>) -> End {
+        self.harvest();
         self.progress.clear();
         let (interrupted, error) = match halt {
-            None => (!finished, None),
+            None => (false, None),
             Some(Halt::Interrupted) => (true, None),
             Some(Halt::Failed(error)) => (false, Some(error)),
         };
-        Ok(End { totals: self.totals, interrupted, error })
+        End { totals: self.totals, commits: None, interrupted, error }
     }
 
-    async fn send_all(&mut self, source: Source) -> Result<(), Halt> {
-        let name = source.name().to_owned();
-        let mut chunks = source.read().map_err(|error| Halt::Failed(error.into()))?;
-        let stop = self.stop.clone();
+    /// Sends `limit` lines, or fewer at the end of the input. Returns their number.
+    pub(super) async fn send_lines(
+        &mut self,
+        to: Destination<'_>,
+        input: &mut LineInput,
+        limit: u64,
+    ) -> Result<u64, Halt> {
+        let mut sent = 0;
+        while sent < limit
+            && let Some((chunk, mut done)) = self.next_chunk(input).await?
+        {
+            for (number, line) in
+                chunk.lines().skip(done).take(usize::try_from(limit - sent).unwrap_or(usize::MAX))
+            {
+                if self.pace.is_some() {
+                    self.wait_for_pace().await?;
+                }
+                if self.outstanding.is_full() {
+                    self.wait_for_room().await?;
+                }
+                self.send_line(to, number, line, &input.name).await?;
+                (sent, done) = (sent + 1, done + 1);
+                self.bytes_read += line.len() as u64 + 1;
+                self.since_harvest += 1;
+                if self.since_harvest >= HARVEST_EVERY {
+                    self.harvest();
+                }
+            }
+            if sent == limit {
+                input.rest = Some((chunk, done));
+            } else {
+                input.chunks.give_back(chunk);
+            }
+        }
+        Ok(sent)
+    }
+
+    /// Waits for input, and collects results meanwhile.
+    async fn next_chunk(&mut self, input: &mut LineInput) -> Result<Option<(Chunk, usize)>, Halt> {
         loop {
-            let chunk = tokio::select! {
+            tokio::select! {
                 biased;
-                () = stop.asked(1) => return Err(Halt::Interrupted),
-                chunk = chunks.next() => chunk,
-                settled = self.outstanding.next() => {
-                    settle(&mut self.totals, settled);
-                    self.harvest();
-                    continue;
-                }
-                () = tokio::time::sleep(INTERVAL) => {
-                    self.harvest();
-                    continue;
-                }
-            };
-            match chunk {
-                None => return Ok(()),
-                Some(Ok(chunk)) => {
-                    self.send_chunk(&chunk, &name).await?;
-                    chunks.give_back(chunk);
-                }
-                Some(Err(error)) => return Err(Halt::Failed(anyhow!("{name}: {error}"))),
+                () = self.stop.asked(1) => return Err(Halt::Interrupted),
+                chunk = input.next() => return chunk,
+                settled = self.outstanding.next() => settle(&mut self.totals, settled),
+                () = tokio::time::sleep(INTERVAL) => {}
             }
+            self.harvest();
         }
     }
 
-    async fn send_chunk(&mut self, chunk: &Chunk, name: &str) -> Result<(), Halt> {
-        for (number, line) in chunk.lines() {
-            if self.pace.is_some() {
-                self.wait_for_pace().await?;
-            }
-            if self.outstanding.is_full() {
-                self.wait_for_room().await?;
-            }
-            self.send_line(number, line, name).await?;
-            self.bytes_read += line.len() as u64 + 1;
-            self.since_harvest += 1;
-            if self.since_harvest >= HARVEST_EVERY {
-                self.harvest();
-            }
-        }
-        Ok(())
-    }
-
-    async fn send_line(&mut self, number: u64, line: &[u8], name: &str) -> Result<(), Halt> {
+    async fn send_line(
+        &mut self,
+        to: Destination<'_>,
+        number: u64,
+        line: &[u8],
+        name: &str,
+    ) -> Result<(), Halt> {
         let parsed = match self.format.parse(line) {
             Ok(parsed) => parsed,
             // Only this line is invalid. Continue with the next one.
-            Err(error @ LineError::HeaderKey) => {
+            Err(error @ LineError::HeaderKey) if matches!(to, Destination::Producer(_)) => {
                 self.totals.failed(number, error);
                 return Ok(());
             }
@@ -172,7 +220,7 @@ impl<'a> Pipeline<'a> {
         // If `send` does not wait, do not check for signals here. They are checked after each chunk.
         let sent = tokio::select! {
             biased;
-            sent = self.producer.send(record) => sent,
+            sent = to.send(record) => sent,
             () = self.stop.asked(1) => return Err(Halt::Interrupted),
         };
         match sent {
@@ -182,7 +230,8 @@ impl<'a> Pipeline<'a> {
                 if matches!(
                     error.kind(),
                     ErrorKind::RecordTooLarge | ErrorKind::BufferFull | ErrorKind::Refused
-                ) && error.code().is_none() =>
+                ) && error.code().is_none()
+                    && !error.is_abortable() =>
             {
                 self.totals.failed(number, error);
             }
@@ -234,7 +283,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Collects the available results, and shows the progress.
-    fn harvest(&mut self) {
+    pub(super) fn harvest(&mut self) {
         self.since_harvest = 0;
         let totals = &mut self.totals;
         self.outstanding.harvest(|settled| settle(totals, settled));
@@ -244,21 +293,27 @@ impl<'a> Pipeline<'a> {
 
     /// Waits for the records in flight, at most for delivery.timeout.ms, or for [`FLUSH_LIMIT`] after Ctrl-C. Then closes the
     /// producer, which fails the rest. Returns false if Ctrl-C was pressed in the meantime.
-    async fn finish(&mut self, mut interrupted: bool) -> bool {
+    async fn finish(&mut self, producer: &Producer, mut interrupted: bool) -> bool {
         let stop = self.stop.clone();
         let already = u32::from(interrupted);
-        if !self.drain(stop.asked(already + 1), interrupted.then_some(FLUSH_LIMIT)).await && !interrupted {
+        if !self.drain(producer, stop.asked(already + 1), interrupted.then_some(FLUSH_LIMIT)).await
+            && !interrupted
+        {
             interrupted = true;
-            self.drain(stop.asked(2), Some(FLUSH_LIMIT)).await;
+            self.drain(producer, stop.asked(2), Some(FLUSH_LIMIT)).await;
         }
-        let _ = self.producer.close(Duration::ZERO).await;
-        self.harvest();
+        let _ = producer.close(Duration::ZERO).await;
         !interrupted
     }
 
     /// Sends all queued records, and waits for their results. Returns false if `given_up` or the limit came
     /// first.
-    async fn drain(&mut self, given_up: impl Future<Output = ()>, limit: Option<Duration>) -> bool {
+    async fn drain(
+        &mut self,
+        producer: &Producer,
+        given_up: impl Future<Output = ()>,
+        limit: Option<Duration>,
+    ) -> bool {
         if self.outstanding.is_empty() {
             return true;
         }
@@ -275,7 +330,7 @@ impl<'a> Pipeline<'a> {
             }
         };
         tokio::pin!(given_up, expired);
-        let Self { producer, outstanding, totals, progress, bytes_read, .. } = self;
+        let Self { outstanding, totals, progress, bytes_read, .. } = self;
         let flush = producer.flush();
         tokio::pin!(flush);
         let mut flushed = false;

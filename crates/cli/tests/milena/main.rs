@@ -12,6 +12,7 @@ mod incident;
 mod kcat;
 mod mirror;
 mod produce;
+mod read_committed;
 mod rights;
 mod secured;
 mod settings;

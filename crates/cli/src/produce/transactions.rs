@@ -1,0 +1,118 @@
+//! `milena produce --transactional-id`: sends the input in transactions. The first failure aborts its transaction and ends the command.
+
+use std::time::Duration;
+
+use anyhow::anyhow;
+use milena::{
+    Admin, TransactionalProducer,
+    properties::{ClientKind, clients_of},
+};
+
+use super::{
+    End,
+    pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, Pipeline},
+    totals::records,
+};
+use crate::{
+    args::Property,
+    client::{self, Scope},
+    cluster::Cluster,
+    output::count,
+};
+
+const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The transactions that are committed.
+#[derive(Debug, Default)]
+pub(super) struct CommitTotals {
+    transactions: u64,
+    records: u64,
+    /// The number of records in a commit whose result is not known.
+    in_doubt: u64,
+}
+
+impl CommitTotals {
+    /// Says which lines are committed, so that the user knows where to continue.
+    pub(super) fn report(&self, is_complete: bool) -> String {
+        let plural = if self.transactions == 1 { "" } else { "s" };
+        let next = self.records + 1;
+        let rest = match self.in_doubt {
+            0 if is_complete => String::new(),
+            0 => format!("; nothing from line {next} on"),
+            lines => format!("; the commit of lines {next} to {} has no result", self.records + lines),
+        };
+        format!(
+            "{} committed in {} transaction{plural}{rest}\n",
+            records(self.records),
+            count(self.transactions)
+        )
+    }
+}
+
+impl Pipeline<'_> {
+    /// Sends all input in transactions of `size` records.
+    pub(super) async fn run_transactions(
+        mut self,
+        mut producer: TransactionalProducer,
+        mut input: LineInput,
+        size: u64,
+    ) -> End {
+        let mut commits = CommitTotals::default();
+        let halt = self.commit_all(&mut producer, &mut input, size, &mut commits).await.err();
+        tokio::select! {
+            // Ignore the error: the coordinator ends an open transaction after its timeout.
+            _ = producer.close(FLUSH_LIMIT) => {}
+            () = self.stop.asked(2) => {}
+        }
+        End { commits: Some(commits), ..self.end(halt) }
+    }
+
+    async fn commit_all(
+        &mut self,
+        producer: &mut TransactionalProducer,
+        input: &mut LineInput,
+        size: u64,
+        commits: &mut CommitTotals,
+    ) -> Result<(), Halt> {
+        let failed = |error: milena::Error| Halt::Failed(anyhow!(error));
+        loop {
+            let mut transaction = producer.begin().await.map_err(failed)?;
+            let lines = self.send_lines(Destination::Transaction(&transaction), input, size).await?;
+            if lines == 0 {
+                return Ok(());
+            }
+            commits.in_doubt = lines;
+            let result = tokio::select! {
+                biased;
+                result = transaction.commit() => result,
+                // The first Ctrl-C waits for the result.
+                () = self.stop.asked(2) => return Err(Halt::Interrupted),
+            };
+            if result.as_ref().err().is_none_or(milena::Error::is_abortable) {
+                commits.in_doubt = 0;
+            }
+            result.map_err(failed)?;
+            commits.transactions += 1;
+            commits.records += lines;
+            self.harvest();
+        }
+    }
+}
+
+/// Returns an admin client with those of the producer's settings that it has.
+pub(super) fn admin(cluster: &Cluster, settings: &[Property]) -> anyhow::Result<Admin> {
+    let is_shared = |setting: &&Property| {
+        clients_of(&setting.key).is_ok_and(|clients| clients.contains(&ClientKind::Admin))
+    };
+    client::admin(cluster, &settings.iter().filter(is_shared).cloned().collect::<Vec<_>>(), Scope::Requests)
+}
+
+/// Waits until consumers can read the last transaction. The coordinator confirms a commit before it writes the markers, so the next
+/// command could miss its records. An error only ends the wait.
+pub(super) async fn wait_for_markers(admin: &Admin, id: &str) {
+    while let Ok(described) = admin.describe_transactions([id]).await
+        && described.one().is_ok_and(|transaction| transaction.state.starts_with("Prepare"))
+    {
+        tokio::time::sleep(MARKER_POLL_INTERVAL).await;
+    }
+}
