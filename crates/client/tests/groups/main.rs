@@ -3,6 +3,7 @@
 mod callbacks;
 mod many_members;
 mod reading;
+mod transactions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,0 +1,199 @@
+//! Transactions, and the loop that consumes, transforms and produces.
+
+use milena::{
+    ErrorClass, GroupConsumerBuilder, IsolationLevel, TransactBatch, TransactSession, TransactionOutcome,
+    TransactionalProducer,
+};
+use tokio::time::timeout;
+
+use super::*;
+
+type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
+
+async fn producer(broker: &Broker, id: &str) -> milena::Result<TransactionalProducer> {
+    Producer::builder(broker.bootstrap()).transactional(id).build().await
+}
+
+fn subscribed(builder: GroupConsumerBuilder) -> milena::Result<GroupConsumer> {
+    let mut consumer = builder.auto_commit(false).build()?;
+    consumer.subscribe(["t"])?;
+    Ok(consumer)
+}
+
+fn result(value: &str) -> Record<'_> {
+    Record::to("out").partition(0).value(value)
+}
+
+/// Copies the next records without a commit.
+async fn copy(session: &mut TransactSession) -> Fallible<TransactBatch<'_>> {
+    let batch = timeout(LIMIT, session.next()).await??.ok_or("closed")?;
+    for record in batch.records() {
+        batch.send(result(record?.value_str()?)).await?;
+    }
+    Ok(batch)
+}
+
+async fn is_committed(mut batch: TransactBatch<'_>) -> milena::Result<bool> {
+    Ok(matches!(batch.commit().await?, TransactionOutcome::Committed))
+}
+
+/// Returns the committed results, when all transactions have ended.
+async fn results(broker: &Broker) -> Fallible<Vec<String>> {
+    Producer::builder(broker.bootstrap()).build()?.send(result("end")).await?.await?;
+    let mut consumer =
+        Consumer::builder(broker.bootstrap()).isolation_level(IsolationLevel::ReadCommitted).build()?;
+    consumer.assign([(TopicPartition::new("out", 0), StartAt::Beginning)])?;
+    let mut values = Vec::new();
+    while values.pop_if(|last| last == "end").is_none() {
+        for record in &timeout(LIMIT, consumer.poll()).await??.ok_or("closed")? {
+            values.push(record?.value_str()?.to_owned());
+        }
+    }
+    Ok(values)
+}
+
+async fn committed_offset(control: &GroupControl) -> milena::Result<Option<i64>> {
+    Ok(control.committed([first()]).await?.get(&first()).copied())
+}
+
+#[tokio::test]
+async fn transaction_errors_07_wrong_settings_fail_the_build() {
+    let builder = || Producer::builder("localhost:1");
+    for (key, value) in [("acks", "1"), ("enable.idempotence", "false"), ("transactional.id", "")] {
+        let error = builder().transactional("a").set(key, value).build().await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Config && error.to_string().contains(key), "{error}");
+    }
+    assert_eq!(builder().set("transactional.id", "a").build().unwrap_err().kind(), ErrorKind::Config);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_02_new_producer_fences_the_old_one() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let mut old = producer(&broker, "a").await?;
+    let mut open = old.begin().await?;
+    open.send_with_delivery(result("old")).await?.await?;
+    producer(&broker, "a").await?;
+    let error = open.commit().await.unwrap_err();
+    assert_eq!((error.kind(), error.class()), (ErrorKind::Fenced, ErrorClass::ApplicationRecoverable));
+    assert_eq!(results(&broker).await?, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_12_refused_record_prevents_the_commit() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let mut producer = producer(&broker, "a").await?;
+    let mut transaction = producer.begin().await?;
+    transaction.send_with_delivery(result("aborted")).await?.await?;
+    let error = transaction.send(result(&"v".repeat(2 << 20))).await.unwrap_err();
+    assert_eq!((error.kind(), error.is_abortable()), (ErrorKind::RecordTooLarge, true));
+    assert_eq!(transaction.commit().await.unwrap_err().kind(), ErrorKind::Aborted);
+    drop(transaction);
+    let mut transaction = producer.begin().await?;
+    transaction.send(result("committed")).await?;
+    transaction.commit().await?;
+    drop(transaction);
+    producer.begin().await?.send_with_delivery(result("dropped")).await?.await?;
+    producer.close(LIMIT).await?;
+    assert_eq!(results(&broker).await?, ["committed"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_15_offsets_count_only_after_the_commit() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..3).await?;
+    let (mut consumer, mut producer) = (subscribed(member(&broker))?, producer(&broker, "a").await?);
+    let control = consumer.control();
+    for expected in [None, Some(3)] {
+        assert_eq!(read(&mut consumer, 3).await?, [0, 1, 2]);
+        let mut transaction = producer.begin().await?;
+        transaction.send_offsets(&consumer).await?;
+        assert!(timeout(Duration::from_millis(100), committed_offset(&control)).await.is_err(), "it waits");
+        if expected.is_some() { transaction.commit().await } else { transaction.abort().await }?;
+        assert_eq!(committed_offset(&control).await?, expected);
+        control.rewind();
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_16_dropped_batch_comes_again() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..3).await?;
+    let consumer = subscribed(member(&broker).set("max.poll.records", "1"))?;
+    let mut session = TransactSession::new(consumer, producer(&broker, "a").await?)?;
+    for _ in 0..3 {
+        drop(copy(&mut session).await?);
+        assert!(is_committed(copy(&mut session).await?).await?);
+    }
+    assert_eq!(committed_offset(&session.control()).await?, Some(3));
+    tokio::spawn(session.close(LIMIT)).await??;
+    assert_eq!(results(&broker).await?, ["0", "1", "2"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_16_auto_commit_is_refused() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let (consumer, mut producer) = (member(&broker).build()?, producer(&broker, "a").await?);
+    let of_offsets = producer.begin().await?.send_offsets(&consumer).await.unwrap_err();
+    for error in [of_offsets, TransactSession::new(consumer, producer).unwrap_err()] {
+        assert!(error.to_string().contains("enable.auto.commit=false"), "{error}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_17_rebalance_waits_for_the_transaction() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
+    let batch = copy(&mut session).await?;
+    let mut other = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "b").await?)?;
+    let other = tokio::spawn(async move { is_committed(copy(&mut other).await.ok()?).await.ok() });
+    let admin = Admin::new(broker.bootstrap())?;
+    while admin.describe_groups(["g"]).await?.all()?[0].members.len() < 2 {
+        assert!(!other.is_finished());
+    }
+    assert!(is_committed(batch).await?);
+    session.close(LIMIT).await?;
+    produce(&broker, 1, 1..2).await?;
+    assert_eq!(other.await?, Some(true));
+    assert_eq!(results(&broker).await?, ["0", "1"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_17_member_that_has_left_only_aborts() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let slow = subscribed(member(&broker).set("max.poll.interval.ms", "500"))?;
+    let mut slow = TransactSession::new(slow, producer(&broker, "a").await?)?;
+    let late = copy(&mut slow).await?;
+    let mut other = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "b").await?)?;
+    assert!(is_committed(copy(&mut other).await?).await?);
+    assert!(!is_committed(late).await?);
+    assert_eq!(results(&broker).await?, ["0"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_29_next_instance_completes_a_prepared_one() -> TestResult {
+    let dir = tempfile::tempdir()?;
+    let mut config = BrokerConfig::new(dir.path());
+    config.transactions.two_phase_commit = true;
+    let broker = Broker::start(config).await?;
+    let builder = Producer::builder(broker.bootstrap()).transactional("a").keep_prepared();
+    let mut stored = None;
+    for value in ["stored", "not stored"] {
+        let mut producer = builder.clone().build().await?;
+        producer.complete(stored).await?;
+        let mut transaction = producer.begin().await?;
+        transaction.send(result(value)).await?;
+        stored.get_or_insert(transaction.prepare().await?);
+    }
+    builder.build().await?.complete(stored).await?;
+    assert_eq!(results(&broker).await?, ["stored"]);
+    Ok(())
+}
