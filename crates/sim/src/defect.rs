@@ -1,7 +1,10 @@
 //! [`Defect`]: an intentional error in the brokers. It shows that the checkers find errors.
 
 use bytes::Bytes;
-use milena_protocol::messages::{FetchRequest, OffsetCommitRequest, ProduceRequest, SyncGroupRequest};
+use milena_protocol::messages::{
+    EndTxnRequest, FetchRequest, OffsetCommitRequest, ProduceRequest, SyncGroupRequest,
+    TxnOffsetCommitRequest,
+};
 use milena_protocol::{ApiKey, Decoder, Message, Request, RequestHead, decode_request_head, encode_request};
 
 /// Every n-th fetch is affected, so that most of the run is correct.
@@ -20,6 +23,10 @@ pub enum Defect {
     SharedAssignment,
     /// The coordinator accepts commits, but stores offsets that are wrong by this much.
     ShiftedCommit(i64),
+    /// The coordinator aborts when it should commit, and the other way round.
+    SwappedEnd,
+    /// Consumers with read_committed get all records.
+    IgnoredIsolation,
 }
 
 impl Defect {
@@ -63,6 +70,21 @@ impl Defect {
                     .flat_map(|topic| &mut topic.partitions)
                     .for_each(|of| of.committed_offset += shift);
                 encode(&head, &request)
+            }
+            (Self::ShiftedCommit(shift), ApiKey::TxnOffsetCommit) => {
+                let mut request = TxnOffsetCommitRequest::decode(&mut decoder, head.api_version).ok()?;
+                for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                    partition.committed_offset += shift;
+                }
+                encode(&head, &request)
+            }
+            (Self::SwappedEnd, ApiKey::EndTxn) => {
+                let request = EndTxnRequest::decode(&mut decoder, head.api_version).ok()?;
+                encode(&head, &EndTxnRequest { committed: !request.committed, ..request })
+            }
+            (Self::IgnoredIsolation, ApiKey::Fetch) => {
+                let request = FetchRequest::decode(&mut decoder, head.api_version).ok()?;
+                encode(&head, &FetchRequest { isolation_level: 0, ..request })
             }
             _ => None,
         }

@@ -7,6 +7,7 @@ use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
 use crate::groups::GroupHistory;
+use crate::transactions::TransactionHistory;
 
 /// A record that an application has sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -216,6 +217,8 @@ pub struct History {
     pub consumer_assignments: Vec<Assignment>,
     /// The events of the consumer group.
     pub group: GroupHistory,
+    /// The transactions and their output.
+    pub transactions: TransactionHistory,
     /// The errors of all consumers.
     pub abandoned: Vec<Abandoned>,
     /// The records that brokers have sent to consumers.
@@ -226,7 +229,7 @@ pub struct History {
     pub consumer_watermarks: BTreeMap<u32, Vec<Watermark>>,
     /// The observed leaders.
     pub leaders: Vec<Leader>,
-    /// The number of producers.
+    /// The number of producers that must send after the recovery.
     pub producers: u32,
     /// The records that were sent to brokers, with the topic id in the request.
     pub carried: BTreeSet<(RecordId, Uuid)>,

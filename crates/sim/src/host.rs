@@ -104,6 +104,9 @@ impl Host {
             replica_selector: ReplicaSelector::RackAware,
             ..BrokerConfig::new(Path::new("data"))
         };
+        if let Some(transactions) = &plan.transactions {
+            transactions.configure(&mut config);
+        }
         if let Some(group) = &plan.group {
             group.configure(&mut config);
         }

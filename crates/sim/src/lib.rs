@@ -9,12 +9,12 @@
 //! 1. [`run()`] runs a seed: it creates a [`plan`], applies [`faults`] according to the [`scenario`], heals all of them, and waits until
 //!    the cluster has recovered.
 //! 2. [`network`] connects machines, [`host`] is a machine with a broker, and `client` has the producers and consumers.
-//!    [`groups`] has the members of a consumer group.
+//!    [`groups`] has the members of a consumer group, and [`transactions`] those that copy the topic exactly once.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. [`trace`] is a readable log of the run.
 //!
-//! Not simulated: transactions, retention, compaction, and the code for real sockets.
+//! Not simulated: retention, compaction, and the code for real sockets.
 
 #![forbid(unsafe_code)]
 
@@ -35,5 +35,6 @@ pub mod scenario;
 pub mod sim;
 mod tap;
 pub mod trace;
+pub mod transactions;
 
 pub use run::{Options, Report, count_panics, run};

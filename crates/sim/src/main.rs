@@ -31,7 +31,7 @@ struct Arguments {
     #[arg(long, requires = "trace")]
     logs: bool,
     /// The kind of faults: random, dead-host, zombie, partial-partition, asymmetric, slow-broker, flapping, leaders-flip, all-replaced,
-    /// topic-recreated, groups
+    /// topic-recreated, groups, transactions
     #[arg(long, value_name = "NAME", default_value_t)]
     scenario: Scenario,
     /// The number of seeds to run in parallel
@@ -75,6 +75,7 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
 fn play_all(seeds: Range<u64>, scenario: Scenario, jobs: usize) -> Result<usize> {
     let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
     let failed = Mutex::new(Vec::new());
+    let coverage = Mutex::new(BTreeMap::<String, u64>::new());
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -88,6 +89,9 @@ fn play_all(seeds: Range<u64>, scenario: Scenario, jobs: usize) -> Result<usize>
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
                     }
+                    for what in report.history.transactions.coverage {
+                        *coverage.lock().entry(what).or_default() += 1;
+                    }
                 }
             });
         }
@@ -95,6 +99,9 @@ fn play_all(seeds: Range<u64>, scenario: Scenario, jobs: usize) -> Result<usize>
     let (mut failed, count, took) = (failed.into_inner(), seeds.end - seeds.start, started.elapsed());
     failed.sort_unstable();
     let mut out = std::io::stdout().lock();
+    for (what, seeds) in coverage.into_inner() {
+        writeln!(out, "{seeds:>7} seeds: {what}")?;
+    }
     writeln!(out, "{count} seeds in {took:.1?}, {:.0} a second", count as f64 / took.as_secs_f64())?;
     if !failed.is_empty() {
         writeln!(out, "{} failed: {failed:?}", failed.len())?;

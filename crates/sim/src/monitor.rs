@@ -11,6 +11,7 @@ use crate::host::{Ending, Host};
 use crate::note;
 use crate::plan::TOPIC;
 use crate::sim::{Phase, Sim};
+use crate::transactions::OUTPUT;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum time until a machine restarts after losing power during a write.
@@ -41,15 +42,16 @@ type Known = std::collections::BTreeMap<(i32, Uuid, i32), (bool, i32, i64)>;
 
 fn check_host(sim: &Sim, host: &Host, known: &mut Known) {
     let start_count = host.start_count();
-    for replica in host.replicas().into_iter().filter(|replica| replica.topic == TOPIC) {
+    for replica in host.replicas().into_iter().filter(|replica| [TOPIC, OUTPUT].contains(&&*replica.topic)) {
         let now = (replica.leads, replica.leader_epoch, replica.high_watermark);
         let before = known.insert((host.id, replica.topic_id, replica.partition), now);
         if before.map(|(leads, epoch, _)| (leads, epoch)) != Some((now.0, now.1)) {
             note!(
                 sim.trace,
-                "b{} {} partition {} in epoch {}, from {} on, high watermark {}",
+                "b{} {} {}-{} in epoch {}, from {} on, high watermark {}",
                 host.id,
                 if replica.leads { "leads".to_owned() } else { format!("follows b{} in", replica.leader) },
+                replica.topic,
                 replica.partition,
                 replica.leader_epoch,
                 replica.log_end_offset,

@@ -12,6 +12,7 @@ use crate::chance::Chance;
 use crate::defect::Defect;
 use crate::groups::GroupPlan;
 use crate::network::CLIENT_PORT;
+use crate::transactions::TransactionPlan;
 
 /// The topic of all clients.
 pub const TOPIC: &str = "orders";
@@ -55,6 +56,8 @@ pub struct Plan {
     pub consumers: Vec<ConsumerPlan>,
     /// The consumer group, if the run has one.
     pub group: Option<GroupPlan>,
+    /// The transactions, if the members of the group use them.
+    pub transactions: Option<TransactionPlan>,
     /// An intentional error in all brokers.
     pub defect: Option<Defect>,
     /// The duration of the faults.
@@ -114,6 +117,7 @@ impl Plan {
                 .collect(),
             consumers: vec![ConsumerPlan::random(brokers, chance)],
             group: None,
+            transactions: None,
             defect: None,
             faults_for: secs(chance.range(4, 20)),
             calm_for: secs(15),
@@ -160,7 +164,7 @@ impl Plan {
 }
 
 impl ProducerPlan {
-    fn random(index: u64, brokers: i32, largest: usize, chance: &mut Chance) -> Self {
+    pub(crate) fn random(index: u64, brokers: i32, largest: usize, chance: &mut Chance) -> Self {
         let mut config = ProducerConfig { acks: Acks::All, ..ProducerConfig::default() };
         config.client = client(format!("producer-{index}"), brokers, chance);
         config.client.max_in_flight = chance.index(5) + 1;

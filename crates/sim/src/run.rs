@@ -29,6 +29,7 @@ use crate::plan::{Plan, TOPIC};
 use crate::scenario::Scenario;
 use crate::sim::{Phase, Sim, Surroundings};
 use crate::trace::{Trace, TraceMode};
+use crate::transactions::{OUTPUT, output, processor};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
@@ -100,6 +101,7 @@ async fn play(seed: u64, options: Options) -> Report {
     match options.scenario {
         Scenario::AllReplaced => plan.spare_ids = SPARE_IDS,
         Scenario::TopicRecreated => plan.partitions_max += GROWS_BY,
+        Scenario::Transactions => plan.add_transactions(&mut chance),
         Scenario::Groups => plan.add_group(&mut chance),
         _ => {}
     }
@@ -146,7 +148,9 @@ impl ScenarioRun {
             sleep(pause).await;
             host.start(&sim).await;
         }
-        if !self.create_topic().await {
+        if !self.create_topic(TOPIC).await
+            || (sim.plan.transactions.is_some() && !self.create_topic(OUTPUT).await)
+        {
             sim.history().broken.push("no controller creates the topic".to_owned());
             return;
         }
@@ -154,12 +158,27 @@ impl ScenarioRun {
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
         for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.machines)) {
-            self.others.spawn(member_machine::run(
+            let (machine, plan, chance) = (Arc::clone(&sim), plan.clone(), self.chance.fork());
+            match &sim.plan.transactions {
+                Some(transactions) => self.others.spawn(processor::run(
+                    machine,
+                    id,
+                    plan,
+                    transactions.producer.clone(),
+                    chance,
+                )),
+                None => self.others.spawn(member_machine::run(machine, id, plan, chance, until)),
+            };
+        }
+        if let Some(transactions) = &sim.plan.transactions {
+            sim.history()
+                .transactions
+                .coverage
+                .insert(format!("transaction.version {}", transactions.version));
+            self.others.spawn(output::read(
                 Arc::clone(&sim),
-                id,
-                plan.clone(),
-                self.chance.fork(),
-                until,
+                transactions.reader.clone(),
+                self.chance.number(),
             ));
         }
         self.scenario.inject(&sim, self.chance.fork(), until).await;
@@ -179,12 +198,15 @@ impl ScenarioRun {
         }
         self.wait_for_calm().await;
         collect(&sim);
+        if sim.plan.transactions.is_some() {
+            output::collect(&sim);
+        }
     }
 
-    async fn create_topic(&mut self) -> bool {
+    async fn create_topic(&mut self, name: &str) -> bool {
         let sim = &self.sim;
         let topic = CreateTopic {
-            name: TOPIC.to_owned(),
+            name: name.to_owned(),
             id: Uuid((u128::from(self.chance.number()) | 1 << 100).to_be_bytes()),
             num_partitions: sim.plan.partitions,
             replication_factor: REPLICAS as i16,
@@ -211,7 +233,10 @@ impl ScenarioRun {
 
     fn start_clients(&mut self) {
         let mut id = 0;
-        self.sim.history().producers = u32::try_from(self.sim.plan.producers.len()).unwrap_or(0);
+        // With transactions, the input ends soon after the faults. The complete output then shows the recovery.
+        if self.sim.plan.transactions.is_none() {
+            self.sim.history().producers = u32::try_from(self.sim.plan.producers.len()).unwrap_or(0);
+        }
         for plan in &self.sim.plan.producers {
             start_producer(&mut self.producers, &self.sim, id, plan.clone(), self.chance.fork());
             id += 1;
@@ -285,6 +310,7 @@ fn is_calm(sim: &Sim) -> bool {
             && all_read
             && checkers::group::unsettled(&sim.history().group, number, end).is_none()
     }) && !has_strays(sim, topic)
+        && (sim.plan.transactions.is_none() || output::is_complete(sim))
 }
 
 /// Whether a broker has a log that it should not have.

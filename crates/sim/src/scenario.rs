@@ -16,6 +16,7 @@ use crate::note;
 use crate::plan::TOPIC;
 use crate::recreation;
 use crate::sim::Sim;
+use crate::transactions::broker_faults;
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -47,11 +48,13 @@ pub enum Scenario {
     TopicRecreated,
     /// Members of a consumer group come, go and stall, and its coordinator fails.
     Groups,
+    /// Processors copy the topic in transactions, while they, their coordinators and the leaders fail.
+    Transactions,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Random,
         Self::DeadHost,
         Self::Zombie,
@@ -63,6 +66,7 @@ impl Scenario {
         Self::AllReplaced,
         Self::TopicRecreated,
         Self::Groups,
+        Self::Transactions,
     ];
 
     /// The name on the command line.
@@ -80,6 +84,7 @@ impl Scenario {
             Self::AllReplaced => "all-replaced",
             Self::TopicRecreated => "topic-recreated",
             Self::Groups => "groups",
+            Self::Transactions => "transactions",
         }
     }
 
@@ -89,6 +94,7 @@ impl Scenario {
             Self::Random => return faults::inject(sim, chance, until).await,
             Self::AllReplaced => replace_all(sim, until).await,
             Self::TopicRecreated => return recreation::inject(sim, chance, until).await,
+            Self::Transactions => return broker_faults::inject(sim, chance, until).await,
             Self::Groups => return coordinator_faults::inject(sim, chance, until).await,
             _ => {
                 while Instant::now() < until {
@@ -122,7 +128,8 @@ impl Scenario {
             | Self::Flapping
             | Self::AllReplaced
             | Self::TopicRecreated
-            | Self::Groups => Fault::Unplug { broker },
+            | Self::Groups
+            | Self::Transactions => Fault::Unplug { broker },
         };
         let lasts = match self {
             Self::Flapping => chance.time(ms(10), ms(2_500)),

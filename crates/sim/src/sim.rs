@@ -49,7 +49,7 @@ pub struct Sim {
     phase: Mutex<Phase>,
     /// Notified when the phase changes.
     pub phase_changed: Notify,
-    /// The requests of clients with their brokers, except Produce and Fetch. Faults wait for them.
+    /// The requests of clients with their brokers, except Fetch, and Produce without a transaction. Faults wait for them.
     pub requests: broadcast::Sender<(ApiKey, i32)>,
     started: Instant,
     history: Mutex<History>,

@@ -42,3 +42,20 @@ fn wrongly_stored_commit_is_found() {
     finds(Scenario::Groups, Defect::ShiftedCommit(-1), "wrong start");
     finds(Scenario::Groups, Defect::ShiftedCommit(1), "never handled");
 }
+
+#[test]
+fn wrong_end_of_a_transaction_is_found() {
+    finds(Scenario::Transactions, Defect::SwappedEnd, "committed but missing");
+}
+
+#[test]
+fn visible_aborted_record_is_found() {
+    finds(Scenario::Transactions, Defect::IgnoredIsolation, "aborted but visible");
+    finds(Scenario::Transactions, Defect::IgnoredIsolation, "markers differ");
+}
+
+#[test]
+fn wrong_offset_in_a_transaction_is_found() {
+    finds(Scenario::Transactions, Defect::ShiftedCommit(-1), "processed twice");
+    finds(Scenario::Transactions, Defect::ShiftedCommit(1), "never processed");
+}

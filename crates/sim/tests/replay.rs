@@ -40,6 +40,26 @@ fn groups_survive_their_coordinator_in_every_state() {
 }
 
 #[test]
+fn seed_determines_the_history_of_transactions() {
+    let options = Options { scenario: Scenario::Transactions, trace: TraceMode::Hash, defect: None };
+    assert_eq!(run(0, options).hash, run(0, options).hash);
+}
+
+/// Runs seeds until they have had the three transaction versions, and a failure of the coordinator in each of its six states.
+#[test]
+fn transactions_18_each_input_has_one_result_despite_faults() {
+    let mut coverage = std::collections::BTreeSet::new();
+    let is_complete = (0..200).any(|seed| {
+        let report = run(seed, Options { scenario: Scenario::Transactions, ..Options::default() });
+        assert_eq!(report.violations, Vec::<String>::new(), "seed {seed}");
+        coverage.extend(report.history.transactions.coverage);
+        let count = |start| coverage.iter().filter(|what| what.starts_with(start)).count();
+        ["transaction.version", "the coordinator failed in", "the epochs"].map(count) == [3, 6, 1]
+    });
+    assert!(is_complete, "only {coverage:?}");
+}
+
+#[test]
 fn every_scenario_passes() {
     for scenario in Scenario::ALL {
         for seed in 0..2 {

@@ -3,6 +3,7 @@
 pub mod acknowledged;
 pub mod consumed;
 pub mod delayed;
+pub mod exactly_once;
 pub mod group;
 pub mod high_watermark;
 pub mod incarnations;
@@ -22,6 +23,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(acknowledged::check(history));
     violations.extend(consumed::check(history));
     violations.extend(delayed::check(history));
+    violations.extend(exactly_once::check(history));
     violations.extend(group::check(history));
     violations.extend(order::check(history));
     violations.extend(high_watermark::check(history));

@@ -142,7 +142,11 @@ impl Consumer {
 
 /// The records of a poll, with their offsets.
 pub(crate) fn records_of(fetched: &FetchedBatches) -> Vec<(i64, RecordId)> {
+    parse_records(fetched, RecordId::parse)
+}
+
+pub(crate) fn parse_records<T>(fetched: &FetchedBatches, parse: fn(&[u8]) -> Option<T>) -> Vec<(i64, T)> {
     let records = fetched.batches.iter().flat_map(|batch| batch.records(MAX_INFLATED)).flatten().flatten();
     let records = records.filter(|record| (fetched.from..fetched.next_offset).contains(&record.offset));
-    records.filter_map(|record| Some((record.offset, RecordId::parse(record.value.as_deref()?)?))).collect()
+    records.filter_map(|record| Some((record.offset, parse(record.value.as_deref()?)?))).collect()
 }

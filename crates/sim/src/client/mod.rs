@@ -6,6 +6,6 @@ mod producer;
 mod wire;
 mod witness;
 
-pub(crate) use consumer::{records_of, start_consumer};
+pub(crate) use consumer::{parse_records, records_of, start_consumer};
 pub(crate) use driver::{now, run_client, wall_clock};
 pub(crate) use producer::start_producer;

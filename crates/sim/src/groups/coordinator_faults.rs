@@ -32,8 +32,8 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         let api = chance.pick(&REQUESTS);
         let moment = async {
             match former.take() {
-                Some(former) => ("loading", next_coordinator(sim, former).await),
-                None => (api.name(), next_request(sim, api).await),
+                Some(former) => ("loading", next_coordinator(sim, "__consumer_offsets", former).await),
+                None => (api.name(), next_request(sim, &[api]).await.1),
             }
         };
         let Ok((state, broker)) = timeout_at(until.min(Instant::now() + secs(3)), moment).await else {
@@ -41,15 +41,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         };
         // Before the request arrives, before its records are replicated, or just after the response.
         sleep(chance.time(ms(0), (sim.plan.latency.1 + sim.plan.disk) * 3)).await;
-        let fault = match chance.below(9) {
-            0..=2 => Fault::Kill { broker, is_abrupt: chance.percent(50) },
-            3 => Fault::Unplug { broker },
-            4 => Fault::Leave { broker },
-            5 => Fault::Pause { broker },
-            6 => Fault::Island { broker },
-            7 => Fault::CutOff { broker },
-            _ => Fault::ClientsCut { broker },
-        };
+        let fault = random_failure(broker, &mut chance);
         let lasts = chance
             .time(ms(10), sim.plan.session_timeout * 2)
             .min(until.saturating_duration_since(Instant::now()));
@@ -64,25 +56,37 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     faults::heal(sim).await;
 }
 
-/// Waits until a client sends such a request. Returns the broker that gets it.
-async fn next_request(sim: &Sim, api: ApiKey) -> i32 {
+/// Returns one of the ways in which a broker stops working for its clients.
+pub(crate) fn random_failure(broker: i32, chance: &mut Chance) -> Fault {
+    match chance.below(9) {
+        0..=2 => Fault::Kill { broker, is_abrupt: chance.percent(50) },
+        3 => Fault::Unplug { broker },
+        4 => Fault::Leave { broker },
+        5 => Fault::Pause { broker },
+        6 => Fault::Island { broker },
+        7 => Fault::CutOff { broker },
+        _ => Fault::ClientsCut { broker },
+    }
+}
+
+/// Waits until a client sends one of these requests. Returns it, and the broker that gets it.
+pub(crate) async fn next_request(sim: &Sim, apis: &[ApiKey]) -> (ApiKey, i32) {
     let mut requests = sim.requests.subscribe();
     loop {
         if let Ok((sent, broker)) = requests.recv().await
-            && sent == api
+            && apis.contains(&sent)
         {
-            return broker;
+            return (sent, broker);
         }
     }
 }
 
 /// Waits until the controller has elected another coordinator.
-async fn next_coordinator(sim: &Sim, former: i32) -> i32 {
+pub(crate) async fn next_coordinator(sim: &Sim, topic: &str, former: i32) -> i32 {
     loop {
         sleep(ms(5)).await;
         let state = sim.registry.cluster_state();
-        let leader =
-            state.topics.get("__consumer_offsets").and_then(|topic| Some(topic.partition(0)?.leader));
+        let leader = state.topics.get(topic).and_then(|topic| Some(topic.partition(0)?.leader));
         if let Some(leader) = leader.filter(|leader| ![former, -1].contains(leader)) {
             return leader;
         }

@@ -149,6 +149,11 @@ impl Network {
         self.state().slow_down(machine, factor);
     }
 
+    /// Breaks the connections that one machine has opened to another.
+    pub fn break_all(&self, from: MachineId, to: MachineId) {
+        self.state().break_all([from, to]);
+    }
+
     /// Breaks an existing connection. Returns its ends, or `None` if there is no connection.
     pub fn break_one(&self, pick: u64) -> Option<(MachineId, MachineId)> {
         self.state().break_one(pick)

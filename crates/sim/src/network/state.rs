@@ -350,6 +350,17 @@ impl State {
     pub(super) fn break_one(&mut self, pick: u64) -> Option<(MachineId, MachineId)> {
         let open: Vec<u64> = self.connections.keys().copied().collect();
         let id = *open.get(usize::try_from(pick % (open.len().max(1) as u64)).unwrap_or(0))?;
+        self.break_connection(id)
+    }
+
+    pub(super) fn break_all(&mut self, ends: [MachineId; 2]) {
+        let between = self.connections.iter().filter(|(_, connection)| connection.ends == ends);
+        for id in between.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.break_connection(id);
+        }
+    }
+
+    fn break_connection(&mut self, id: u64) -> Option<(MachineId, MachineId)> {
         let ends = self.connections[&id].ends;
         let now = Instant::now();
         let times = [now + self.latency(ends[0], ends[1]), now + self.latency(ends[1], ends[0])];

@@ -64,6 +64,9 @@ impl Witness {
         let version = head.api_version;
         let asked = match head.api() {
             Some(ApiKey::Produce) => ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
+                if request.transactional_id.is_some() {
+                    let _no_fault_waits = self.sim.requests.send((ApiKey::Produce, self.broker(connection)));
+                }
                 let carried = produced::carried(&request);
                 produced::note_request(&carried, &mut self.sim.history());
                 Asked::Produce(carried)

@@ -1,0 +1,102 @@
+//! Faults that hit a coordinator or a leader during a chosen request of a transaction. Random times would rarely hit these.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use milena_protocol::ApiKey;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::output::batches_of;
+use crate::chance::Chance;
+use crate::faults::{self, Fault, blocked};
+use crate::groups::coordinator_faults::{next_coordinator, next_request, random_failure};
+use crate::network::MachineId;
+use crate::note;
+use crate::plan::{ms, secs};
+use crate::sim::Sim;
+
+const STATE_TOPIC: &str = "__transaction_state";
+/// The states in the coordinator's log, by their number.
+const STATES: [&str; 6] =
+    ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
+/// The state follows the version, producer id, epoch and timeout.
+const STATE_POSITION: usize = 16;
+
+/// The requests of transactions, and how often a fault waits for each, in percent.
+const REQUESTS: [(ApiKey, u64); 6] = [
+    (ApiKey::InitProducerId, 15),
+    (ApiKey::AddPartitionsToTxn, 15),
+    (ApiKey::AddOffsetsToTxn, 15),
+    (ApiKey::Produce, 30),
+    (ApiKey::TxnOffsetCommit, 30),
+    (ApiKey::EndTxn, 100),
+];
+
+/// Runs until `until`, then heals the faults. Some runs have random faults of all kinds instead.
+pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
+    if chance.one_in(6) {
+        return faults::inject(sim, chance, until).await;
+    }
+    let mut under_way = JoinSet::new();
+    loop {
+        let apis: Vec<_> =
+            REQUESTS.iter().filter(|(_, percent)| chance.percent(*percent)).map(|(api, _)| *api).collect();
+        let Ok((api, asked)) = timeout_at(until, next_request(sim, &apis)).await else { break };
+        let lasts = chance.time(ms(10), sim.plan.session_timeout * 2);
+        if chance.one_in(4) {
+            lose_responses(sim, api, asked).await;
+            continue;
+        }
+        // From before the request arrives until after its markers are written.
+        sleep(chance.time(ms(0), (sim.plan.latency.1 + sim.plan.disk + ms(1)) * 6)).await;
+        let broker = if chance.one_in(3) { chance.pick(&sim.plan.brokers) } else { asked };
+        let is_coordinator = note_states(sim, broker);
+        under_way.spawn(random_failure(broker, &mut chance).inject(Arc::clone(sim), lasts));
+        if is_coordinator
+            && chance.one_in(6)
+            && let Ok(broker) =
+                timeout_at(Instant::now() + secs(2), next_coordinator(sim, STATE_TOPIC, broker)).await
+        {
+            sim.history().transactions.coverage.insert("the coordinator failed while loading".to_owned());
+            under_way.spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
+        }
+        sleep(lasts).await;
+    }
+    while under_way.join_next().await.is_some() {}
+    faults::heal(sim).await;
+}
+
+/// Lets the broker handle the request, and breaks the connections before a processor has the response.
+async fn lose_responses(sim: &Sim, api: ApiKey, broker: i32) {
+    note!(sim.trace, "fault: the response of b{broker} to {api} is lost");
+    sim.history().transactions.coverage.insert(format!("a response to {} was lost", api.name()));
+    let links: Vec<_> =
+        sim.plan.member_ids().map(|id| (MachineId::Broker(broker), MachineId::Client(id))).collect();
+    blocked(sim, links.clone(), ms(200)).await;
+    for (broker, client) in links {
+        sim.network.break_all(client, broker);
+    }
+}
+
+/// Notes the states of the transactions when a broker fails. Returns whether it is their coordinator.
+fn note_states(sim: &Sim, broker: i32) -> bool {
+    let state = sim.registry.cluster_state();
+    let Some(coordinator) = state.topics.get(STATE_TOPIC).and_then(|topic| Some(topic.partition(0)?.leader))
+    else {
+        return false;
+    };
+    let batches = batches_of(sim, coordinator, STATE_TOPIC, 0);
+    let records = batches.iter().flat_map(|batch| batch.records(usize::MAX)).flatten().flatten();
+    let states: BTreeMap<_, _> = records
+        .filter_map(|record| {
+            Some((record.key?, STATES.get(usize::from(*record.value?.get(STATE_POSITION)?))?))
+        })
+        .collect();
+    let role = if broker == coordinator { "the coordinator" } else { "another broker" };
+    sim.history()
+        .transactions
+        .coverage
+        .extend(states.values().map(|state| format!("{role} failed in {state}")));
+    broker == coordinator
+}

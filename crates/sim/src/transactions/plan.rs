@@ -1,0 +1,64 @@
+//! [`TransactionPlan`]: the parameters of the transactions, determined by the seed.
+
+use milena_broker::BrokerConfig;
+use milena_core::config::ProducerConfig;
+use milena_core::consumer::{ConsumerConfig, IsolationLevel};
+
+use crate::chance::Chance;
+use crate::plan::{ConsumerPlan, Plan, ProducerPlan, ms, secs};
+
+/// The topic with the results. It has as many partitions as the input.
+pub const OUTPUT: &str = "invoices";
+
+/// The parameters of the transactions. The processors are the members of the plan's group.
+#[derive(Debug, Clone)]
+pub struct TransactionPlan {
+    /// transaction.version.
+    pub version: i16,
+    /// The first epoch of each transactional.id.
+    pub first_epoch: i16,
+    /// The producer of each processor, without its transactional.id.
+    pub producer: ProducerConfig,
+    /// The consumer that reads the output.
+    pub reader: ConsumerConfig,
+}
+
+impl TransactionPlan {
+    pub(crate) fn configure(&self, broker: &mut BrokerConfig) {
+        broker.transactions.version = self.version;
+        broker.transactions.first_producer_epoch = self.first_epoch;
+        broker.transactions.state_log_num_partitions = 1;
+    }
+}
+
+impl Plan {
+    /// Replaces the consumers with processors. All times are short, so that a run has many faults for its cost.
+    pub fn add_transactions(&mut self, chance: &mut Chance) {
+        self.add_group(chance);
+        (self.partitions, self.partitions_max) = (2, 2);
+        (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
+        (self.faults_for, self.calm_for) = (secs(chance.range(4, 8)), ms(100));
+        self.producers.iter_mut().for_each(|producer| producer.burst = 4);
+        if let Some(group) = &mut self.group {
+            group.machines.truncate(chance.pick(&[1, 2, 2]));
+            for machine in &mut group.machines {
+                (machine.config.auto_commit, machine.config.group_instance_id) = (false, None);
+                machine.config.consumer.isolation_level = IsolationLevel::ReadCommitted;
+            }
+        }
+        let producer = ProducerConfig {
+            transaction_timeout: ms(chance.pick(&[1_500, 3_000, 5_000])),
+            max_block: secs(chance.pick(&[1, 60])),
+            buffer_memory: 32 << 20,
+            ..ProducerPlan::random(1, 3, 2_048, chance).config
+        };
+        let reader = ConsumerConfig {
+            isolation_level: IsolationLevel::ReadCommitted,
+            fetch_max_wait: ms(500),
+            ..ConsumerPlan::random(3, chance).config
+        };
+        let (version, first_epoch) =
+            (chance.pick(&[0, 1, 2, 2]), chance.pick(&[0, 32_760, 32_764, 32_765, 32_766]));
+        self.transactions = Some(TransactionPlan { version, first_epoch, producer, reader });
+    }
+}
