@@ -181,7 +181,6 @@ impl Sender {
     fn fail_unsent(&mut self, error: &ProduceError) {
         if !self.has_failed {
             self.has_failed = true;
-            tracing::error!(%error, "the producer has failed permanently");
             self.accumulator.refuse(AppendError::Fatal(error.clone()));
             self.accumulator.abort(error);
         }
@@ -246,6 +245,10 @@ impl RequestManager<ProducerState> for Sender {
         let now = turn.now;
         self.wake_at = Instant::FAR_FUTURE;
         if let Some(fatal) = turn.state.fatal() {
+            // A transactional producer returns the error from its commit, so it cannot go unnoticed.
+            if !self.has_failed && !turn.state.is_transactional() {
+                tracing::error!(error = %fatal, "the producer has failed permanently");
+            }
             self.fail_unsent(fatal);
         }
         self.take_arrivals(now);
