@@ -6,7 +6,7 @@ use super::{
     Append, AppendError, Flush, RecordAccumulator, Reservation, Sender,
     idempotence_manager::IdempotenceManager,
     producer_state::ProducerState,
-    transaction::{TransactionHandle, TransactionManager},
+    transaction::{MarkerWatch, TransactionHandle, TransactionManager},
     unseen_failures::UnseenFailuresLog,
 };
 use crate::{
@@ -114,12 +114,14 @@ impl ProducerEngine {
         }
         let engine = engine.with(Sender::new(&config, Arc::clone(&accumulator), seed ^ 2));
         let engine = match &transactions {
-            Some(handle) => engine.with(TransactionManager::new(
-                &config,
-                Arc::clone(handle),
-                Arc::clone(&accumulator),
-                seed ^ 4,
-            )),
+            Some(handle) => engine
+                .with(TransactionManager::new(
+                    &config,
+                    Arc::clone(handle),
+                    Arc::clone(&accumulator),
+                    seed ^ 4,
+                ))
+                .with(MarkerWatch::new(Arc::clone(&accumulator))),
             // Without transactions, no commit reports the failed records.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
         };

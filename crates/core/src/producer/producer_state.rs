@@ -36,7 +36,7 @@ impl ProducerState {
         let started_at = self
             .transaction
             .started_at
-            .filter(|_| !self.settings.has_two_phases && !self.transaction.is_ending);
+            .filter(|_| !self.settings.has_two_phases && self.transaction.ending_at.is_none());
         started_at.map_or(Instant::FAR_FUTURE, |at| at + self.settings.timeout)
     }
 

@@ -28,6 +28,8 @@ pub(crate) struct TransactionSettings {
     pub(crate) is_v2: bool,
     /// Whether a broker would append a batch after the end of its transaction. That transaction would hang (KIP-890).
     pub(crate) accepts_late_batches: bool,
+    /// Whether the coordinator has ever answered EndTxn quickly. Otherwise, asking it about the markers costs more than it saves.
+    pub(crate) is_coordinator_fast: bool,
 }
 
 /// What the Sender does with the records of the transaction.
@@ -46,6 +48,8 @@ pub(crate) enum RecordHandling {
 pub(crate) struct TransactionProgress {
     /// When the first request was sent. Until then, no broker knows the transaction.
     pub(crate) started_at: Option<Instant>,
+    /// The Sender waits at most until this time for the markers of the previous transaction.
+    pub(crate) held_until: Instant,
     pub(crate) handling: RecordHandling,
     /// Below TV2: the partitions with records that wait for AddPartitionsToTxn.
     pub(crate) new_partitions: BTreeMap<QueueId, TopicPartition>,
@@ -54,8 +58,8 @@ pub(crate) struct TransactionProgress {
     pub(crate) groups: BTreeSet<Arc<str>>,
     /// The brokers that have received batches.
     pub(crate) leaders: BTreeSet<NodeId>,
-    /// Whether EndTxn was submitted. From then on, only the coordinator decides the result.
-    pub(crate) is_ending: bool,
+    /// When EndTxn was last submitted. From then on, only the coordinator decides the result.
+    pub(crate) ending_at: Option<Instant>,
     /// Whether the next transaction must not use this epoch: a sequence has a gap, or a broker may still read an old request.
     pub(crate) needs_new_epoch: bool,
 }

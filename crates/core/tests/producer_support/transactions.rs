@@ -22,8 +22,8 @@ use milena_protocol::{
     ErrorCode, Uuid,
     messages::{
         AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, EndTxnResponse, InitProducerIdRequest,
-        InitProducerIdResponse, add_partitions_to_txn_response::*, find_coordinator_response::*,
-        txn_offset_commit_response::*,
+        InitProducerIdResponse, add_partitions_to_txn_response::*, describe_transactions_response::*,
+        find_coordinator_response::*, txn_offset_commit_response::*,
     },
 };
 
@@ -36,6 +36,8 @@ pub type CallResult = Result<(), TransactionError>;
 #[derive(Default)]
 pub struct ScriptedCoordinator {
     pub node: i32,
+    /// How often the coordinator still reports that it writes markers.
+    pub unwritten_markers: u32,
     pub identity: (i64, i16),
     /// The faults of the next requests of each API.
     pub faults: VecDeque<(ApiKey, Fault)>,
@@ -68,6 +70,13 @@ impl ScriptedCoordinator {
             FindCoordinator => {
                 let coordinators = vec![Coordinator { error_code, node_id: self.node, ..Default::default() }];
                 request.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+            }
+            ApiKey::DescribeTransactions => {
+                let transaction_state =
+                    if self.unwritten_markers > 0 { "PrepareCommit" } else { "CompleteCommit" }.to_owned();
+                self.unwritten_markers = self.unwritten_markers.saturating_sub(1);
+                let transaction_states = vec![TransactionState { transaction_state, ..Default::default() }];
+                request.answer(&DescribeTransactionsResponse { transaction_states, throttle_time_ms: 0 })
             }
             InitProducerId => {
                 let mut response =
@@ -129,9 +138,15 @@ impl TransactionTest {
         test.harness.peer.cluster.transaction_version = Some((1, version));
         let coordinator =
             Rc::new(RefCell::new(ScriptedCoordinator { node: 1, identity: (4, -1), ..Default::default() }));
-        for api in
-            [FindCoordinator, InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn]
-        {
+        for api in [
+            FindCoordinator,
+            InitProducerId,
+            AddPartitionsToTxn,
+            AddOffsetsToTxn,
+            TxnOffsetCommit,
+            EndTxn,
+            ApiKey::DescribeTransactions,
+        ] {
             let coordinator = Rc::clone(&coordinator);
             test.harness.peer.script(api, move |request, _| coordinator.borrow_mut().serve(request));
         }
@@ -237,7 +252,8 @@ impl TransactionTest {
     pub fn take_requests(&mut self) -> String {
         let all = self.harness.peer.requests.drain(..);
         let writing = all.filter(|request| {
-            ![ApiKey::ApiVersions, ApiKey::Metadata, FindCoordinator].contains(&request.api)
+            ![ApiKey::ApiVersions, ApiKey::Metadata, ApiKey::DescribeTransactions, FindCoordinator]
+                .contains(&request.api)
         });
         writing
             .map(|request| format!("{} {}", request.api.name(), request.version))

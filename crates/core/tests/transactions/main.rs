@@ -272,6 +272,20 @@ fn transactions_26_first_request_has_all_partitions() {
 }
 
 #[test]
+fn transactions_26_first_request_waits_for_earlier_markers() {
+    // The round trip, the responses until the markers are written, and the wait of the batch.
+    for (latency, responses, expected) in [(1, 0, 1), (1, 2, 5), (1, 100, 20), (15, 100, 0)] {
+        let mut test = TransactionTest::ready(2);
+        test.harness.peer.latency = ms(latency);
+        test.transact(0);
+        test.coordinator.borrow_mut().unwritten_markers = responses;
+        let started = test.harness.now;
+        test.transact(0);
+        assert_eq!(test.produced()[1].at - started, ms(expected));
+    }
+}
+
+#[test]
 fn transactions_27_idle_producer_renews_its_epoch_daily() {
     let mut test = TransactionTest::ready(2);
     test.harness.advance(secs(25 * 3_600));

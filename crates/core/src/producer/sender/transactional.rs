@@ -38,7 +38,7 @@ impl Sender {
         for (node, queue) in &mut self.routes.nodes {
             queue.awaits_first_request = state.settings.is_v2 && !state.transaction.leaders.contains(node);
         }
-        !has_timed_out && handling != RecordHandling::Discard
+        !has_timed_out && handling != RecordHandling::Discard && now >= state.transaction.held_until
     }
 
     /// Starts a new sequence with a new epoch. Within a transaction, a broken sequence stays broken: a new epoch would lose its records.

@@ -202,7 +202,9 @@ impl TransactionManager {
         if request.is_addition() {
             transaction.started_at.get_or_insert(turn.now);
         }
-        transaction.is_ending |= matches!(request, TxnRequest::End { .. });
+        if matches!(request, TxnRequest::End { .. }) {
+            transaction.ending_at = Some(turn.now);
+        }
         let unsent = UnsentRequest::new(request.build(settings, self.identity), Instant::FAR_FUTURE);
         let unsent = UnsentRequest { lane: Lane::Transaction, ..unsent };
         self.request = Some((turn.client.submit(request.target(settings), unsent, turn.now), request));
@@ -240,7 +242,14 @@ impl TransactionManager {
                 self.accepted_offsets.push(offsets);
                 self.handle.update(TransactionCalls::pop_offsets);
             }
-            TxnRequest::End { commits } => self.end_transaction(commits, turn),
+            TxnRequest::End { commits } => {
+                settings.is_coordinator_fast |=
+                    transaction.ending_at.is_some_and(|at| turn.now - at < CONCURRENT_BACKOFF / 2);
+                if settings.is_v2 && settings.is_coordinator_fast {
+                    transaction.held_until = turn.now + CONCURRENT_BACKOFF;
+                }
+                self.end_transaction(commits, turn);
+            }
         }
     }
 
@@ -248,8 +257,9 @@ impl TransactionManager {
         for of_group in self.accepted_offsets.drain(..).filter(|_| is_committed) {
             (of_group.on_commit)(&of_group.offsets);
         }
-        let needs_new_epoch = turn.state.transaction.needs_new_epoch;
-        turn.state.transaction = TransactionProgress { needs_new_epoch, ..TransactionProgress::default() };
+        let TransactionProgress { needs_new_epoch, held_until, .. } = turn.state.transaction;
+        turn.state.transaction =
+            TransactionProgress { needs_new_epoch, held_until, ..TransactionProgress::default() };
         self.check_epoch(turn);
         // An abort also waits for the new epoch, so that it reports a fenced producer.
         if is_committed || turn.state.identity().is_some() {

@@ -8,6 +8,7 @@
 //! | `handle.rs` | [`TransactionHandle`]: the application's calls |
 //! | `state.rs` | the states, and the calls that each state accepts |
 //! | `manager.rs` | `TransactionManager`: decides which request is next, and handles its result |
+//! | `marker_watch.rs` | `MarkerWatch`: holds batches until the previous transaction is complete |
 //! | `requests.rs` | the requests to coordinators, and what their error codes lead to |
 //! | `offsets.rs` | [`TransactionOffsets`]: the offsets of a consumer group |
 //! | `features.rs` | what the brokers support |
@@ -17,6 +18,7 @@ mod error;
 mod features;
 mod handle;
 mod manager;
+mod marker_watch;
 mod offsets;
 mod requests;
 mod state;
@@ -24,4 +26,5 @@ mod state;
 pub use error::{TransactionError, TransactionFailure};
 pub use handle::TransactionHandle;
 pub(super) use manager::TransactionManager;
+pub(super) use marker_watch::MarkerWatch;
 pub use offsets::{ConsumedOffset, TransactionOffsets};

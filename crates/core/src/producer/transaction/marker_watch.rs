@@ -1,0 +1,63 @@
+//! [`MarkerWatch`]: holds the first batches of a TV2 transaction until the previous one is complete.
+//!
+//! The coordinator answers EndTxn before it writes the markers. If a batch arrives in between, Kafka's leader cannot add its partition,
+//! and sleeps for add.partitions.to.txn.retry.backoff.ms (20 ms). The markers usually take much less, so asking is faster.
+
+use std::{sync::Arc, time::Duration};
+
+use milena_protocol::messages::DescribeTransactionsRequest;
+
+use crate::{
+    client::{Completion, CoordinatorKey, CoordinatorType, RequestManager, Target, Turn, UnsentRequest},
+    network::Lane,
+    producer::{ProducerState, RecordAccumulator},
+    time::Instant,
+};
+
+const ASK_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Asks for the state of the previous transaction while records are held. It only saves time: any error releases the records.
+#[derive(Debug)]
+pub(in crate::producer) struct MarkerWatch {
+    accumulator: Arc<RecordAccumulator>,
+    /// The earliest time of the next request. Never while one is in flight.
+    ask_at: Instant,
+}
+
+impl MarkerWatch {
+    pub(in crate::producer) fn new(accumulator: Arc<RecordAccumulator>) -> Self {
+        Self { accumulator, ask_at: Instant::ORIGIN }
+    }
+}
+
+impl RequestManager<ProducerState> for MarkerWatch {
+    fn poll(&mut self, turn: &mut Turn<'_, ProducerState>) -> Instant {
+        let held_until = turn.state.transaction.held_until;
+        if turn.now >= held_until {
+            return Instant::FAR_FUTURE;
+        }
+        if turn.now < self.ask_at {
+            return held_until.min(self.ask_at);
+        }
+        if self.accumulator.incomplete_batches() > 0 {
+            let id = Arc::clone(&turn.state.settings.transactional_id);
+            let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_string()] };
+            let request =
+                UnsentRequest { lane: Lane::Transaction, ..UnsentRequest::new(request, held_until) };
+            let coordinator = CoordinatorKey { coordinator_type: CoordinatorType::Transaction, id };
+            turn.client.submit(Target::Coordinator(coordinator), request, turn.now);
+            self.ask_at = Instant::FAR_FUTURE;
+        }
+        held_until
+    }
+
+    fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ProducerState>) {
+        let response = turn.client.decode::<DescribeTransactionsRequest>(&completion, turn.now);
+        let mut states = response.iter().flat_map(|response| &response.transaction_states);
+        if states.any(|described| described.transaction_state.starts_with("Prepare")) {
+            self.ask_at = turn.now + ASK_INTERVAL;
+        } else {
+            (self.ask_at, turn.state.transaction.held_until) = (turn.now, turn.now);
+        }
+    }
+}
