@@ -166,18 +166,19 @@ impl Broker {
         };
         let is_member = matches!(cluster, RegistryOwner::Shared(_));
         let (own, gate) = (info.clone(), TaskGate::new(Handle::current()));
-        let node = blocking(move || create_context(config, data_dir, own, &cluster, gate, faults, connector))
-            .await?;
+        let secured = bound
+            .iter()
+            .map(|listener| (listener.config.name.to_uppercase(), Arc::clone(&listener.security)))
+            .collect();
+        let node = blocking(move || {
+            let node = create_context(config, data_dir, own, &cluster, gate, faults, connector)?;
+            node.attach_listeners(secured).map(|()| node)
+        })
+        .await?;
         let node = Arc::new(node);
         let handler: Arc<dyn RequestHandler> = Arc::new(KafkaApis::new(node.clone()));
-        let sockets = SocketServer::start(
-            bound,
-            node.config.socket.clone(),
-            &handler,
-            &node.gate,
-            &node.configs,
-            &node.clock,
-        );
+        let sockets =
+            SocketServer::start(bound, &node.config.socket, &handler, &node.gate, &node.configs, &node.clock);
         let background = Background::start(&node);
         // The clients of a broker that was restarted need not ask again.
         node.groups.runtime().wait_until_loaded().await;

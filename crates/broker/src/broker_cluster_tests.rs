@@ -415,7 +415,7 @@ async fn topic_settings_change_through_any_broker() {
         configs,
     };
     let resources = vec![
-        resource(4, "1", vec![set("num.io.threads", "8")]),
+        resource(4, "1", vec![set("num.partitions", "8")]),
         resource(2, "t", vec![set("min.insync.replicas", "2")]),
         resource(2, "u", vec![set("no.such", "1")]),
     ];

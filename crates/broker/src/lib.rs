@@ -89,7 +89,7 @@ pub use cluster::{
 pub use configs::{
     AuthorizerConfig, BoundedTime, BrokerConfig, ConsumerGroupAssignor, ConsumerGroupConfig,
     ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
-    SecurityConfig, SocketConfig, TransactionConfig,
+    SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
 };
 pub use error::BrokerError;
 pub use faults::{FaultGuard, Intercept, InterceptAction};

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod admin_apis;
 mod support;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -296,7 +297,7 @@ async fn read_only_setting_cannot_be_changed() {
 }
 
 #[tokio::test]
-async fn resource_named_twice_is_not_altered() {
+async fn admin_27_resource_named_twice_is_not_altered() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
     let mut client = Client::to(&broker).await;
@@ -378,7 +379,7 @@ async fn configs_are_described_with_their_sources() {
             resource(4, "1", None),
             resource(4, "2", None),
             resource(2, "nope", None),
-            resource(99, "t", None),
+            resource(32, "", None),
         ],
         include_synonyms: true,
         include_documentation: true,

@@ -46,6 +46,17 @@ fn bad_input_33_log_line_names_the_client() {
 }
 
 #[test]
+fn admin_34_log_names_the_settings_that_alter_configs_removed() {
+    use milena_protocol::messages::alter_configs_request::{AlterConfigsRequest, AlterConfigsResource};
+    let ((), written) = warnings_of(&[], async |mut client, _| {
+        client.create_topic("t", 1, &[("segment.ms", "5000")]).await;
+        let topic = AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs: Vec::new() };
+        client.call(2, &AlterConfigsRequest { resources: vec![topic], validate_only: false }).await;
+    });
+    assert!(written.iter().any(|line| line.contains(r#"removed=["segment.ms"]"#)), "{written:?}");
+}
+
+#[test]
 fn security_51_denials_are_logged_at_a_limited_rate() {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let ((), written) = warnings_of(&[authorizer], async |mut client, _| {

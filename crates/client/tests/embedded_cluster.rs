@@ -1,5 +1,7 @@
 //! Tests of the client with an embedded cluster whose brokers fail.
 
+mod admin_calls;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use milena::{Admin, Consumer, Delivery, OffsetSpec, Producer, Record, StartAt, TopicPartition};

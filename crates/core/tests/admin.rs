@@ -251,7 +251,7 @@ fn unsupported_api_fails_at_once() {
 
 /// KIP-219: a broker with a quota responds immediately, and expects the client to pause.
 #[test]
-fn throttled_broker_gets_the_next_request_later() {
+fn admin_07_throttled_broker_gets_the_next_request_later() {
     let mut client = Client::connected(peer(), &config(1));
     client.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
         request.answer(&DescribeClusterResponse { throttle_time_ms: 2_000, ..Default::default() })

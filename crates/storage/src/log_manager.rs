@@ -314,6 +314,12 @@ impl LogManager {
         &self.dir
     }
 
+    /// The `producer.id.expiration.ms` with which logs are opened.
+    #[must_use]
+    pub fn producer_id_expiration_ms(&self) -> i64 {
+        self.options.producer_id_expiration_ms
+    }
+
     /// The content of the directory's `meta.properties`.
     #[must_use]
     pub fn meta_properties(&self) -> &MetaProperties {

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZero;
 use std::path::PathBuf;
@@ -61,6 +62,10 @@ pub struct BrokerConfig {
     pub authorizer: AuthorizerConfig,
     /// `delete.topic.enable`.
     pub delete_topics: bool,
+    /// `max.request.partition.size.limit`: most partitions in a response of DescribeTopicPartitions.
+    pub max_request_partition_size_limit: usize,
+    /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
+    pub stored: BTreeMap<String, String>,
     /// `auto.leader.rebalance.enable`: whether the controller moves leaderships back to the preferred replicas.
     pub auto_leader_rebalance: bool,
     /// `leader.imbalance.check.interval.seconds`: interval of this check.
@@ -127,6 +132,8 @@ impl BrokerConfig {
             transactions: TransactionConfig::default(),
             authorizer: AuthorizerConfig::default(),
             delete_topics: true,
+            max_request_partition_size_limit: 2_000,
+            stored: BTreeMap::new(),
             auto_leader_rebalance: true,
             leader_imbalance_check_interval: Duration::from_mins(5),
             leader_imbalance_per_broker_percentage: 10,

@@ -14,16 +14,25 @@ pub(crate) type SettingValues = BTreeMap<String, String>;
 
 pub(super) static NO_SETTINGS: SettingValues = BTreeMap::new();
 
+/// Splits the value of a list.
+pub(crate) fn list_items(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
 /// What a setting belongs to. The settings of a topic are part of the topic, so that they are created and deleted with it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SettingResource {
     /// The pattern of ACLs, with the codes of Kafka's protocol.
     Acl { resource_type: i8, pattern_type: i8, name: String },
+    /// One broker, or with `None` the defaults of all brokers.
+    Broker(Option<i32>),
     /// The clients that have a quota.
     Quota(ClientQuotaEntity),
     /// Values that the cluster creates for itself. No API returns them.
     ClusterSecrets,
+    /// A subscription to the metrics of clients (KIP-714).
+    ClientMetrics(String),
     /// A group, which does not have to exist.
     Group(String),
     /// A user. The name of a setting is a SCRAM mechanism, its value a credential.
@@ -63,6 +72,21 @@ impl DynamicSettings {
         if values.is_empty() {
             resources.remove(resource);
         }
+    }
+
+    /// Replaces all settings of a resource.
+    pub(crate) fn replace(&mut self, resource: SettingResource, values: SettingValues) {
+        let resources = Arc::make_mut(&mut self.0);
+        if values.is_empty() {
+            resources.remove(&resource);
+        } else {
+            resources.insert(Arc::new(resource), Arc::new(values));
+        }
+    }
+
+    /// The dynamic defaults of all brokers, overridden by the settings of one.
+    pub(crate) fn of_broker(&self, id: i32) -> SettingValues {
+        [None, Some(id)].into_iter().flat_map(|id| self.of(&SettingResource::Broker(id)).clone()).collect()
     }
 
     /// Returns the resources whose settings differ from those in `old`.

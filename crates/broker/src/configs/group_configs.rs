@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::dynamic_settings::SettingValues;
 use super::snapshot::SharedConfigs;
+use super::stored_settings::SettingScope;
 use crate::BrokerError;
 
 /// Limits for consumer groups.
@@ -206,8 +207,6 @@ impl ConsumerGroupMigrationPolicy {
 pub(crate) struct GroupSetting {
     /// Kafka's name.
     pub(crate) name: &'static str,
-    /// A description in one sentence.
-    pub(crate) doc: &'static str,
     broker_value: fn(&ConsumerGroupConfig) -> &BoundedTime,
 }
 
@@ -216,31 +215,14 @@ const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
 const ASSIGNMENT_INTERVAL: &str = "consumer.assignment.interval.ms";
 
 static GROUP_SETTINGS: [GroupSetting; 3] = [
-    GroupSetting {
-        name: ASSIGNMENT_INTERVAL,
-        doc: "Shortest time in milliseconds between two assignments of the group.",
-        broker_value: |config| &config.assignment_interval,
-    },
-    GroupSetting {
-        name: HEARTBEAT_INTERVAL,
-        doc: "Milliseconds between two heartbeats of a member.",
-        broker_value: |config| &config.heartbeat_interval,
-    },
-    GroupSetting {
-        name: SESSION_TIMEOUT,
-        doc: "Milliseconds after which a member without a heartbeat is removed.",
-        broker_value: |config| &config.session_timeout,
-    },
+    GroupSetting { name: ASSIGNMENT_INTERVAL, broker_value: |config| &config.assignment_interval },
+    GroupSetting { name: HEARTBEAT_INTERVAL, broker_value: |config| &config.heartbeat_interval },
+    GroupSetting { name: SESSION_TIMEOUT, broker_value: |config| &config.session_timeout },
 ];
 
 impl GroupSetting {
     pub(crate) fn all() -> &'static [Self] {
         &GROUP_SETTINGS
-    }
-
-    /// The value for groups that do not override it.
-    pub(crate) fn default_value(&self, config: &GroupConfig) -> String {
-        (self.broker_value)(&config.consumer).value.as_millis().to_string()
     }
 
     /// Checks the overrides of a group.
@@ -249,6 +231,10 @@ impl GroupSetting {
     /// The message for an unknown name, for a value that is not within the broker's limits, or for heartbeats that cannot keep a session.
     pub(crate) fn validate(overrides: &SettingValues, config: &GroupConfig) -> Result<(), String> {
         for (name, value) in overrides {
+            if let Some(stored) = SettingScope::Group.stored_setting(name) {
+                stored.check(value)?;
+                continue;
+            }
             let Some(setting) = Self::all().iter().find(|setting| setting.name == name) else {
                 let known = GROUP_SETTINGS.each_ref().map(|setting| setting.name).join(", ");
                 return Err(format!("Unknown group config name: {name}. Use one of {known}."));
@@ -259,7 +245,7 @@ impl GroupSetting {
                 return Err(format!("`{name}={value}`: expected a number from {min} to {max}"));
             }
         }
-        let times = ConsumerGroupTimes::new(&config.consumer, overrides);
+        let times = ConsumerGroupTimes::new(&config.consumer, overrides, None);
         if times.session_timeout <= times.heartbeat_interval {
             return Err(format!("{SESSION_TIMEOUT} must be greater than {HEARTBEAT_INTERVAL}"));
         }
@@ -300,17 +286,29 @@ impl GroupConfigs {
 
     /// The times for a group. An override outside of the broker's limits is moved to the nearest one.
     pub(crate) fn consumer_times(&self, group_id: &str) -> ConsumerGroupTimes {
-        ConsumerGroupTimes::new(&self.broker.consumer, self.overrides.load().group_settings(group_id))
+        let dynamic =
+            self.overrides.broker_value("group.consumer.assignment.interval.ms").map(Duration::from_millis);
+        ConsumerGroupTimes::new(
+            &self.broker.consumer,
+            self.overrides.load().group_settings(group_id),
+            dynamic,
+        )
     }
 }
 
 impl ConsumerGroupTimes {
-    fn new(broker: &ConsumerGroupConfig, overrides: &SettingValues) -> Self {
+    fn new(
+        broker: &ConsumerGroupConfig,
+        overrides: &SettingValues,
+        dynamic_assignment_interval: Option<Duration>,
+    ) -> Self {
         let time = |name| overrides.get(name).and_then(|value| parse(value));
         Self {
             session_timeout: broker.session_timeout.of(time(SESSION_TIMEOUT)),
             heartbeat_interval: broker.heartbeat_interval.of(time(HEARTBEAT_INTERVAL)),
-            assignment_interval: broker.assignment_interval.of(time(ASSIGNMENT_INTERVAL)),
+            assignment_interval: broker
+                .assignment_interval
+                .of(time(ASSIGNMENT_INTERVAL).or(dynamic_assignment_interval)),
         }
     }
 }
@@ -340,7 +338,6 @@ mod tests {
 
     #[test]
     fn error_of_a_group_setting_names_the_limits() {
-        let setting = GroupSetting::all().iter().find(|setting| setting.name == SESSION_TIMEOUT).unwrap();
         let validate = |value: &str| {
             GroupSetting::validate(
                 &[(SESSION_TIMEOUT.to_owned(), value.to_owned())].into(),
@@ -352,6 +349,5 @@ mod tests {
             let error = validate(invalid).unwrap_err();
             assert!(error.ends_with("expected a number from 45000 to 60000"), "{error}");
         }
-        assert_eq!(setting.default_value(&GroupConfig::default()), "45000");
     }
 }

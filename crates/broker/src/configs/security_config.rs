@@ -66,7 +66,7 @@ impl SecurityConfig {
                 self.inter_broker_mechanism = Some(value.trim().parse().map_err(invalid)?);
             }
             _ => {
-                let prefixed = name.strip_prefix(LISTENER_PREFIX).and_then(|rest| rest.split_once('.'));
+                let prefixed = split_listener_prefix(name);
                 let (listener, setting) = prefixed
                     .map_or((None, name), |(listener, setting)| (Some(listener.to_uppercase()), setting));
                 if !ListenerSettings::default().set(setting, value).map_err(invalid)? {
@@ -76,6 +76,21 @@ impl SecurityConfig {
             }
         }
         Ok(true)
+    }
+
+    /// Returns all settings that were set, by their full names. Secrets have empty values.
+    pub(crate) fn described(&self) -> impl Iterator<Item = (String, String)> {
+        let settings = self.settings.iter().map(|((listener, name), value)| {
+            let prefix =
+                listener.as_ref().map(|listener| format!("{LISTENER_PREFIX}{}.", listener.to_lowercase()));
+            (
+                prefix.unwrap_or_default() + name,
+                if is_secret_setting(name) { String::new() } else { value.expose().clone() },
+            )
+        });
+        settings.chain(self.inter_broker_mechanism.map(|mechanism| {
+            ("sasl.mechanism.inter.broker.protocol".to_owned(), mechanism.name().to_owned())
+        }))
     }
 
     /// Returns the protocol of a listener.
@@ -134,6 +149,18 @@ impl SecurityConfig {
         }
         Ok(())
     }
+}
+
+/// Splits `listener.name.NAME.SETTING` into the listener and the setting.
+pub(crate) fn split_listener_prefix(name: &str) -> Option<(&str, &str)> {
+    name.strip_prefix(LISTENER_PREFIX)?.split_once('.')
+}
+
+/// Whether a setting has Kafka's type `password`.
+pub(crate) fn is_secret_setting(name: &str) -> bool {
+    [".password", ".jaas.config", ".key", ".certificate.chain", ".certificates"]
+        .iter()
+        .any(|suffix| name.ends_with(suffix))
 }
 
 fn parse_protocol(entry: &str) -> Result<(String, SecurityProtocol), SecurityError> {

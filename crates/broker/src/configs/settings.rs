@@ -9,6 +9,7 @@ use super::authorizer_config::{STANDARD_AUTHORIZER, parse_super_users};
 use super::broker_config::{BrokerConfig, ReplicaSelector, broker_name};
 use super::group_configs::{ConsumerGroupAssignor, ConsumerGroupMigrationPolicy};
 use super::listeners::set_listeners;
+use super::stored_settings::SettingScope;
 use crate::BrokerError;
 
 /// A setting of the broker. Settings that a topic can override are [`ConfigKey`]s.
@@ -28,6 +29,10 @@ pub(crate) struct BrokerSetting {
 impl BrokerSetting {
     pub(crate) fn all() -> &'static [Self] {
         SETTINGS
+    }
+
+    pub(crate) fn find(name: &str) -> Option<&'static Self> {
+        SETTINGS.iter().find(|setting| setting.name == name)
     }
 
     pub(crate) fn get(&self, config: &BrokerConfig) -> String {
@@ -54,8 +59,13 @@ impl BrokerConfig {
         if set_listeners(self, name, value)? || self.security.set(name, value)? {
             return Ok(());
         }
-        let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) else {
-            return set_for_topics(self, name, value);
+        let Some(setting) = BrokerSetting::find(name) else {
+            let Some(stored) = SettingScope::Broker.stored_setting(name) else {
+                return set_for_topics(self, name, value);
+            };
+            stored.check(value).map_err(BrokerError::InvalidConfig)?;
+            self.stored.insert(name.to_owned(), value.trim().to_owned());
+            return Ok(());
         };
         (setting.set)(self, value.trim()).ok_or_else(|| {
             BrokerError::InvalidConfig(format!("`{name}={value}`: expected {}", setting.allowed))
@@ -64,7 +74,7 @@ impl BrokerConfig {
 }
 
 /// Additional broker names for topic settings, with the factor of their unit.
-const TOPIC_SETTINGS_WITH_UNITS: &[(&str, &str, i64)] = &[
+pub(super) const TOPIC_SETTINGS_WITH_UNITS: &[(&str, &str, i64)] = &[
     ("log.roll.hours", "segment.ms", 3_600_000),
     ("log.roll.jitter.hours", "segment.jitter.ms", 3_600_000),
     ("log.retention.minutes", "retention.ms", 60_000),
@@ -382,6 +392,12 @@ static SETTINGS: &[BrokerSetting] = &[
         socket.max_connection_creation_rate,
         "Maximum number of new connections of clients in each second."
     ),
+    from_one!(
+        "max.request.partition.size.limit",
+        Int,
+        max_request_partition_size_limit,
+        "Maximum number of partitions in a response of DescribeTopicPartitions."
+    ),
     from_zero!("node.id", Int, node_id, "The broker's id."),
     from_one!(
         "num.partitions",
@@ -635,6 +651,26 @@ mod tests {
                 assert_eq!(setting.get(&config), *value, "{}", setting.name);
             }
         }
+    }
+
+    #[test]
+    fn settings_of_kafka_without_a_meaning_here_are_accepted() {
+        for (name, value) in [
+            ("num.io.threads", "2"),
+            ("process.roles", "broker,controller"),
+            ("log.cleaner.dedupe.buffer.size", "2097152"),
+            ("share.coordinator.state.topic.replication.factor", "1"),
+        ] {
+            config().set(name, value).unwrap();
+        }
+        assert!(config().set("num.io.threads", "many").is_err());
+        assert!(
+            config()
+                .set("create.topic.policy.class.name", "Mine")
+                .unwrap_err()
+                .to_string()
+                .contains("does not support")
+        );
     }
 
     #[test]

@@ -1,13 +1,15 @@
 //! [`ConfigSnapshot`]: all settings that can change while the cluster runs, at one version of its state.
 
+use std::str::FromStr;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use foldhash::HashMap;
 use milena_security::acl::{PatternType, ResourcePattern, ResourceType};
-use milena_storage::LogConfig;
+use milena_storage::{ConfigKey, LogConfig};
 
 use super::acl_index::AclIndex;
+use super::dynamic_broker_config::log_key;
 use super::dynamic_settings::{DynamicSettings, NO_SETTINGS, SettingResource, SettingValues};
 use super::quota_index::QuotaIndex;
 use crate::cluster_state::ClusterState;
@@ -52,7 +54,10 @@ impl ConfigSnapshot {
             SettingResource::Group(id) => {
                 Arc::make_mut(&mut self.groups).insert(id.as_str().into(), Arc::new(values.clone()));
             }
-            SettingResource::ScramUser(_) | SettingResource::ClusterSecrets => {}
+            SettingResource::Broker(_)
+            | SettingResource::ScramUser(_)
+            | SettingResource::ClusterSecrets
+            | SettingResource::ClientMetrics(_) => {}
         }
     }
 
@@ -66,11 +71,18 @@ impl ConfigSnapshot {
         self.cluster.topics.get(topic).map_or(&NO_SETTINGS, |topic| &topic.configs)
     }
 
-    /// `defaults`, overridden by the settings of the topic.
-    pub(crate) fn log_config(&self, defaults: &LogConfig, topic: &str) -> LogConfig {
+    /// `defaults`, overridden by the dynamic settings of a broker, and then by those of the topic.
+    pub(crate) fn log_config(&self, defaults: &LogConfig, broker: i32, topic: &str) -> LogConfig {
         let mut config = defaults.clone();
-        for (name, value) in self.topic_settings(topic) {
-            // The controller has validated the value, but an older version may have had settings that no longer exist.
+        let of_brokers =
+            [None, Some(broker)].into_iter().flat_map(|id| self.settings.of(&SettingResource::Broker(id)));
+        let of_brokers = of_brokers.filter_map(|(name, value)| Some((log_key(name)?.name, value)));
+        let of_topic = self
+            .topic_settings(topic)
+            .iter()
+            .filter_map(|(name, value)| Some((ConfigKey::find(name)?.name, value)));
+        for (name, value) in of_brokers.chain(of_topic) {
+            // The controller has validated the value, but an older version may have had other limits.
             if let Err(error) = config.set(name, value) {
                 tracing::warn!(topic, %error, "ignoring an invalid topic setting");
             }
@@ -81,17 +93,32 @@ impl ConfigSnapshot {
 
 /// The current [`ConfigSnapshot`]. The registry and all of its brokers share it, so they all see a change at the same moment.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct SharedConfigs(Arc<ArcSwap<ConfigSnapshot>>);
+pub(crate) struct SharedConfigs {
+    current: Arc<ArcSwap<ConfigSnapshot>>,
+    /// The broker that uses this handle.
+    broker: Option<i32>,
+}
 
 impl SharedConfigs {
+    pub(crate) fn for_broker(self, id: i32) -> Self {
+        Self { broker: Some(id), ..self }
+    }
+
+    /// Returns the dynamic value of a setting for this broker. With `None`, the value from its start counts.
+    pub(crate) fn broker_value<T: FromStr>(&self, name: &str) -> Option<T> {
+        let snapshot = self.load();
+        let value = |id| snapshot.settings.get(&SettingResource::Broker(id), name);
+        value(self.broker).or_else(|| value(None))?.trim().parse().ok()
+    }
+
     /// Returns the current snapshot without a lock.
     pub(crate) fn load(&self) -> Guard<Arc<ConfigSnapshot>> {
-        self.0.load()
+        self.current.load()
     }
 
     /// Replaces the snapshot. The registry calls this with its lock, after it has saved the state.
     pub(crate) fn publish(&self, version: u64, cluster: Arc<ClusterState>, settings: &DynamicSettings) {
-        self.0.store(Arc::new(self.load().next(version, cluster, settings)));
+        self.current.store(Arc::new(self.load().next(version, cluster, settings)));
     }
 
     /// Replaces the settings of a resource without a registry.
@@ -99,7 +126,7 @@ impl SharedConfigs {
     pub(crate) fn set(&self, resource: &SettingResource, values: &SettingValues) {
         let mut next = ConfigSnapshot::clone(&self.load());
         next.index(resource, values);
-        self.0.store(Arc::new(next));
+        self.current.store(Arc::new(next));
     }
 
     /// Replaces the settings of a topic without a controller.
@@ -108,6 +135,6 @@ impl SharedConfigs {
         let mut next = ConfigSnapshot::clone(&self.load());
         let topic = Arc::make_mut(&mut next.cluster).topics.entry(name.to_owned()).or_default();
         Arc::make_mut(topic).configs = values.clone();
-        self.0.store(Arc::new(next));
+        self.current.store(Arc::new(next));
     }
 }

@@ -29,6 +29,7 @@ impl ApiResponse for ElectLeadersResponse {
 }
 
 impl ApiResponse for ControlledShutdownResponse {}
+impl ApiResponse for DescribeQuorumResponse {}
 impl ApiResponse for LeaderAndIsrResponse {}
 impl ApiResponse for SaslAuthenticateResponse {}
 impl ApiResponse for SaslHandshakeResponse {}
@@ -58,9 +59,12 @@ macro_rules! throttled {
 throttled! {
     AddOffsetsToTxnResponse,
     AddPartitionsToTxnResponse,
+    AddRaftVoterResponse.error_message,
     AlterClientQuotasResponse[entries],
+    AlterConfigsResponse,
     AlterPartitionReassignmentsResponse.error_message,
     AlterPartitionResponse,
+    AlterReplicaLogDirsResponse,
     AlterUserScramCredentialsResponse[results],
     ApiVersionsResponse,
     ConsumerGroupDescribeResponse,
@@ -82,6 +86,7 @@ throttled! {
     DescribeLogDirsResponse,
     DescribeProducersResponse,
     DescribeTransactionsResponse,
+    DescribeTopicPartitionsResponse,
     DescribeUserScramCredentialsResponse.error_message,
     EndTxnResponse,
     ExpireDelegationTokenResponse,
@@ -92,6 +97,7 @@ throttled! {
     InitProducerIdResponse,
     JoinGroupResponse,
     LeaveGroupResponse,
+    ListConfigResourcesResponse,
     ListGroupsResponse,
     ListOffsetsResponse,
     ListPartitionReassignmentsResponse.error_message,
@@ -102,7 +108,11 @@ throttled! {
     OffsetFetchResponse,
     OffsetForLeaderEpochResponse,
     ProduceResponse,
+    RemoveRaftVoterResponse.error_message,
     RenewDelegationTokenResponse,
     SyncGroupResponse,
     TxnOffsetCommitResponse,
+    UnregisterBrokerResponse.error_message,
+    UnregisterControllerResponse.error_message,
+    UpdateFeaturesResponse.error_message,
 }

@@ -17,6 +17,11 @@ pub(super) struct ApiRow {
     pub(super) error_response: fn(ErrorCode) -> MakeResponse,
 }
 
+/// Limits the versions of a module that serves several APIs to those that one of them has.
+pub(super) const fn up_to(versions: VersionRange, max: i16) -> VersionRange {
+    if versions.max > max { VersionRange::new(versions.min, max) } else { versions }
+}
+
 /// Creates an [`ApiRow`]. The arguments are:
 ///
 /// - the type of the request;
@@ -39,7 +44,7 @@ macro_rules! row {
     ($request:ident, $module:ident, $run:ident, $access:tt, $error_response:expr) => {
         ApiRow {
             api: $request::API_KEY,
-            versions: $module::VERSIONS,
+            versions: api_row::up_to($module::VERSIONS, <$request as Message>::VERSIONS.max),
             serve: |context, mut body| {
                 Box::pin(async move {
                     let request: $request = context.decode(&mut body)?;

@@ -86,7 +86,9 @@ fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
     };
     let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
     // With fewer replicas than min.insync.replicas, no coordinator could ever write. The creation then waits for more brokers.
-    let needed = i16::try_from(config.log.min_insync_replicas).unwrap_or(i16::MAX);
+    let min_insync_replicas =
+        node.configs.broker_value("min.insync.replicas").unwrap_or(config.log.min_insync_replicas);
+    let needed = i16::try_from(min_insync_replicas).unwrap_or(i16::MAX);
     topic.num_partitions = partitions;
     topic.replication_factor = replicas.min(alive.max(needed)).max(1);
     let mut set = |name: &str, value: &dyn ToString| {

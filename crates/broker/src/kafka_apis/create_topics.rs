@@ -8,7 +8,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::describe_configs::topic_configs;
+use super::config_helper::ConfigHelper;
 use super::{RequestContext, distinct, each, repeated, repeated_topic, timeout};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::{ControllerError, CreateTopic, CreatedTopic};
@@ -39,8 +39,9 @@ pub(super) async fn handle(
     let names = each(&accepted, |topic| topic.name.clone());
     let wait = timeout(request.timeout_ms);
     let results = context.node.controller.create_topics(accepted, request.validate_only, wait).await;
+    let helper = ConfigHelper::new(&context.node);
     let answered =
-        names.into_iter().zip(results).map(|(name, result)| to_response(context, &rights, name, result));
+        names.into_iter().zip(results).map(|(name, result)| to_response(&helper, &rights, name, result));
     CreateTopicsResponse { topics: answered.chain(rejected).collect(), ..Default::default() }
 }
 
@@ -65,7 +66,7 @@ fn wanted(topic: CreatableTopic) -> CreateTopic {
 }
 
 fn to_response(
-    context: &RequestContext,
+    helper: &ConfigHelper<'_>,
     rights: &Rights,
     name: String,
     result: Result<CreatedTopic, ControllerError>,
@@ -83,14 +84,12 @@ fn to_response(
             ..Default::default()
         };
     }
-    let configs = topic_configs(&context.node.config.log, &created.configs).into_iter().map(|config| {
-        CreatableTopicConfigs {
-            name: config.name.to_owned(),
-            value: Some(config.value),
-            read_only: false,
-            config_source: config.source,
-            is_sensitive: false,
-        }
+    let configs = helper.topic(&created.configs).into_iter().map(|config| CreatableTopicConfigs {
+        name: config.name,
+        value: config.value,
+        read_only: false,
+        config_source: config.config_source,
+        is_sensitive: false,
     });
     CreatableTopicResult {
         name,

@@ -1,4 +1,4 @@
-//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41), versions 1 and 2.
+//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41), in all versions.
 //!
 //! This broker has no delegation tokens. It answers like a Kafka without `delegation.token.secret.key`.
 
@@ -11,7 +11,7 @@ use milena_protocol::{ErrorCode, Request, VersionRange};
 use super::RequestContext;
 use crate::principal::Principal;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
+pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
 
 pub(super) fn handle<R: Request<Response: TokenResponse>>(context: &RequestContext, _: R) -> R::Response {
     TokenResponse::refusal(if context.session.principal == Principal::anonymous() {

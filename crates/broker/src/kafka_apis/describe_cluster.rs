@@ -1,7 +1,7 @@
 //! DescribeCluster (key 60), versions 0 to 2.
 //!
 //! Returns the endpoints of the listener that the request arrived on. Not supported: endpoints of controllers (`endpoint_type` 2), because
-//! clients reach the controller only through brokers; fenced brokers, which do not exist here.
+//! clients reach the controller only through brokers. Fenced brokers are those that have died since the cluster started.
 
 use milena_protocol::messages::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
 use milena_protocol::{ErrorCode, VersionRange};
@@ -30,14 +30,16 @@ pub(super) fn handle(
         let error_message = Some("This endpoint belongs to a broker: use endpoint_type 1.".to_owned());
         return DescribeClusterResponse { error_code, error_message, cluster_id, ..Default::default() };
     }
-    let brokers = snapshot.brokers().filter_map(|broker| {
+    let mut fenced = context.node.registry.known_brokers();
+    fenced.retain(|id, _| request.include_fenced_brokers && snapshot.broker(*id).is_none());
+    let brokers = snapshot.brokers().chain(fenced.values()).filter_map(|broker| {
         let endpoint = broker.endpoint(&context.session.listener)?;
         Some(DescribeClusterBroker {
             broker_id: broker.id,
             host: endpoint.host.clone(),
             port: i32::from(endpoint.port),
             rack: broker.rack.clone(),
-            is_fenced: false,
+            is_fenced: fenced.contains_key(&broker.id),
         })
     });
     DescribeClusterResponse {

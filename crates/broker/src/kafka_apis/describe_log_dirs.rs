@@ -1,8 +1,7 @@
 //! DescribeLogDirs (key 35), versions 1 to 5.
 //!
 //! Returns the one log directory of the broker, with the size of each log in it, or KAFKA_STORAGE_ERROR after it has failed. Not supported:
-//! total and usable bytes of the volume (−1, which means unknown in Kafka), cordoned directories (KIP-1066), and moves between log
-//! directories.
+//! cordoned directories (KIP-1066). A directory in memory has no total and usable bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +12,7 @@ use milena_protocol::messages::{DescribableLogDirTopic, DescribeLogDirsRequest, 
 use milena_protocol::{ErrorCode, VersionRange};
 
 use super::RequestContext;
+use crate::tasks::volume_bytes;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 5);
 
@@ -41,12 +41,15 @@ pub(super) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) 
         });
     }
     let topics = topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
+    let is_on_disk = context.node.config.file_system.uses_descriptors() && !offline;
+    let volume = is_on_disk.then(|| volume_bytes(replicas.logs().dir())).flatten();
+    let (total_bytes, usable_bytes) = volume.unwrap_or((UNKNOWN_VOLUME_BYTES, UNKNOWN_VOLUME_BYTES));
     let dir = DescribeLogDirsResult {
         error_code: if offline { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
         log_dir: replicas.logs().dir().display().to_string(),
         topics: topics.collect(),
-        total_bytes: UNKNOWN_VOLUME_BYTES,
-        usable_bytes: UNKNOWN_VOLUME_BYTES,
+        total_bytes,
+        usable_bytes,
         is_cordoned: false,
     };
     DescribeLogDirsResponse { results: vec![dir], ..Default::default() }

@@ -449,8 +449,17 @@ impl FetchParams {
         let limit = usize::try_from(requested.partition_max_bytes).unwrap_or(0);
         let limit = limit.min(self.max_bytes.saturating_sub(result.bytes));
         let first = result.bytes == 0;
-        if self.follower.is_some() {
-            return reader.read(requested.fetch_offset, limit, bound, first);
+        if let Some((follower, _)) = self.follower {
+            let quota = &self.replicas.leader_quota;
+            let allowed = quota
+                .available(partition.name(), || self.replicas.now())
+                .filter(|_| !partition.is_in_sync(follower));
+            let limit = allowed.map_or(limit, |allowed| allowed.min(limit));
+            let read = reader.read(requested.fetch_offset, limit, bound, first && allowed != Some(0))?;
+            if allowed.is_some() {
+                quota.record(read.records.len());
+            }
+            return Ok(read);
         }
         let memory = &self.node.fetch_memory;
         let mut reservation = memory.reserve_free(limit);

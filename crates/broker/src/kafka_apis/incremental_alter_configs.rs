@@ -1,9 +1,9 @@
 //! IncrementalAlterConfigs (key 44), versions 0 and 1. The controller changes topics; other brokers forward that part of the request.
 //! They authorize it before, with the principal and the address of the client.
 //!
-//! Supported: topics and groups. The settings of a broker cannot change while it runs. To delete one that was never set succeeds, because
-//! `kafka-reassign-partitions --verify` does so with replication throttles. To set one is rejected with INVALID_REQUEST, and so are other
-//! resource types.
+//! Any broker changes groups, client metrics and the defaults of brokers. Only a broker itself changes its own settings and loggers.
+
+use std::sync::Arc;
 
 use milena_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use milena_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -11,16 +11,22 @@ use milena_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlter
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::describe_configs::{BROKER, GROUP, TOPIC, acl_resource};
+use super::config_resource::ConfigTarget;
 use super::{RequestContext, each, error_fields, repeated};
 use crate::authorizer::Rights;
-use crate::configs::{DynamicSettings, GroupSetting, SettingResource};
-use crate::control_plane::controller::{ConfigChange, ConfigOp, ControllerError, apply_config_changes};
+use crate::configs::{
+    DynamicSettings, GroupSetting, LOG_LEVELS, LogLevels, SettingResource, SettingScope, SettingValues,
+};
+use crate::control_plane::controller::{
+    ConfigChange, ConfigOp, ControllerError, apply_config_changes, refuse,
+};
+use crate::tasks::blocking;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
 
 /// `AlterConfigOp.OpType`.
-const DELETE: i8 = 1;
+pub(super) const SET: i8 = 0;
+pub(super) const DELETE: i8 = 1;
 
 type AlterResult = Result<(), ControllerError>;
 
@@ -32,36 +38,61 @@ pub(super) async fn handle(
     let repeated =
         repeated(request.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)));
     let check = |resource: &AlterConfigsResource| {
-        rights.authorize(
-            AclOperation::AlterConfigs,
-            acl_resource(resource.resource_type, &resource.resource_name),
-        )?;
+        let named = (resource.resource_type, resource.resource_name.as_str());
+        let target = ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?;
         if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
             let message = format!("The request names {} more than once.", resource.resource_name);
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
         }
-        changes(resource)
+        Ok((target, changes(resource)?))
     };
-    let checked = each(&request.resources, check);
-    let valid = |resource_type| {
-        let all = request.resources.iter().zip(&checked);
-        let of_type = all.filter(|(resource, _)| resource.resource_type == resource_type);
-        of_type.filter_map(|(resource, changes)| Some((resource.clone(), changes.clone().ok()?))).collect()
-    };
-    let mut topics = alter_topics(context, valid(TOPIC), request.validate_only).await.map(Vec::into_iter);
-    let mut groups = alter_groups(context, valid(GROUP), request.validate_only).await.map(Vec::into_iter);
-    let answers = request.resources.iter().zip(checked).map(|(resource, checked)| {
-        let results = match (checked, resource.resource_type) {
-            (Ok(_), TOPIC) => &mut topics,
-            (Ok(_), GROUP) => &mut groups,
-            (checked, _) => return to_response(resource, checked.map(drop)),
-        };
-        match results {
-            Ok(results) => to_response(resource, results.next().unwrap_or(Ok(()))),
-            Err(error) => to_response(resource, Err(error.clone())),
+    let validate_only = request.validate_only;
+    let mut results = vec![Ok(()); request.resources.len()];
+    // Each of these two lists is saved with one write.
+    let (mut topics, mut named) = (Vec::new(), Vec::new());
+    for (index, resource) in request.resources.iter().enumerate() {
+        match check(resource) {
+            Ok((ConfigTarget::Topic, changes)) => topics.push((index, (resource.clone(), changes))),
+            Ok((ConfigTarget::Named(resource), changes)) => named.push((index, (resource, changes))),
+            Ok((ConfigTarget::Broker(id), changes)) => {
+                results[index] = alter_broker(context, id, changes, validate_only).await;
+            }
+            Ok((ConfigTarget::Loggers, changes)) => results[index] = alter_loggers(changes, validate_only),
+            Err(error) => results[index] = Err(error),
         }
-    });
-    IncrementalAlterConfigsResponse { responses: answers.collect(), ..Default::default() }
+    }
+    let mut record = |indexes: Vec<usize>, altered: Result<Vec<AlterResult>, ControllerError>| {
+        let altered = altered.unwrap_or_else(|error| vec![Err(error); indexes.len()]);
+        indexes.into_iter().zip(altered).for_each(|(index, result)| results[index] = result);
+    };
+    let (indexes, topics) = topics.into_iter().unzip();
+    record(indexes, alter_topics(context, topics, validate_only).await);
+    let (indexes, named) = named.into_iter().unzip();
+    record(indexes, alter_named(context, named, validate_only).await);
+    let responses =
+        request.resources.iter().zip(results).map(|(resource, result)| to_response(resource, result));
+    IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }
+}
+
+async fn alter_broker(
+    context: &RequestContext,
+    id: Option<i32>,
+    changes: Vec<ConfigChange>,
+    validate_only: bool,
+) -> AlterResult {
+    let node = Arc::clone(&context.node);
+    let altered = blocking(move || node.alter_broker_settings(id, &changes, validate_only)).await;
+    altered.unwrap_or_else(|_| refuse(ErrorCode::BROKER_NOT_AVAILABLE, "The broker is stopping."))
+}
+
+fn alter_loggers(changes: Vec<ConfigChange>, validate_only: bool) -> AlterResult {
+    let mut levels = LOG_LEVELS.lock();
+    let next = apply_config_changes(levels.changed.clone(), changes, |_| None)?;
+    LogLevels::validate(&next).or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
+    if !validate_only {
+        levels.replace(next);
+    }
+    Ok(())
 }
 
 async fn alter_topics(
@@ -88,70 +119,69 @@ async fn alter_topics(
     }))
 }
 
-async fn alter_groups(
+async fn alter_named(
     context: &RequestContext,
-    groups: Vec<(AlterConfigsResource, Vec<ConfigChange>)>,
+    resources: Vec<(SettingResource, Vec<ConfigChange>)>,
     validate_only: bool,
 ) -> Result<Vec<AlterResult>, ControllerError> {
-    if groups.is_empty() {
+    if resources.is_empty() {
         return Ok(Vec::new());
     }
     let limits = context.node.config.groups.clone();
     let alter = move |settings: &mut DynamicSettings| {
-        let alter_group = |(group, changes): (AlterConfigsResource, _)| {
-            let resource = SettingResource::Group(group.resource_name);
-            let mut next = apply_config_changes(settings.of(&resource).clone(), changes)?;
-            GroupSetting::validate(&next, &limits)
-                .map_err(|message| ControllerError { code: ErrorCode::INVALID_CONFIG, message })?;
+        let alter_one = |(resource, changes)| {
+            let is_group = matches!(resource, SettingResource::Group(_));
+            let scope = if is_group { SettingScope::Group } else { SettingScope::ClientMetrics };
+            let next = apply_config_changes(settings.of(&resource).clone(), changes, |name| {
+                scope.default_list(name)
+            })?;
+            if is_group {
+                GroupSetting::validate(&next, &limits)
+                    .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
+            } else {
+                validate_subscription(&next)?;
+            }
             if !validate_only {
-                for setting in GroupSetting::all() {
-                    settings.set(&resource, setting.name, next.remove(setting.name));
-                }
+                settings.replace(resource, next);
             }
             Ok(())
         };
-        groups.into_iter().map(alter_group).collect()
+        resources.into_iter().map(alter_one).collect()
     };
     context.node.controller.alter_settings(alter).await
 }
 
-fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, ControllerError> {
-    let refuse = |message: String| Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
-    let mut set = resource.configs.iter().filter(|config| config.config_operation != DELETE);
-    if let Some(throttle) = set.clone().find(|config| config.name.contains(".replication.throttled.")) {
-        let message = format!("{} cannot be set: replication throttles are not supported.", throttle.name);
-        return Err(ControllerError { code: ErrorCode::INVALID_CONFIG, message });
-    }
-    if resource.resource_type == BROKER {
-        return match set.next() {
-            None => Ok(Vec::new()),
-            Some(config) => refuse(format!(
-                "{} cannot be set: the settings of an embedded broker cannot change while it runs.",
-                config.name
-            )),
+fn validate_subscription(values: &SettingValues) -> AlterResult {
+    values.iter().try_for_each(|(name, value)| {
+        let unknown = || {
+            format!("Unknown client metrics configuration {name:.200}: use metrics, interval.ms or match.")
         };
-    }
-    if resource.resource_type == GROUP && resource.resource_name.is_empty() {
-        return refuse("Default group resources are not allowed.".to_owned());
-    }
-    if ![TOPIC, GROUP].contains(&resource.resource_type) {
-        return refuse(format!(
-            "Unsupported resource type {}: only the settings of topics (type 2) and groups (type 32) can be changed.",
-            resource.resource_type
-        ));
-    }
+        let checked = SettingScope::ClientMetrics
+            .stored_setting(name)
+            .ok_or_else(unknown)
+            .and_then(|setting| setting.check(value));
+        // These are Kafka's codes.
+        let code = if name == "match" { ErrorCode::INVALID_CONFIG } else { ErrorCode::INVALID_REQUEST };
+        checked.or_else(|message| refuse(code, message))
+    })
+}
+
+fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, ControllerError> {
     let mut changes = Vec::new();
     for config in &resource.configs {
         let op = match config.config_operation {
-            0 => ConfigOp::Set,
+            SET => ConfigOp::Set,
             DELETE => ConfigOp::Delete,
             2 => ConfigOp::Append,
             3 => ConfigOp::Subtract,
             other => {
-                return refuse(format!(
-                    "Unknown operation {other} for {}: use 0 (SET), 1 (DELETE), 2 (APPEND) or 3 (SUBTRACT).",
-                    config.name
-                ));
+                return refuse(
+                    ErrorCode::INVALID_REQUEST,
+                    format!(
+                        "Unknown operation {other} for {}: use 0 (SET), 1 (DELETE), 2 (APPEND) or 3 (SUBTRACT).",
+                        config.name
+                    ),
+                );
             }
         };
         changes.push(ConfigChange { name: config.name.clone(), op, value: config.value.clone() });

@@ -10,13 +10,17 @@ mod acls;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod alter_client_quotas;
+mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
+mod alter_replica_log_dirs;
 mod alter_user_scram_credentials;
 mod api_response;
 mod api_row;
 mod api_versions;
 mod auto_create;
+mod config_helper;
+mod config_resource;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod control;
@@ -36,6 +40,8 @@ mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
+mod describe_quorum;
+mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
@@ -53,6 +59,7 @@ mod large_requests;
 mod leader_and_isr;
 mod leader_hints;
 mod leave_group;
+mod list_config_resources;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
@@ -65,6 +72,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod raft_voters;
 #[cfg(test)]
 mod rights_tests;
 mod sasl_authenticate;
@@ -74,6 +82,8 @@ mod sync_group;
 mod throttling;
 mod transactional_produce;
 mod txn_offset_commit;
+mod unregister_broker;
+mod update_features;
 mod update_metadata;
 mod write_txn_markers;
 
@@ -190,6 +200,22 @@ static APIS: &[ApiRow] = &[
     row!(ListPartitionReassignmentsRequest, list_partition_reassignments, waits, [Describe on cluster], error_code),
     row!(DescribeClientQuotasRequest, describe_client_quotas, blocking, [DescribeConfigs on cluster], error_code),
     row!(AlterClientQuotasRequest, alter_client_quotas, waits, [AlterConfigs on cluster], alter_client_quotas::error_response),
+    row!(AlterConfigsRequest, alter_configs, waits, [rights], alter_configs::error_response),
+    row!(ListConfigResourcesRequest, list_config_resources, blocking, [DescribeConfigs on cluster], error_code),
+    row!(AlterReplicaLogDirsRequest, alter_replica_log_dirs, inline, [Alter on cluster], alter_replica_log_dirs::error_response),
+    row!(
+        DescribeTopicPartitionsRequest,
+        describe_topic_partitions,
+        blocking,
+        [rights],
+        describe_topic_partitions::error_response
+    ),
+    row!(DescribeQuorumRequest, describe_quorum, inline, [Describe on cluster], error_code),
+    row!(UpdateFeaturesRequest, update_features, inline, [Alter on cluster], error_code),
+    row!(UnregisterBrokerRequest, unregister_broker, inline, [Alter on cluster], error_code),
+    row!(UnregisterControllerRequest, raft_voters, inline, [Alter on cluster], error_code),
+    row!(AddRaftVoterRequest, raft_voters, inline, [Alter on cluster], error_code),
+    row!(RemoveRaftVoterRequest, raft_voters, inline, [Alter on cluster], error_code),
     row!(AlterPartitionRequest, alter_partition, waits, [brokers], error_code),
     row!(DescribeClusterRequest, describe_cluster, inline, [rights], error_code),
     row!(OffsetDeleteRequest, offset_delete, replies, [Delete on group, rights], error_code),

@@ -10,7 +10,10 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::connection::serve;
 use super::connection_quotas::ConnectionQuotas;
 use super::pending_logins::PendingLogins;
-use super::{ConnectionSession, ListenerContext, ListenerSecurity, PeerLog, RequestHandler, stopped};
+use super::{
+    ConnectionSession, ListenerContext, ListenerSecurity, PeerLog, RequestHandler, SharedListenerSecurity,
+    stopped,
+};
 use crate::BrokerError;
 use crate::configs::{ListenerConfig, SharedConfigs, SocketConfig};
 use crate::faults::{FaultyListener, FaultyStream, Host};
@@ -26,12 +29,13 @@ pub(crate) struct BoundListener {
     pub(crate) address: SocketAddr,
     is_for_clients: bool,
     socket: FaultyListener,
-    security: ListenerSecurity,
+    pub(crate) security: SharedListenerSecurity,
 }
 
 impl BoundListener {
     pub(crate) fn secured_by(self, security: ListenerSecurity) -> Self {
-        Self { security, ..self }
+        self.security.store(Arc::new(security));
+        self
     }
 }
 
@@ -58,24 +62,27 @@ impl SocketServer {
             address,
             is_for_clients,
             socket,
-            security: ListenerSecurity::default(),
+            security: Arc::default(),
         })
     }
 
     /// Starts to accept connections.
     pub(crate) fn start(
         listeners: Vec<BoundListener>,
-        mut config: SocketConfig,
+        config: &SocketConfig,
         handler: &Arc<dyn RequestHandler>,
         gate: &TaskGate,
         configs: &SharedConfigs,
         clock: &Clock,
     ) -> Self {
         let limit = max_connections_of(listeners.len());
-        config.max_connections = config.max_connections.min(limit);
+
         let (stop, stopping) = watch::channel(false);
         let of_clients = ClientMemory::new(config.queued_max_request_bytes);
-        let start = |mut listener: BoundListener| {
+        let start = |listener: BoundListener| {
+            // A low limit for clients must not cut the brokers off from each other.
+            let dynamic_limits =
+                if listener.is_for_clients { configs.clone() } else { SharedConfigs::default() };
             // Each listener has its own limit, so that clients cannot block connections from other brokers (KIP-402).
             let shared = Arc::new(ListenerContext {
                 handler: handler.clone(),
@@ -86,8 +93,8 @@ impl SocketServer {
                     true => of_clients.clone(),
                     false => ClientMemory::new(usize::MAX),
                 },
-                quotas: Arc::new(ConnectionQuotas::new(&config)),
-                security: std::mem::take(&mut listener.security),
+                quotas: Arc::new(ConnectionQuotas::new(config, dynamic_limits, limit)),
+                security: Arc::clone(&listener.security),
                 pending_logins: PendingLogins::new(config.login_timeout),
                 configs: configs.clone(),
                 clock: clock.clone(),
@@ -135,7 +142,8 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
                         () = stopped(&mut stopping) => break,
                     };
                     let Some(delay) = admitted else { continue };
-                    let pending_login = match shared.security.has_handshake() {
+                    let has_handshake = shared.security.load().has_handshake();
+                    let pending_login = match has_handshake {
                         // When the broker stops, all pending logins end, so this wait ends too.
                         true => shared.pending_logins.admit().await,
                         false => None,

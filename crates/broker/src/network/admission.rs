@@ -37,8 +37,11 @@ impl ListenerContext {
                 return Err("the quota connection_creation_rate of the address is exceeded".to_owned());
             }
         }
-        let of_broker =
-            quotas.quota(QuotaType::ConnectionCreation, self.config.max_connection_creation_rate.into(), ());
+        let rate = self
+            .configs
+            .broker_value("max.connection.creation.rate")
+            .unwrap_or(self.config.max_connection_creation_rate);
+        let of_broker = quotas.quota(QuotaType::ConnectionCreation, rate.into(), ());
         if of_broker.record(1.0) > of_broker.burst() {
             sleep(of_broker.throttle_time()).await;
         }

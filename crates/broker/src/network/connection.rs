@@ -110,7 +110,7 @@ impl<'a> Connection<'a> {
         if let Some(user) = user {
             let session = Arc::make_mut(&mut self.session);
             session.principal = Principal::user(&user);
-            session.is_broker = self.shared.security.is_for_brokers();
+            session.is_broker = self.shared.security.load().is_for_brokers();
             tracing::debug!(peer = %session.address, user, "the client has logged in");
         }
         self.slot.set_logging_in(false);

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::configs::SocketConfig;
+use crate::configs::{SharedConfigs, SocketConfig};
 
 /// Minimum idle time before a connection may be closed for another one. Enough to send a first request.
 pub(super) const MIN_IDLE: Duration = Duration::from_secs(1);
@@ -27,6 +27,10 @@ const EVICTED: usize = 1 << (usize::BITS - 1);
 pub(super) struct ConnectionQuotas {
     max_connections: usize,
     max_connections_per_ip: usize,
+    /// Can override both limits.
+    configs: SharedConfigs,
+    /// The connections for which the process has file descriptors.
+    descriptor_limit: usize,
     connections: Mutex<Connections>,
     closed: Notify,
 }
@@ -72,8 +76,10 @@ pub(super) struct Evicted {
 }
 
 impl ConnectionQuotas {
-    pub(super) fn new(config: &SocketConfig) -> Self {
+    pub(super) fn new(config: &SocketConfig, configs: SharedConfigs, descriptor_limit: usize) -> Self {
         Self {
+            configs,
+            descriptor_limit,
             max_connections: config.max_connections,
             max_connections_per_ip: config.max_connections_per_ip,
             connections: Mutex::default(),
@@ -83,7 +89,9 @@ impl ConnectionQuotas {
 
     /// Returns the reason to close a new connection, if its address has too many.
     pub(super) fn check_address(&self, address: SocketAddr) -> Result<(), String> {
-        let (connections, limit) = (self.connections.lock(), self.max_connections_per_ip);
+        let limit =
+            self.configs.broker_value("max.connections.per.ip").unwrap_or(self.max_connections_per_ip);
+        let connections = self.connections.lock();
         let of_address =
             connections.by_number.values().filter(|other| other.is_of(address.ip().to_canonical()));
         if connections.by_number.len() >= limit && of_address.count() >= limit {
@@ -94,11 +102,17 @@ impl ConnectionQuotas {
 
     /// Waits until there is room for a new connection. Returns the idle connection that was closed for it, if any.
     pub(super) async fn make_room(&self) -> Option<Evicted> {
-        let limit = self.max_connections;
-        while self.connections.lock().by_number.len() >= limit {
+        let limit = || {
+            self.configs
+                .broker_value("max.connections")
+                .unwrap_or(self.max_connections)
+                .min(self.descriptor_limit)
+        };
+        while self.connections.lock().by_number.len() >= limit() {
             if let Some((address, idle)) = self.connections.lock().evict_idle() {
                 let reason = format!(
-                    "idle for {idle:?}, and max.connections={limit} is reached: a new connection replaces it"
+                    "idle for {idle:?}, and max.connections={} is reached: a new connection replaces it",
+                    limit()
                 );
                 return Some(Evicted { address, reason });
             }
@@ -238,11 +252,11 @@ mod tests {
     }
 
     fn quotas(max_connections: usize, max_connections_per_ip: usize) -> Arc<ConnectionQuotas> {
-        Arc::new(ConnectionQuotas::new(&SocketConfig {
-            max_connections,
-            max_connections_per_ip,
-            ..Default::default()
-        }))
+        Arc::new(ConnectionQuotas::new(
+            &SocketConfig { max_connections, max_connections_per_ip, ..Default::default() },
+            SharedConfigs::default(),
+            usize::MAX,
+        ))
     }
 
     /// Creates a connection whose task does nothing.

@@ -13,6 +13,9 @@ use super::broker_login::BrokerLogin;
 use crate::BrokerError;
 use crate::configs::{BrokerConfig, SharedConfigs};
 
+/// The current security of a listener. A change affects only new connections.
+pub(crate) type SharedListenerSecurity = Arc<arc_swap::ArcSwap<ListenerSecurity>>;
+
 /// The security that a listener requires of new connections. The default is PLAINTEXT. Kafka: `ChannelBuilder`.
 #[derive(Default)]
 pub(crate) struct ListenerSecurity {
@@ -20,6 +23,12 @@ pub(crate) struct ListenerSecurity {
     pub(super) sasl: Option<Arc<SaslServerConfig>>,
     /// Only the inter-broker listener has one, whatever its protocol.
     pub(super) broker_login: Option<Arc<BrokerLogin>>,
+}
+
+impl std::fmt::Debug for ListenerSecurity {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ListenerSecurity").finish_non_exhaustive()
+    }
 }
 
 impl ListenerSecurity {

@@ -28,7 +28,7 @@ impl<'a> Login<'a> {
         Some(Self {
             shared,
             peer,
-            authenticator: SaslServerAuthenticator::new(shared.security.sasl.clone()?),
+            authenticator: SaslServerAuthenticator::new(shared.security.load().sasl.clone()?),
         })
     }
 
@@ -105,7 +105,7 @@ impl<'a> Login<'a> {
         &mut self,
         step: impl FnOnce(&mut SaslServerAuthenticator, &LoginContext<'_>) -> LoginStep,
     ) -> LoginStep {
-        let security = &self.shared.security;
+        let security = self.shared.security.load();
         let credentials = &security.credentials_for(self.peer, &self.shared.configs);
         let context =
             LoginContext { now: Instant::now().into_std(), now_ms: self.shared.clock.now_ms(), credentials };

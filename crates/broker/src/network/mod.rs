@@ -45,7 +45,7 @@ pub(crate) use client_quotas::{ClientQuota, ClientQuotaManager};
 pub(crate) use connection_pool::ConnectionPool;
 use connection_quotas::ConnectionQuotas;
 pub(crate) use inter_broker::{BROKER_CLIENT_ID, InterBrokerConnection};
-pub(crate) use listener_security::ListenerSecurity;
+pub(crate) use listener_security::{ListenerSecurity, SharedListenerSecurity};
 pub(crate) use peer_log::PeerLog;
 use pending_logins::PendingLogins;
 pub(crate) use response_timeout::ResponseTimeout;
@@ -101,9 +101,9 @@ pub(crate) struct ListenerContext {
     /// Shared by all listeners for clients.
     request_memory: Arc<ClientMemory>,
     quotas: Arc<ConnectionQuotas>,
-    security: ListenerSecurity,
+    security: SharedListenerSecurity,
     pending_logins: PendingLogins,
-    /// For the SCRAM users.
+    /// For the SCRAM users and the dynamic limits.
     configs: SharedConfigs,
     clock: Clock,
     gate: TaskGate,

@@ -71,7 +71,7 @@ async fn serve_with(
     (
         SocketServer::start(
             vec![listener],
-            config,
+            &config,
             &handler,
             &gate,
             &Default::default(),
@@ -202,7 +202,7 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let config = SocketConfig { max_connections: 1, ..Default::default() };
     let _sockets = SocketServer::start(
         vec![clients, brokers],
-        config,
+        &config,
         &handler,
         &gate,
         &Default::default(),
@@ -457,7 +457,7 @@ async fn bad_input_34_unread_responses_give_way_to_other_clients() {
     let gate = TaskGate::new(tokio::runtime::Handle::current());
     let _sockets = SocketServer::start(
         vec![listener],
-        SocketConfig::default(),
+        &SocketConfig::default(),
         &handler,
         &gate,
         &Default::default(),

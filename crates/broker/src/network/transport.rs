@@ -57,12 +57,13 @@ impl<'a> Transport<'a> {
         shared: &ListenerContext,
         stream: &'a mut FaultyStream,
     ) -> Result<Self, ConnectionEnd> {
-        let Some(tls) = &shared.security.tls else {
+        let security = shared.security.load_full();
+        let Some(tls) = &security.tls else {
             let (read, write) = stream.split().ok_or(ConnectionEnd::Gone)?;
             return Ok(Self { read: Box::new(read), write: Box::new(write), user: None });
         };
         let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
-        let user = match shared.security.sasl {
+        let user = match security.sasl {
             None => tls.user_of(stream.get_ref().1).map_err(|error| CloseReason(error.to_string()))?,
             Some(_) => None,
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use milena_storage::FsyncPolicy;
 use tokio::task::JoinHandle;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::context::BrokerContext;
 use super::log_dir_failure::LogDirFailureHandler;
@@ -29,9 +29,7 @@ impl Background {
             node.gate.spawn(every(node.config.producer_id_expiration_check_interval, node.clone(), |node| {
                 node.replica_manager.remove_expired_producers();
             })),
-            node.gate.spawn(every(node.config.log_cleaner_backoff, node.clone(), |node| {
-                node.replica_manager.clean_logs();
-            })),
+            node.gate.spawn(clean_logs(node.clone())),
             node.gate.spawn(every(node.config.flush_offset_checkpoint_interval, node.clone(), |node| {
                 // The logs of a failed directory are recovered from the last checkpoint.
                 if node.replica_manager.is_offline() {
@@ -80,6 +78,21 @@ impl Drop for Background {
     fn drop(&mut self) {
         for task in &self.tasks {
             task.abort();
+        }
+    }
+}
+
+/// A change of `log.cleaner.backoff.ms` counts from the next pause.
+async fn clean_logs(node: Arc<BrokerContext>) {
+    loop {
+        let dynamic = node.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
+        sleep(
+            dynamic.unwrap_or(node.config.log_cleaner_backoff).clamp(Duration::from_millis(1), MAX_TIMEOUT),
+        )
+        .await;
+        let node = Arc::clone(&node);
+        if blocking(move || node.replica_manager.clean_logs()).await.is_err() {
+            return;
         }
     }
 }

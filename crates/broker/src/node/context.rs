@@ -1,5 +1,6 @@
 //! [`BrokerContext`]: what the requests and tasks of a broker use.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::{MarkerFence, ProducerIdManager, TransactionCoordinator};
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
-use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool};
+use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool, SharedListenerSecurity};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate};
@@ -41,6 +42,8 @@ pub(crate) struct BrokerContext {
     pub(crate) gate: TaskGate,
     pub(crate) faults: BrokerFaults,
     pub(crate) connector: BrokerConnector,
+    /// By the name of the listener in capitals. Locked during a change of the broker's settings.
+    pub(crate) listener_security: Mutex<BTreeMap<String, SharedListenerSecurity>>,
     pub(crate) metadata_cache: Arc<MetadataCache>,
     pub(crate) configs: SharedConfigs,
     pub(crate) authorizer: Arc<Authorizer>,

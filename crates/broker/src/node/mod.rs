@@ -1,6 +1,7 @@
 //! A broker without its sockets, from startup to shutdown.
 //!
 //! - `context`: [`BrokerContext`], what requests and tasks use.
+//! - `reconfiguration`: changes of the dynamic settings.
 //! - `startup`: recovers the data on disk and registers the broker.
 //! - `data_dir`: the locked data directory with the broker's address.
 //! - `background_tasks`: retention, compaction, checkpoints, replication.
@@ -15,6 +16,7 @@ mod controlled_shutdown;
 mod data_dir;
 mod log_dir_failure;
 mod membership;
+mod reconfiguration;
 mod startup;
 pub(crate) mod transactions;
 

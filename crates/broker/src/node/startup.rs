@@ -13,7 +13,7 @@ use super::context::{BrokerContext, LARGE_READS, TransactionChannels};
 use super::data_dir::{DataDir, LOGS};
 use crate::BrokerError;
 use crate::authorizer::Authorizer;
-use crate::configs::{BrokerConfig, ConfigSnapshot, GroupConfigs};
+use crate::configs::{BrokerConfig, GroupConfigs, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::{ControlTransport, Controller, ControllerConfig, LeaderRebalance};
 use crate::control_plane::registry::{
@@ -72,10 +72,10 @@ pub(crate) fn create_context(
             Arc::new(ClusterRegistry::open(store, RegistryConfig::default())?)
         }
     };
-    let configs = registry.configs();
+    let configs = registry.configs().for_broker(config.node_id);
     let snapshot = configs.load();
     let state = &snapshot.cluster;
-    let logs = open_logs(&config, &data_dir, &snapshot, &clock)?;
+    let logs = open_logs(&config, &data_dir, &configs, &clock)?;
     rename_stray_logs(&logs, state, config.node_id);
     let metadata_cache = Arc::new(MetadataCache::new(state.cluster_id.clone()));
     let replica_manager =
@@ -83,14 +83,6 @@ pub(crate) fn create_context(
             .with_lag_time_max(config.replica_lag_time_max)
             .with_disk_faults(faults.machine.disk.clone());
     let replica_manager = Arc::new(replica_manager);
-    // A weak reference, so that the registry does not keep a killed broker in memory.
-    let replicas = Arc::downgrade(&replica_manager);
-    let update_logs = move |topic: &str| {
-        if let Some(replicas) = replicas.upgrade() {
-            replicas.topic_configs_changed(topic);
-        }
-    };
-    registry.listen_to_configs(config.node_id, Arc::new(update_logs));
     let registration = registry.register(info.clone()).map_err(to_broker_error)?;
     let control_requests = Arc::new(ControlRequestHandler::new(
         registration,
@@ -103,6 +95,7 @@ pub(crate) fn create_context(
         RegistryOwner::Shared(_) => ControlTransport::Wire(gate.clone(), connector.clone()),
     };
     let controller = Controller::new(controller_config(&config), registry.clone(), delivery);
+    listen_to_configs(&registry, &replica_manager, &controller);
     if matches!(cluster, RegistryOwner::Alone) {
         let view = registry.watch().borrow().clone();
         controller.apply_registry_view(&view, registration.broker_epoch);
@@ -153,10 +146,32 @@ pub(crate) fn create_context(
         transaction_channels,
         fetch_memory,
         fetch_sessions: Arc::default(),
+        listener_security: Default::default(),
         large_reads: Arc::new(Semaphore::new(LARGE_READS)),
         disk_reserve,
         data_dir,
     })
+}
+
+fn listen_to_configs(
+    registry: &ClusterRegistry,
+    replicas: &Arc<ReplicaManager>,
+    controller: &Arc<Controller>,
+) {
+    // Weak references, so that the registry does not keep a killed broker in memory.
+    let (id, replicas, controller) =
+        (replicas.node_id(), Arc::downgrade(replicas), Arc::downgrade(controller));
+    let apply = move |topic: Option<&str>| {
+        let Some((replicas, controller)) = replicas.upgrade().zip(controller.upgrade()) else { return };
+        match topic {
+            Some(topic) => replicas.topic_configs_changed(topic),
+            None => {
+                replicas.broker_configs_changed();
+                controller.apply_broker_settings();
+            }
+        }
+    };
+    registry.listen_to_configs(id, Arc::new(apply));
 }
 
 fn controller_config(config: &BrokerConfig) -> ControllerConfig {
@@ -209,21 +224,23 @@ fn reject_orphaned_logs(data_dir: &DataDir) -> Result<(), BrokerError> {
 fn open_logs(
     config: &BrokerConfig,
     data_dir: &DataDir,
-    configs: &ConfigSnapshot,
+    configs: &SharedConfigs,
     clock: &Clock,
 ) -> Result<LogManager, BrokerError> {
     let meta_properties = MetaProperties {
-        cluster_id: configs.cluster.cluster_id.clone(),
+        cluster_id: configs.load().cluster.cluster_id.clone(),
         node_id: config.node_id,
         directory_id: random_uuid(),
     };
     let options = LogManagerOptions {
         fsync: config.fsync,
         producer_id_expiration_ms: config.producer_id_expiration.as_millis().try_into().unwrap_or(i64::MAX),
-        recovery_threads: config.num_recovery_threads,
+        recovery_threads: configs
+            .broker_value("num.recovery.threads.per.data.dir")
+            .unwrap_or(config.num_recovery_threads),
         ..LogManagerOptions::new(meta_properties)
     };
-    let config_of = |topic: &str| configs.log_config(&config.log, topic);
+    let config_of = |topic: &str| configs.load().log_config(&config.log, config.node_id, topic);
     let dir = data_dir.path().join(LOGS);
     LogManager::open(data_dir.file_system().clone(), &dir, options, config_of, clock.now_ms())
         .map_err(|error| BrokerError::Log(error.to_string()))

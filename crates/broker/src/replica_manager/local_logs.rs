@@ -39,7 +39,16 @@ impl FollowerLogs for LocalLogs<'_> {
 
     fn append(&mut self, followed: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
-        self.partition(followed)?.append_as_follower(followed.leader_epoch, append, now_ms)
+        let partition = self.partition(followed)?;
+        let is_behind = partition.reader().log_end_offset() < append.high_watermark;
+        if is_behind && self.0.follower_quota.available(&followed.name, || self.0.now()).is_some() {
+            self.0.follower_quota.record(append.records.len());
+        }
+        partition.append_as_follower(followed.leader_epoch, append, now_ms)
+    }
+
+    fn is_over_quota(&mut self, followed: &FollowedPartition) -> bool {
+        self.0.follower_quota.available(&followed.name, || self.0.now()) == Some(0)
     }
 
     fn truncate(&mut self, followed: &FollowedPartition, end: &EpochEndOffset) -> Result<(), ErrorCode> {

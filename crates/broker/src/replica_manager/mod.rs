@@ -16,6 +16,7 @@ mod recreation_tests;
 pub mod replica;
 mod replication;
 mod replication_queues;
+mod replication_quota;
 #[cfg(test)]
 mod replication_tests;
 
@@ -49,6 +50,7 @@ pub(crate) use purgatory::{Waiter, WaiterRegistration};
 use replica::ReplicationState;
 pub(crate) use replication::{Replication, ReplicationDeps};
 use replication_queues::{ReplicationInbox, ReplicationQueues};
+use replication_quota::ReplicationQuota;
 
 /// The partitions of this broker (Kafka: `ReplicaManager`).
 ///
@@ -59,6 +61,8 @@ pub(crate) struct ReplicaManager {
     logs: LogManager,
     log_defaults: LogConfig,
     configs: SharedConfigs,
+    pub(crate) leader_quota: ReplicationQuota,
+    follower_quota: ReplicationQuota,
     clock: Clock,
     /// `replica.lag.time.max.ms`.
     lag_time_max: Duration,
@@ -126,6 +130,8 @@ impl ReplicaManager {
             node_id,
             logs,
             log_defaults,
+            leader_quota: ReplicationQuota::new("leader", node_id, configs.clone()),
+            follower_quota: ReplicationQuota::new("follower", node_id, configs.clone()),
             configs,
             clock,
             lag_time_max: DEFAULT_REPLICA_LAG_TIME_MAX,
@@ -173,7 +179,12 @@ impl ReplicaManager {
     }
 
     fn log_config(&self, topic: &str) -> LogConfig {
-        self.configs.load().log_config(&self.log_defaults, topic)
+        self.configs.load().log_config(&self.log_defaults, self.node_id, topic)
+    }
+
+    /// Applies changed defaults to all logs.
+    pub(crate) fn broker_configs_changed(&self) {
+        self.topics.load_full().keys().for_each(|topic| self.topic_configs_changed(topic));
     }
 
     /// Applies the changed settings of a topic to its logs.
@@ -282,7 +293,7 @@ impl ReplicaManager {
         self.topics.store(Arc::new(next));
         for LeaderAndIsrTopic { name, .. } in to_change() {
             // A change in the meantime did not find the new partitions.
-            if configs.topic_settings(name) != self.configs.load().topic_settings(name) {
+            if configs.log_config(&self.log_defaults, self.node_id, name) != self.log_config(name) {
                 self.topic_configs_changed(name);
             }
             self.notify_role_watch(name);
@@ -465,9 +476,13 @@ impl ReplicaManager {
 
     /// Removes the state of expired producers (`producer.id.expiration.ms`).
     pub(crate) fn remove_expired_producers(&self) {
+        let dynamic = self.configs.broker_value("producer.id.expiration.ms");
+        let expiration_ms = dynamic.unwrap_or(self.logs.producer_id_expiration_ms());
         let now_ms = self.clock.now_ms();
         for partition in self.partitions() {
-            partition.log().log().lock().remove_expired_producers(now_ms);
+            let mut log = partition.log().log().lock();
+            log.set_producer_id_expiration(expiration_ms);
+            log.remove_expired_producers(now_ms);
         }
     }
 

@@ -18,6 +18,7 @@ mod disk_reserve;
 pub(crate) mod open_files;
 mod random_uuid;
 mod task_gate;
+mod volume;
 #[cfg(feature = "simulation")]
 pub(crate) mod world;
 
@@ -28,3 +29,4 @@ pub(crate) use clock::{Clock, MAX_TIMEOUT};
 pub(crate) use disk_reserve::{DiskReserve, is_disk_full};
 pub(crate) use random_uuid::random_uuid;
 pub(crate) use task_gate::TaskGate;
+pub(crate) use volume::volume_bytes;

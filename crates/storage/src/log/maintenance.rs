@@ -202,6 +202,11 @@ impl Log {
         expired || (too_much && size > 0) || before_start
     }
 
+    /// Changes `producer.id.expiration.ms`.
+    pub fn set_producer_id_expiration(&mut self, millis: i64) {
+        self.producer_id_expiration_ms = millis;
+    }
+
     /// Removes idle producers: the timestamp of their last batch is older than `producer.id.expiration.ms`, and they have written nothing
     /// since the last call. Kafka checks only the timestamp, so it also removes active producers that write old timestamps.
     pub fn remove_expired_producers(&mut self, now_ms: i64) {

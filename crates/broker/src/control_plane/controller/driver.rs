@@ -340,6 +340,15 @@ impl Controller {
         done.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
 
+    /// Applies the dynamic settings of brokers, which each transaction reads. Blocking.
+    pub(crate) fn apply_broker_settings(&self) {
+        if self.is_active()
+            && let Err(error) = self.transaction(self.active.lock(), |_| ())
+        {
+            tracing::warn!(%error, "the controller applies the new settings with its next change");
+        }
+    }
+
     /// Changes the ISR of partitions that `broker` leads (AlterPartition).
     pub(crate) async fn alter_partition(
         self: &Arc<Self>,
@@ -443,6 +452,12 @@ impl Controller {
         };
         let info = *info;
         let before = engine.clone();
+        let dynamic = self
+            .registry
+            .configs()
+            .for_broker(self.config.node_id)
+            .broker_value("unclean.leader.election.enable");
+        engine.set_unclean_default(dynamic.unwrap_or(self.config.unclean_leader_election));
         let answer = handle(engine);
         let mut saved = before.state().clone();
         let mut nothing_done = true;

@@ -204,6 +204,16 @@ impl ControllerEngine {
         }
     }
 
+    /// Sets the default of `unclean.leader.election.enable`, and elects the leaders that this allows.
+    pub(super) fn set_unclean_default(&mut self, is_enabled: bool) {
+        let was_enabled = std::mem::replace(&mut self.config.unclean_leader_election, is_enabled);
+        if is_enabled && !was_enabled {
+            let unclean = self.state.topics.iter().filter(|(_, topic)| self.allows_unclean_election(topic));
+            let names: Vec<_> = unclean.map(|(name, _)| name.clone()).collect();
+            self.batched(|engine| names.iter().for_each(|name| engine.elect_missing_leaders(name)));
+        }
+    }
+
     /// Elects missing leaders after a topic was changed to allow unclean elections.
     pub(super) fn elect_missing_leaders(&mut self, topic: &str) {
         let partitions = self.state.topics.get(topic).map_or(0, |topic| topic.partitions.len());

@@ -14,6 +14,7 @@ use super::{
     validate_topic_name,
 };
 use crate::cluster_state::{PartitionRegistration, TopicState};
+use crate::configs::{SettingScope, list_items};
 
 /// Maximum number of new partitions in a request, for all of its topics together (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 pub(crate) const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
@@ -195,7 +196,10 @@ impl ControllerEngine {
                 format!("The topic '{name}' does not exist."),
             );
         };
-        let configs = apply_config_changes(topic.configs.clone(), changes)?;
+        let configs = apply_config_changes(topic.configs.clone(), changes, |name| match name {
+            "cleanup.policy" => LogConfig::default().get(name),
+            _ => SettingScope::Topic.default_list(name),
+        })?;
         let configs =
             validate_configs(configs.into_iter().map(|(name, value)| (name, Some(value))).collect())?;
         if validate_only {
@@ -361,18 +365,21 @@ fn validate_configs(
                 format!("Null value not supported for topic configs: {name}"),
             );
         };
-        if let Err(error) = config.set(&name, &value) {
-            return refuse(ErrorCode::INVALID_CONFIG, error.to_string());
+        match SettingScope::Topic.stored_setting(&name) {
+            Some(stored) => stored.check(&value),
+            None => config.set(&name, &value).map_err(|error| error.to_string()),
         }
+        .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
         checked.insert(name, value);
     }
     Ok(checked)
 }
 
-/// Applies changes to `configs`, in order. Does not check the new values.
+/// Applies changes to `configs`, in order. Does not check the new values. `default_list` returns `None` for a setting that is no list.
 pub(crate) fn apply_config_changes(
     mut configs: BTreeMap<String, String>,
     changes: Vec<ConfigChange>,
+    default_list: impl Fn(&str) -> Option<String>,
 ) -> Result<BTreeMap<String, String>, ControllerError> {
     let mut named = BTreeSet::new();
     for ConfigChange { name, op, value } in changes {
@@ -392,7 +399,13 @@ pub(crate) fn apply_config_changes(
             }
             (ConfigOp::Set, Some(value)) => value,
             (ConfigOp::Append | ConfigOp::Subtract, Some(value)) => {
-                edit_list(&name, op, configs.get(&name).map(String::as_str), &value)?
+                let Some(default) = default_list(&name) else {
+                    return refuse(
+                        ErrorCode::INVALID_CONFIG,
+                        format!("Cannot append or subtract: {name} is not a list."),
+                    );
+                };
+                edit_list(configs.get(&name).unwrap_or(&default), op, &value)
             }
         };
         configs.insert(name, value);
@@ -400,24 +413,12 @@ pub(crate) fn apply_config_changes(
     Ok(configs)
 }
 
-/// Adds items to a list, or removes them. `cleanup.policy` is the only topic setting with a list.
-fn edit_list(name: &str, op: ConfigOp, current: Option<&str>, edit: &str) -> Result<String, ControllerError> {
-    const LIST: (&str, &str) = ("cleanup.policy", "delete");
-    if name != LIST.0 {
-        return refuse(
-            ErrorCode::INVALID_CONFIG,
-            format!("Config value append is not allowed for config key: {name}"),
-        );
-    }
-    let items = |list: &str| -> Vec<String> {
-        let items = list.split(',').map(|item| item.trim().to_owned());
-        items.filter(|item| !item.is_empty()).collect()
-    };
-    let edit = items(edit);
-    let mut list = items(current.unwrap_or(LIST.1));
-    list.retain(|item| !edit.contains(item));
-    if op == ConfigOp::Append {
-        list.extend(edit);
-    }
-    Ok(list.join(","))
+/// Adds items to a list, or removes them.
+fn edit_list(current: &str, op: ConfigOp, edit: &str) -> String {
+    let mut skipped: BTreeSet<_> = list_items(edit).filter(|_| op == ConfigOp::Subtract).collect();
+    list_items(current)
+        .chain(list_items(edit))
+        .filter(|item| skipped.insert(*item))
+        .collect::<Vec<_>>()
+        .join(",")
 }

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::BrokerError;
 use crate::cluster_state::{ClusterState, changed_entries};
-use crate::configs::{DynamicSettings, SharedConfigs};
+use crate::configs::{DynamicSettings, SettingResource, SharedConfigs};
 use crate::metadata_cache::BrokerInfo;
 use crate::tasks::random_uuid;
 
@@ -31,8 +31,8 @@ pub(crate) enum ClusterRegistryError {
     Disk(#[from] BrokerError),
 }
 
-/// Called with a topic whose settings have changed.
-type ConfigListener = Arc<dyn Fn(&str) + Send + Sync>;
+/// Called with a topic whose settings have changed, or with `None` for the settings of brokers.
+type ConfigListener = Arc<dyn Fn(Option<&str>) + Send + Sync>;
 
 /// The registry that the brokers of a process share, in place of ZooKeeper.
 ///
@@ -50,6 +50,8 @@ pub(crate) struct ClusterRegistry {
     last_heartbeat_at: Mutex<Duration>,
     view: watch::Sender<RegistryView>,
     config_listeners: Mutex<BTreeMap<i32, ConfigListener>>,
+    /// The brokers that have registered since the cluster started, alive or not.
+    known_brokers: Mutex<BTreeMap<i32, BrokerInfo>>,
 }
 
 impl fmt::Debug for ClusterRegistry {
@@ -88,6 +90,7 @@ impl ClusterRegistry {
             last_heartbeat_at,
             view,
             config_listeners,
+            known_brokers: Mutex::default(),
         })
     }
 
@@ -116,8 +119,19 @@ impl ClusterRegistry {
         let now = self.started.elapsed();
         self.transaction(|engine| {
             self.extend_sessions_after_stop(engine, now);
+            self.known_brokers.lock().insert(info.id, info.clone());
             Ok(engine.register(info, now))
         })
+    }
+
+    /// The brokers that have registered since the cluster started, alive or not, by id.
+    pub(crate) fn known_brokers(&self) -> BTreeMap<i32, BrokerInfo> {
+        self.known_brokers.lock().clone()
+    }
+
+    /// Removes a dead broker from the known ones. Returns false if it is not among them.
+    pub(crate) fn forget_broker(&self, id: i32) -> bool {
+        self.known_brokers.lock().remove(&id).is_some()
     }
 
     /// Extends the session of a broker.
@@ -171,7 +185,7 @@ impl ClusterRegistry {
         self.transaction(RegistryEngine::allocate_producer_ids)
     }
 
-    /// Calls `listener` when the settings of a topic change. Replaces an earlier listener of the same broker.
+    /// Calls `listener` when the settings of a topic or of brokers change. Replaces an earlier listener of the same broker.
     pub(crate) fn listen_to_configs(&self, broker: i32, listener: ConfigListener) {
         self.config_listeners.lock().insert(broker, listener);
     }
@@ -183,7 +197,17 @@ impl ClusterRegistry {
         &self,
         alter: impl FnOnce(&mut DynamicSettings) -> T,
     ) -> Result<T, ClusterRegistryError> {
-        self.transaction(|engine| Ok(engine.alter_settings(alter)))
+        let (answer, affects_brokers) = self.transaction(|engine| {
+            let before = engine.state().settings.clone();
+            let answer = engine.alter_settings(alter);
+            let is_broker = |resource: &SettingResource| matches!(resource, SettingResource::Broker(_));
+            Ok((answer, engine.state().settings.changed_since(&before).any(is_broker)))
+        })?;
+        if affects_brokers {
+            let listeners = self.config_listeners.lock().clone();
+            listeners.values().for_each(|listener| listener(None));
+        }
+        Ok(answer)
     }
 
     /// Replaces the saved cluster state. Blocking.
@@ -195,7 +219,7 @@ impl ClusterRegistry {
         let listeners = self.config_listeners.lock().clone();
         for (name, topic) in changed_entries(&before.topics, &after.topics) {
             if before.topics.get(name).zip(topic).is_some_and(|(old, new)| old.configs != new.configs) {
-                listeners.values().for_each(|listener| listener(name));
+                listeners.values().for_each(|listener| listener(Some(name)));
             }
         }
         Ok(())

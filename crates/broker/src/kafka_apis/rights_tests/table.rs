@@ -190,6 +190,15 @@ async fn records(table: &mut RightsTable) {
 async fn topics(table: &mut RightsTable) {
     table.needs(.., metadata(&["t"]), &[on_topic(Describe, "t")]).await;
     table.needs(12..13, metadata(&["new"]), &[on_topic(Describe, "new"), on_topic(Create, "new")]).await;
+    let topic = describe_topic_partitions_request::TopicRequest { name: "t".into() };
+    table
+        .needs(
+            ..,
+            message!(DescribeTopicPartitionsRequest { topics: vec![topic] }),
+            &[on_topic(Describe, "t")],
+        )
+        .await;
+    table.hides(DescribeTopicPartitionsRequest::default(), "secret", on_topic(Describe, "secret")).await;
     table.needs(.., create_topic("t", 1), &[on_topic(Create, "t")]).await;
     table.needs(.., create_partitions("t", 2), &[on_topic(Alter, "t")]).await;
     let by_id = DeleteTopicState { name: None, topic_id: topic_id(&table.broker, "new") };
@@ -198,8 +207,21 @@ async fn topics(table: &mut RightsTable) {
     for (resource_type, name, acl) in [
         (2, "t", on_topic(DescribeConfigs, "t")),
         (4, "1", on_cluster(DescribeConfigs)),
+        (8, "1", on_cluster(DescribeConfigs)),
+        (16, "m", on_cluster(DescribeConfigs)),
         (32, "g", on_group(DescribeConfigs)),
     ] {
+        let emptied = message!(alter_configs_request::AlterConfigsResource {
+            resource_type: resource_type,
+            resource_name: name.into()
+        });
+        table
+            .needs(
+                ..,
+                message!(AlterConfigsRequest { resources: vec![emptied] }),
+                &[AclBinding { operation: AlterConfigs, ..acl.clone() }],
+            )
+            .await;
         table
             .needs(
                 ..,
@@ -263,6 +285,18 @@ async fn cluster(table: &mut RightsTable) {
     table.needs(.., AlterPartitionReassignmentsRequest::default(), &alter).await;
     let topic = elect_leaders_request::TopicPartitions { topic: "t".into(), partitions: vec![0] };
     table.needs(.., message!(ElectLeadersRequest { topic_partitions: Some(vec![topic]) }), &alter).await;
+    let dir = AlterReplicaLogDir {
+        path: "/".into(),
+        topics: vec![AlterReplicaLogDirTopic { name: "t".into(), partitions: vec![0] }],
+    };
+    table.needs(.., AlterReplicaLogDirsRequest { dirs: vec![dir] }, &alter).await;
+    table.needs(.., ListConfigResourcesRequest::default(), &[on_cluster(DescribeConfigs)]).await;
+    table.needs(.., DescribeQuorumRequest::default(), &describe).await;
+    table.needs(.., UpdateFeaturesRequest::default(), &alter).await;
+    table.needs(.., UnregisterBrokerRequest::default(), &alter).await;
+    table.needs(.., UnregisterControllerRequest::default(), &alter).await;
+    table.needs(.., AddRaftVoterRequest::default(), &alter).await;
+    table.needs(.., RemoveRaftVoterRequest::default(), &alter).await;
     table.needs(.., DescribeAclsRequest::default(), &describe).await;
     table.needs(.., CreateAclsRequest { creations: vec![Default::default()] }, &alter).await;
     table.needs(.., DeleteAclsRequest { filters: vec![Default::default()] }, &alter).await;

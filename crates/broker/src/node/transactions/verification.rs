@@ -38,7 +38,13 @@ impl Verification<'_> {
     /// Verifies partitions, each with the first sequence number of its batch, in at most one request to the coordinator.
     pub(crate) async fn run(&self, batches: Vec<(Arc<Partition>, i32)>) -> VerifiedPartitions {
         let (config, producer) = (&self.node.config.transactions, self.producer);
-        if !self.adds_partitions && !config.partition_verification {
+        if !self.adds_partitions
+            && !self
+                .node
+                .configs
+                .broker_value("transaction.partition.verification.enable")
+                .unwrap_or(config.partition_verification)
+        {
             return batches.iter().map(|(partition, _)| (partition.name().clone(), Ok(None))).collect();
         }
         let has_own_epoch = self.adds_partitions && config.version >= 2;

@@ -20,6 +20,8 @@ const EARLIEST_TIMESTAMP: i64 = -2;
 const LATEST_TIMESTAMP: i64 = -1;
 /// The session epoch of a request that asks for a new fetch session and names all partitions (KIP-227).
 const INITIAL_EPOCH: i32 = 0;
+/// Pause of a partition before its quota is checked again.
+const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Settings of a [`ReplicaFetcher`]. Defaults are Kafka's.
 #[derive(Debug, Clone)]
@@ -110,6 +112,11 @@ pub trait FollowerLogs {
     /// # Errors
     /// If the records were not appended.
     fn append(&mut self, partition: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode>;
+
+    /// Whether a partition that is behind must wait because of `follower.replication.throttled.rate`.
+    fn is_over_quota(&mut self, _partition: &FollowedPartition) -> bool {
+        false
+    }
 
     /// Truncates the records that the leader does not have. `leader_end` is the end of the leader's last epoch at or below this log's last
     /// epoch: see [`truncation_offset`].
@@ -225,6 +232,8 @@ struct PartitionFetchState {
     phase: FetchPhase,
     /// End of the backoff.
     delayed_until: Duration,
+    /// From the last response. A log that ends before it is not in sync.
+    leader_high_watermark: i64,
     /// Failures since the last successful fetch.
     failures: u32,
     /// The partition as last sent to the leader; `None` if it is not in the session.
@@ -284,6 +293,7 @@ impl ReplicaFetcher {
             followed: partition,
             phase: FetchPhase::Fetching,
             delayed_until: Duration::ZERO,
+            leader_high_watermark: 0,
             failures: 0,
             in_session: None,
         };
@@ -476,6 +486,12 @@ impl ReplicaFetcher {
                     continue;
                 }
             };
+            if end.end_offset < state.leader_high_watermark && logs.is_over_quota(&state.followed) {
+                self.session.forget(state);
+                state.delayed_until = now + THROTTLE_PAUSE;
+                self.delayed.insert((state.delayed_until, name));
+                continue;
+            }
             let partition = FetchPartition {
                 partition: name.partition,
                 current_leader_epoch: state.followed.leader_epoch,
@@ -650,6 +666,7 @@ impl PartitionFetchState {
                 logs.truncate(&self.followed, &data.diverging_epoch)?;
             }
             ErrorCode::NONE => {
+                self.leader_high_watermark = data.high_watermark;
                 let append = FollowerAppend {
                     records: data.records.unwrap_or_default(),
                     high_watermark: data.high_watermark,

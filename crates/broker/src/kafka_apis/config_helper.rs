@@ -1,0 +1,207 @@
+//! [`ConfigHelper`]: the settings of resources, with all of their sources. Kafka: `ConfigHelper`.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+
+use milena_protocol::HostPort;
+use milena_protocol::messages::{DescribeConfigsResourceResult as Entry, DescribeConfigsSynonym};
+use milena_storage::{ConfigKey, ConfigType};
+
+use super::each;
+use crate::configs::{
+    BrokerConfig, BrokerSetting, ConfigSnapshot, GroupSetting, LOG_LEVELS, SettingResource, SettingScope,
+    SettingValues, UpdateMode, broker_name, is_secret_setting, log_key,
+};
+use crate::node::BrokerContext;
+
+/// `DescribeConfigsResponse.ConfigSource`.
+const DYNAMIC_TOPIC: i8 = 1;
+const DYNAMIC_BROKER: i8 = 2;
+const DYNAMIC_DEFAULT_BROKER: i8 = 3;
+const STATIC_BROKER: i8 = 4;
+const DEFAULT: i8 = 5;
+const DYNAMIC_BROKER_LOGGER: i8 = 6;
+const DYNAMIC_CLIENT_METRICS: i8 = 7;
+const DYNAMIC_GROUP: i8 = 8;
+/// `DescribeConfigsResponse.ConfigType.PASSWORD`.
+const PASSWORD: i8 = 9;
+
+static DEFAULTS: LazyLock<BrokerConfig> =
+    LazyLock::new(|| BrokerConfig { node_id: -1, ..BrokerConfig::new("") });
+
+pub(super) struct ConfigHelper<'a> {
+    node: &'a BrokerContext,
+    pub(super) snapshot: Arc<ConfigSnapshot>,
+    /// The settings of the listeners and the log directory, from the broker's start.
+    of_listeners: SettingValues,
+    topic_defaults: Vec<Entry>,
+}
+
+impl<'a> ConfigHelper<'a> {
+    pub(super) fn new(node: &'a BrokerContext) -> Self {
+        let helper = Self {
+            node,
+            snapshot: Arc::clone(&node.configs.load()),
+            of_listeners: listener_settings(node),
+            topic_defaults: Vec::new(),
+        };
+        let inherited = ConfigKey::all().iter().map(|key| helper.inherit(key.name, broker_name(key.name)));
+        let topic_defaults = inherited.chain(stored_defaults(SettingScope::Topic)).collect();
+        Self { topic_defaults, ..helper }
+    }
+
+    /// All settings of a topic. `own` contains those that override the broker's defaults.
+    pub(super) fn topic(&self, own: &SettingValues) -> Vec<Entry> {
+        overridden(self.topic_defaults.iter().cloned(), own, DYNAMIC_TOPIC)
+    }
+
+    /// All settings of a group or of a subscription to client metrics.
+    pub(super) fn named(&self, resource: &SettingResource) -> Vec<Entry> {
+        let own = self.snapshot.settings.of(resource);
+        let SettingResource::Group(_) = resource else {
+            return overridden(stored_defaults(SettingScope::ClientMetrics), own, DYNAMIC_CLIENT_METRICS);
+        };
+        let inherited = GroupSetting::all().iter().map(|setting| Entry {
+            config_type: type_code(ConfigType::Int),
+            ..self.inherit(setting.name, &format!("group.{}", setting.name))
+        });
+        overridden(inherited.chain(stored_defaults(SettingScope::Group)), own, DYNAMIC_GROUP)
+    }
+
+    pub(super) fn loggers() -> Vec<Entry> {
+        each(&LOG_LEVELS.lock().describe(), |(logger, level)| Entry {
+            name: (*logger).to_owned(),
+            value: Some(level.clone()),
+            config_source: DYNAMIC_BROKER_LOGGER,
+            ..Default::default()
+        })
+    }
+
+    /// The settings that this broker uses, and all others that were set. With `None`: the dynamic defaults of all brokers.
+    pub(super) fn broker(&self, id: Option<i32>) -> Vec<Entry> {
+        let dynamic = [id, None]
+            .into_iter()
+            .flat_map(|id| self.snapshot.settings.of(&SettingResource::Broker(id)).keys());
+        let mut names: BTreeSet<&str> = dynamic.map(String::as_str).collect();
+        if id.is_some() {
+            names.extend(self.of_listeners.keys().chain(self.node.config.stored.keys()).map(String::as_str));
+            names.extend(BrokerSetting::all().iter().map(|setting| setting.name));
+            names.extend(ConfigKey::all().iter().map(|key| broker_name(key.name)));
+        }
+        names.into_iter().map(|name| self.broker_setting(id, name)).collect()
+    }
+
+    fn inherit(&self, name: &str, of_broker: &str) -> Entry {
+        Entry {
+            name: name.to_owned(),
+            read_only: false,
+            ..self.broker_setting(Some(self.node.config.node_id), of_broker)
+        }
+    }
+
+    fn broker_setting(&self, id: Option<i32>, name: &str) -> Entry {
+        let own = BrokerSetting::find(name).map(|setting| (setting.config_type, setting.doc));
+        let (config_type, doc) = own
+            .or_else(|| log_key(name).map(|key| (key.config_type, key.doc)))
+            .or_else(|| {
+                SettingScope::Broker
+                    .stored_setting(name)
+                    .filter(|_| !self.of_listeners.contains_key(name))
+                    .map(|stored| (stored.config_type, stored.doc()))
+            })
+            .unwrap_or((ConfigType::String, ""));
+        let mode = UpdateMode::of(name);
+        let mut entry =
+            Entry { read_only: mode == UpdateMode::ReadOnly, ..without_value(name, config_type, doc) };
+        // An unknown setting may be the password of a plug-in.
+        if mode == UpdateMode::Unknown || is_secret_setting(name) {
+            (entry.is_sensitive, entry.config_type) = (true, PASSWORD);
+        }
+        let dynamic = |id| self.snapshot.settings.get(&SettingResource::Broker(id), name);
+        if id.is_some() {
+            let (default, at_start) = (
+                DEFAULTS.get(name),
+                self.of_listeners.get(name).cloned().or_else(|| self.node.config.get(name)),
+            );
+            set_value(&mut entry, default.as_deref(), DEFAULT);
+            set_value(&mut entry, at_start.as_deref().filter(|_| at_start != default), STATIC_BROKER);
+        }
+        set_value(&mut entry, dynamic(None), DYNAMIC_DEFAULT_BROKER);
+        set_value(&mut entry, id.and_then(|_| dynamic(id)), DYNAMIC_BROKER);
+        entry
+    }
+}
+
+fn listener_settings(node: &BrokerContext) -> SettingValues {
+    let config = &node.config;
+    let lists = [
+        ("listeners", each(&config.listeners, |listener| format!("{}://{}", listener.name, listener.bind))),
+        (
+            "advertised.listeners",
+            each(&node.info.endpoints, |at| {
+                format!("{}://{}", at.listener, HostPort { host: &at.host, port: at.port })
+            }),
+        ),
+        (
+            "listener.security.protocol.map",
+            each(&config.listeners, |listener| {
+                format!("{}:{}", listener.name, config.security.protocol(&listener.name).name())
+            }),
+        ),
+        ("inter.broker.listener.name", vec![config.inter_broker_listener().to_owned()]),
+        ("log.dirs", vec![node.replica_manager.logs().dir().display().to_string()]),
+    ];
+    lists
+        .into_iter()
+        .map(|(name, items)| (name.to_owned(), items.join(",")))
+        .chain(config.security.described())
+        .collect()
+}
+
+fn without_value(name: &str, config_type: ConfigType, doc: &str) -> Entry {
+    Entry {
+        name: name.to_owned(),
+        value: None,
+        config_source: DEFAULT,
+        config_type: type_code(config_type),
+        documentation: Some(doc.to_owned()),
+        ..Default::default()
+    }
+}
+
+/// Adds a source that counts more than the earlier ones, if it has a value.
+fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
+    let Some(value) = value else { return };
+    (entry.value, entry.config_source) = ((!entry.is_sensitive).then(|| value.to_owned()), source);
+    entry
+        .synonyms
+        .insert(0, DescribeConfigsSynonym { name: entry.name.clone(), value: entry.value.clone(), source });
+}
+
+fn stored_defaults(scope: SettingScope) -> impl Iterator<Item = Entry> {
+    scope.stored_settings().map(|stored| Entry {
+        value: Some(stored.default.to_owned()),
+        ..without_value(stored.name, stored.config_type, stored.doc())
+    })
+}
+
+fn overridden(defaults: impl Iterator<Item = Entry>, own: &SettingValues, source: i8) -> Vec<Entry> {
+    let entries = defaults.map(|mut entry| {
+        let value = own.get(&entry.name);
+        set_value(&mut entry, value.map(String::as_str), source);
+        entry
+    });
+    entries.collect()
+}
+
+/// `DescribeConfigsResponse.ConfigType`.
+fn type_code(config_type: ConfigType) -> i8 {
+    match config_type {
+        ConfigType::Boolean => 1,
+        ConfigType::String => 2,
+        ConfigType::Int => 3,
+        ConfigType::Long => 5,
+        ConfigType::Double => 6,
+        ConfigType::List => 7,
+    }
+}

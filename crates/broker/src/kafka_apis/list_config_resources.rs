@@ -1,0 +1,41 @@
+//! ListConfigResources (key 74), versions 0 and 1. Version 0 lists only client metrics. Groups are listed if they have settings.
+
+use milena_protocol::messages::{ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+use super::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, RESOURCE_TYPES, TOPIC};
+use crate::configs::SettingResource;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+
+pub(super) fn handle(
+    context: &RequestContext,
+    request: ListConfigResourcesRequest,
+) -> ListConfigResourcesResponse {
+    let mut wanted = if context.version() == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
+    wanted.sort_unstable();
+    wanted.dedup();
+    if !wanted.iter().all(|code| RESOURCE_TYPES.contains(code)) {
+        return ListConfigResourcesResponse {
+            error_code: ErrorCode::UNSUPPORTED_VERSION,
+            ..Default::default()
+        };
+    }
+    let (configs, metadata) = (context.node.configs.load(), context.node.metadata_cache.load());
+    let topics = configs.cluster.topics.keys().map(|name| (TOPIC, name.clone()));
+    let brokers = metadata
+        .brokers()
+        .flat_map(|broker| [BROKER, BROKER_LOGGER].map(|code| (code, broker.id.to_string())));
+    let named = configs.settings.iter().filter_map(|(resource, _)| match resource {
+        SettingResource::Group(id) => Some((GROUP, id.clone())),
+        SettingResource::ClientMetrics(name) => Some((CLIENT_METRICS, name.clone())),
+        _ => None,
+    });
+    let listed =
+        topics.chain(brokers).chain(named).filter(|(code, _)| wanted.is_empty() || wanted.contains(code));
+    let config_resources = listed
+        .map(|(resource_type, resource_name)| ConfigResource { resource_name, resource_type })
+        .collect();
+    ListConfigResourcesResponse { config_resources, ..Default::default() }
+}

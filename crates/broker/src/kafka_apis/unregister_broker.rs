@@ -1,0 +1,24 @@
+//! UnregisterBroker (key 64), version 0.
+//!
+//! Removes a dead broker from the fenced brokers and the voters. Kafka also removes a live broker, which then is in no metadata.
+
+use milena_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::{RequestContext, error_fields};
+use crate::control_plane::controller::refuse;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+
+pub(super) fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+    let (registry, id) = (&context.node.registry, request.broker_id);
+    let result = if registry.watch().borrow().brokers.contains_key(&id) {
+        refuse(ErrorCode::INVALID_REQUEST, format!("Broker {id} is alive: stop it first."))
+    } else if registry.forget_broker(id) {
+        Ok(())
+    } else {
+        refuse(ErrorCode::BROKER_ID_NOT_REGISTERED, format!("Broker ID {id} is not currently registered"))
+    };
+    let (error_code, error_message) = error_fields(&result);
+    UnregisterBrokerResponse { error_code, error_message, ..Default::default() }
+}

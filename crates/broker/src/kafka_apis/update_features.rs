@@ -1,0 +1,38 @@
+//! UpdateFeatures (key 57), versions 0 to 2. The levels are fixed while the cluster runs: only the current level is accepted.
+
+use milena_protocol::messages::{
+    FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
+};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::api_versions::features;
+use super::{RequestContext, each, error_fields};
+use crate::control_plane::controller::refuse;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+
+pub(super) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+    let check = |FeatureUpdateKey { feature, max_version_level: wanted, .. }: &FeatureUpdateKey| {
+        let level = features(&context.node.config)
+            .into_iter()
+            .find(|(name, _)| name == feature)
+            .map_or(0, |(_, level)| level);
+        if *wanted == level {
+            return Ok(());
+        }
+        let message = format!(
+            "Invalid update version {wanted} for feature {feature:.200}. This cluster only supports level {level}."
+        );
+        refuse(ErrorCode::INVALID_UPDATE_VERSION, message)
+    };
+    let (error_code, error_message) = error_fields(&request.feature_updates.iter().try_for_each(check));
+    let mut response = UpdateFeaturesResponse { error_code, error_message, ..Default::default() };
+    if error_code.is_ok() && context.version() < 2 {
+        response.results = each(&request.feature_updates, |update| UpdatableFeatureResult {
+            feature: update.feature.clone(),
+            error_code,
+            error_message: None,
+        });
+    }
+    response
+}
