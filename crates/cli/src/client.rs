@@ -169,6 +169,18 @@ pub(crate) async fn with_admin(
     .await
 }
 
+/// Like [`with_admin`], for a command that must not create a data directory.
+pub(crate) async fn with_existing_cluster(
+    global: &Global,
+    properties: &Properties,
+    command: impl AsyncFnOnce(&Admin) -> anyhow::Result<Outcome>,
+) -> anyhow::Result<Outcome> {
+    if let Some(reason) = Cluster::without_data(global) {
+        anyhow::bail!("there is no cluster: {reason}");
+    }
+    with_admin(global, properties, command).await
+}
+
 fn usage(error: milena::Error) -> anyhow::Error {
     if error.kind() == ErrorKind::Config { usage_error(error) } else { error.into() }
 }

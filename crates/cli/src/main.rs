@@ -10,6 +10,8 @@ mod broker_cmd;
 mod client;
 mod cluster;
 mod cluster_cmd;
+mod cluster_info;
+mod configs;
 mod consume;
 mod groups;
 mod incident;
@@ -20,10 +22,12 @@ mod offsets;
 mod output;
 mod produce;
 mod quotas;
+mod reassign;
 mod settings;
 mod signals;
 mod silence;
 mod topics;
+mod transactions;
 mod users;
 
 use std::{
@@ -88,6 +92,26 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Consume(args) => consume::run(&global, &args).await,
         Command::Topics(command) => topics::run(&global, &command).await,
         Command::Groups(command) => groups::run(&global, &command).await,
+        Command::Configs(command) => configs::run(&global, &command).await,
+        Command::Transactions(command) => transactions::run(&global, &command).await,
+        Command::Quorum(args) => {
+            client::with_existing_cluster(&global, &args.properties, async |admin| {
+                cluster_info::quorum(admin, &args).await
+            })
+            .await
+        }
+        Command::Features(args) => {
+            client::with_existing_cluster(&global, &args.common.properties, async |admin| {
+                cluster_info::features(admin, &args).await
+            })
+            .await
+        }
+        Command::LogDirs(args) => {
+            client::with_existing_cluster(&global, &args.common.properties, async |admin| {
+                cluster_info::log_dirs(admin, &args).await
+            })
+            .await
+        }
         Command::Acls(command) => acls::run(&global, &command).await,
         Command::Quotas(args) => quotas::run(&global, args.into_command()).await,
         Command::Mirror(args) => mirror::run(&global, &args).await,
@@ -126,9 +150,15 @@ fn init_log(cli: &Cli) {
         _ => "error,milena_storage=warn,milena_core::network=warn,milena_core::consumer=warn",
     };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
+    let initial = filter.to_string();
     // Ignore errors: if the terminal is closed, reporting the error would panic.
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
-    log.log_internal_errors(false).init();
+    let log = log.log_internal_errors(false).with_filter_reloading();
+    let handle = log.reload_handle();
+    log.init();
+    milena_broker::on_log_levels(move |changed| {
+        drop(handle.reload(EnvFilter::new(format!("{initial},{changed}"))));
+    });
 }
 
 #[cfg(test)]

@@ -1,8 +1,14 @@
-//! Looks up the offsets of many partitions.
+//! Selects partitions, and looks up their offsets.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
+use anyhow::ensure;
 use milena::{Admin, OffsetSpec, TopicDescription, TopicPartition};
+
+use crate::args::groups::TopicSelector;
 
 /// An offset for each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
@@ -44,4 +50,28 @@ pub(crate) async fn log_ranges(
 
 pub(crate) fn partitions_of(topic: &TopicDescription) -> impl Iterator<Item = TopicPartition> {
     topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.as_str(), partition.partition))
+}
+
+/// Returns the selected partitions, sorted and each once.
+pub(crate) async fn select_partitions(
+    admin: &Admin,
+    selectors: &[TopicSelector],
+) -> anyhow::Result<Vec<TopicPartition>> {
+    let names: BTreeSet<_> = selectors.iter().map(|selector| &selector.topic).collect();
+    let described = admin.describe_topics(&names).await?.all()?;
+    let topics: BTreeMap<_, _> = names.into_iter().zip(described).collect();
+    let mut selected = BTreeSet::new();
+    for TopicSelector { topic, partitions } in selectors {
+        let Some(ids) = partitions else {
+            selected.extend(partitions_of(&topics[topic]));
+            continue;
+        };
+        let count = topics[topic].partitions.len();
+        for id in ids {
+            let exists = usize::try_from(*id).is_ok_and(|id| id < count);
+            ensure!(exists, "topic {topic} has no partition {id}: it has the partitions [0, {count})");
+            selected.insert(TopicPartition::new(topic.as_str(), *id));
+        }
+    }
+    Ok(selected.into_iter().collect())
 }

@@ -9,9 +9,9 @@ use crate::{
     args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand},
     client,
     cluster::Cluster,
-    in_one_line,
+    configs, in_one_line,
     output::{Align, print, print_lines, table},
-    say,
+    reassign, say,
 };
 
 pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Result<Outcome> {
@@ -24,6 +24,8 @@ pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Res
         TopicsCommand::Create(args) => &args.properties,
         TopicsCommand::Describe(args) => &args.properties,
         TopicsCommand::Delete(args) => &args.properties,
+        TopicsCommand::Alter(args) => &args.common.properties,
+        TopicsCommand::Reassign(args) => &args.common.properties,
     };
     client::with_admin(global, properties, async |admin| run_command(admin, command).await).await
 }
@@ -34,6 +36,8 @@ async fn run_command(admin: &Admin, command: &TopicsCommand) -> anyhow::Result<O
         TopicsCommand::Create(args) => create(admin, args).await,
         TopicsCommand::Describe(args) => describe(admin, args).await,
         TopicsCommand::Delete(args) => delete(admin, args).await,
+        TopicsCommand::Alter(args) => configs::alter_topic(admin, args).await,
+        TopicsCommand::Reassign(args) => reassign::run(admin, args).await,
     }
 }
 

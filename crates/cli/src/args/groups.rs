@@ -71,6 +71,10 @@ pub(crate) struct ResetArgs {
     pub(crate) all_topics: bool,
     #[command(flatten)]
     pub(crate) to: ResetOptions,
+    /// Create the group if it does not exist
+    #[arg(long)]
+    pub(crate) create: bool,
+
     /// Print the new offsets, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -170,7 +174,7 @@ fn datetime(text: &str) -> Result<i64, &'static str> {
 }
 
 /// Returns milliseconds.
-fn duration(text: &str) -> Result<i64, &'static str> {
+pub(super) fn duration(text: &str) -> Result<i64, &'static str> {
     let length = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     let millis = length.ok().and_then(|length| i64::try_from(length.as_millis()).ok());
     millis.filter(|millis| *millis >= 0).ok_or("expected a duration such as P1DT2H30M or 90m")

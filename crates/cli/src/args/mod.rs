@@ -1,6 +1,7 @@
 //! The command line arguments with their help texts and checks.
 
 pub(crate) mod acls;
+pub(crate) mod admin;
 mod broker;
 mod cluster;
 mod consume;
@@ -149,6 +150,14 @@ pub(crate) enum Command {
     Topics(TopicsCommand),
     #[command(subcommand)]
     Groups(groups::GroupsCommand),
+    #[command(subcommand)]
+    Configs(admin::ConfigsCommand),
+    #[command(subcommand)]
+    Transactions(admin::TransactionsCommand),
+    /// Show the active controller, and how far each node has the cluster's metadata
+    Quorum(admin::AdminArgs),
+    Features(admin::FeaturesArgs),
+    LogDirs(admin::LogDirsArgs),
     #[command(subcommand)]
     Acls(acls::AclsCommand),
     Quotas(quotas::QuotasArgs),

@@ -2,9 +2,12 @@ use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
 
-use super::{Properties, Property};
+use super::{
+    Properties, Property,
+    admin::{AlterTopicArgs, ReassignArgs},
+};
 
-/// List, create, describe and delete topics
+/// List, create, describe, change, move and delete topics
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicsCommand {
     /// List the topics
@@ -13,6 +16,10 @@ pub(crate) enum TopicsCommand {
     Create(CreateArgs),
     /// Show partitions, leaders, epochs, replicas, in-sync replicas, and settings that differ from the default
     Describe(DescribeArgs),
+    /// Add partitions to a topic, or change its settings
+    Alter(AlterTopicArgs),
+    /// Move replicas to other brokers, and show the progress
+    Reassign(ReassignArgs),
     /// Delete topics immediately. This cannot be undone
     Delete(DeleteArgs),
 }

@@ -1,6 +1,6 @@
 //! `milena groups reset` and `delete`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
 use milena::{Admin, ErrorCode, OffsetSpec, TopicPartition};
@@ -10,7 +10,7 @@ use super::{report, view::number};
 use crate::{
     Outcome,
     args::groups::{DeleteGroupsArgs, ResetArgs, ResetTarget, TopicSelector},
-    offsets::{Offsets, list_offsets, log_ranges, partitions_of},
+    offsets::{Offsets, list_offsets, log_ranges, select_partitions},
     output::{
         Align::{Left, Right},
         partition_list, print, print_lines, table,
@@ -57,7 +57,8 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Ve
             say(&format!("group {group} has members: stop them before the reset"));
         }
         Err(error) if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) => return Err(error.into()),
-        _ => {}
+        Err(_) => ensure!(args.create, "it does not exist: check its name, or add --create"),
+        Ok(_) => {}
     }
     let committed = admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
     let mut selectors = args.topics.clone();
@@ -68,7 +69,7 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Ve
             topics.into_iter().map(|topic| TopicSelector { topic: topic.to_string(), partitions: None }),
         );
     }
-    let partitions = select(admin, &selectors).await?;
+    let partitions = select_partitions(admin, &selectors).await?;
     let target = args.to.target();
     let at_time = match target {
         ResetTarget::Time(millis) => {
@@ -121,7 +122,7 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
         }
         return Ok(report(&errors));
     }
-    let partitions = select(admin, &args.topics).await?;
+    let partitions = select_partitions(admin, &args.topics).await?;
     for group in args.names.unique() {
         let results = admin.delete_group_offsets(group, partitions.clone()).await?.into_iter();
         let deleted: Vec<_> = results
@@ -132,27 +133,6 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
         }
     }
     Ok(report(&errors))
-}
-
-/// Returns the selected partitions, sorted and each once.
-async fn select(admin: &Admin, selectors: &[TopicSelector]) -> anyhow::Result<Vec<TopicPartition>> {
-    let names: BTreeSet<_> = selectors.iter().map(|selector| &selector.topic).collect();
-    let described = admin.describe_topics(&names).await?.all()?;
-    let topics: BTreeMap<_, _> = names.into_iter().zip(described).collect();
-    let mut selected = BTreeSet::new();
-    for TopicSelector { topic, partitions } in selectors {
-        let Some(ids) = partitions else {
-            selected.extend(partitions_of(&topics[topic]));
-            continue;
-        };
-        let count = topics[topic].partitions.len();
-        for id in ids {
-            let exists = usize::try_from(*id).is_ok_and(|id| id < count);
-            ensure!(exists, "topic {topic} has no partition {id}: it has the partitions [0, {count})");
-            selected.insert(TopicPartition::new(topic.as_str(), *id));
-        }
-    }
-    Ok(selected.into_iter().collect())
 }
 
 /// Returns whether an item has succeeded. Otherwise adds its error to `errors`.

@@ -3,11 +3,13 @@
 mod escape;
 mod format;
 mod json;
+mod rows;
 mod sink;
 mod table;
 
 pub(crate) use escape::unescape;
 pub(crate) use format::Format;
 pub(crate) use json::write_record as write_json;
+pub(crate) use rows::{print_rows, successes};
 pub(crate) use sink::{Sink, print, print_lines};
 pub(crate) use table::{Align, count, partition_list, size, table};

@@ -31,7 +31,7 @@ fn only_printed_records_are_committed() {
 fn closed_output_commits_nothing() {
     let sandbox = with_ten_records();
     let _broker = sandbox.broker("0");
-    sandbox.ok(&words("groups reset g -t t --to-latest"));
+    sandbox.ok(&words("groups reset --create g -t t --to-latest"));
     let mut member = sandbox.start(&words("consume -g g -t t"));
     drop(member.stdout());
     // Larger than a pipe, in case the child of another test still holds its other end.
@@ -86,10 +86,22 @@ fn reset_moves_offsets_within_the_log() {
         ("-t t --to-earliest", 0),
         ("-t t --to-latest", 10),
     ] {
-        sandbox.ok(&words(&format!("groups reset g {options}")));
+        sandbox.ok(&words(&format!("groups reset --create g {options}")));
         assert_eq!(committed(&sandbox), Some(expected), "{options}");
     }
-    assert!(sandbox.run(&words("groups reset g -t t:1 --to-latest")).error(1).contains("has no partition 1"));
+    assert!(
+        sandbox
+            .run(&words("groups reset --create g -t t:1 --to-latest"))
+            .error(1)
+            .contains("has no partition 1")
+    );
+}
+
+#[test]
+fn reset_does_not_create_a_mistyped_group() {
+    let sandbox = with_ten_records();
+    assert!(sandbox.run(&words("groups reset typo -t t --to-latest")).error(1).contains("it does not exist"));
+    assert_eq!(sandbox.ok(&words("groups list --json")), "");
 }
 
 #[test]
@@ -97,7 +109,7 @@ fn delete_removes_offsets_or_the_group() {
     let sandbox = with_ten_records();
     let _broker = sandbox.broker("0");
     sandbox.run_with(&words("produce -t u"), "x").ok();
-    sandbox.ok(&words("groups reset g h -t t -t u --to-earliest"));
+    sandbox.ok(&words("groups reset --create g h -t t -t u --to-earliest"));
     assert_eq!(sandbox.ok(&words("groups delete g -t t")), "deleted offsets of g: t:0\n");
     assert!(
         sandbox.run(&words("groups delete absent h")).error(1).contains("group `absent`: GROUP_ID_NOT_FOUND")
@@ -120,7 +132,9 @@ fn watch_a_member(protocol: &str) {
         .expect("no lag");
     assert_eq!(group["type"], protocol);
     assert_eq!(group["partitions"][0]["member"], group["members"][0]["member"]);
-    assert!(sandbox.run(&words("groups reset g -t t --to-earliest")).error(1).contains("it has members"));
+    assert!(
+        sandbox.run(&words("groups reset --create g -t t --to-earliest")).error(1).contains("it has members")
+    );
     assert!(sandbox.run(&words("groups delete g")).error(1).contains("NON_EMPTY_GROUP"));
     member.signal(Signal::INT);
     assert_eq!(member.finish().ok().lines().count(), 10);

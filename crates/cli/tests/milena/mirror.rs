@@ -19,7 +19,7 @@ fn records_settings_and_groups_are_copied() {
     sandbox
         .run_with(&words("produce -t t --json-key net -H a=1 -H b"), std::fs::read(earthquakes()).unwrap())
         .ok();
-    sandbox.ok(&words("groups reset g -t t --to-offset 7"));
+    sandbox.ok(&words("groups reset --create g -t t --to-offset 7"));
     sandbox.ok(&words("mirror --to ./copy -t t --groups"));
     for command in ["consume -t t -e --json", "groups describe g"] {
         let [source, target] = ["data", "copy"].map(|data| {
@@ -68,7 +68,7 @@ fn way_back_copies_only_the_new_records() {
 fn group_in_the_target_never_moves_back() {
     let sandbox = Sandbox::new();
     produce(&sandbox, "data", "a\nb\n");
-    sandbox.ok(&words("groups reset g -t t --to-offset 1"));
+    sandbox.ok(&words("groups reset --create g -t t --to-offset 1"));
     let mirror = words("mirror --to ./copy -t t --groups g");
     assert!(sandbox.ok(&mirror).ends_with("group g: moved 1 of 1 offsets\n"));
     assert_eq!(sandbox.ok(&words("consume --data copy -g g -t t -e")), "b\n");
@@ -87,7 +87,7 @@ fn offsets_of_a_compacted_topic_are_translated() {
         sandbox.run_with(&words("produce -t t -K : -X linger.ms=1000"), lines).ok();
     }
     assert!((0..5_000).any(|_| sandbox.ok(&words("consume -t t -e")) == "0\n2\n3\n5\n6\n"), "not compacted");
-    sandbox.ok(&words("groups reset g -t t --to-offset 3"));
+    sandbox.ok(&words("groups reset --create g -t t --to-offset 3"));
     sandbox.ok(&words("mirror --from-config source --to ./copy -t t --groups"));
     assert_eq!(sandbox.ok(&words("consume --data copy -g g -t t -e")), "3\n5\n6\n");
 }
