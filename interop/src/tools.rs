@@ -151,40 +151,6 @@ pub fn console_consumer(bootstrap: &str, topic: &str, count: usize, more: &[&str
     output.text()
 }
 
-/// Runs `ProducerPerformance`, which sends `records` of `size` bytes as fast as possible. Returns its report. `more` has further properties
-/// in the form `key=value`.
-///
-/// # Errors
-/// If the producer failed.
-pub fn producer_performance(
-    bootstrap: &str,
-    topic: &str,
-    records: u64,
-    size: usize,
-    more: &[&str],
-) -> Result<String> {
-    let (records, size, bootstrap) =
-        (records.to_string(), size.to_string(), format!("bootstrap.servers={bootstrap}"));
-    let arguments = [
-        &["--topic", topic, "--num-records", &records, "--record-size", &size, "--throughput", "-1"][..],
-        &["--producer-props", &bootstrap],
-        more,
-    ]
-    .concat();
-    text("org.apache.kafka.tools.ProducerPerformance", &arguments, b"")
-}
-
-/// Runs `VerifiableProducer`, which sends the numbers from 0 to `records`. Returns its output: a line of JSON for each acknowledgement, and
-/// a summary.
-///
-/// # Errors
-/// If the producer failed.
-pub fn verifiable_producer(bootstrap: &str, topic: &str, records: u64) -> Result<String> {
-    let records = records.to_string();
-    let arguments = ["--bootstrap-server", bootstrap, "--topic", topic, "--max-messages", &records];
-    text("org.apache.kafka.tools.VerifiableProducer", &arguments, b"")
-}
-
 /// Runs `DumpLogSegments --deep-iteration --print-data-log` for segment files (`….log`, `….index`, `….timeindex`). Returns its output.
 ///
 /// # Errors

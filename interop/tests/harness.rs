@@ -6,18 +6,6 @@ use anyhow::{Context as _, Result};
 use milena_interop::{RealKafka, tools};
 
 #[test]
-fn topics_are_created_and_listed() -> Result<()> {
-    let Some(kafka) = RealKafka::shared_or_skip(1) else { return Ok(()) };
-    tools::create_topic(&kafka.bootstrap(), "listed", 4, 1)?;
-    let listed = tools::topics(&kafka.bootstrap(), &["--list"])?;
-    assert!(listed.lines().any(|topic| topic == "listed"), "{listed}");
-    let described = tools::topics(&kafka.bootstrap(), &["--describe", "--topic", "listed"])?;
-    assert_eq!(described.matches("Leader: 1").count(), 4, "{described}");
-    assert!(tools::create_topic(&kafka.bootstrap(), "listed", 1, 1).is_err());
-    Ok(())
-}
-
-#[test]
 fn console_programs_and_dump_log_segments_work() -> Result<()> {
     let Some(kafka) = RealKafka::shared_or_skip(1) else { return Ok(()) };
     let bootstrap = kafka.bootstrap();
@@ -38,23 +26,6 @@ fn console_programs_and_dump_log_segments_work() -> Result<()> {
     bytes[at] ^= 1;
     std::fs::write(&torn_log, bytes)?;
     assert!(tools::dump_log_segments(&[&torn_log]).is_err(), "a wrong checksum is not reported");
-    Ok(())
-}
-
-#[test]
-fn performance_and_verifiable_producers_and_kcat_work() -> Result<()> {
-    let Some(kafka) = RealKafka::shared_or_skip(1) else { return Ok(()) };
-    let bootstrap = kafka.bootstrap();
-    tools::create_topic(&bootstrap, "numbers", 1, 1)?;
-    let lines = tools::verifiable_producer(&bootstrap, "numbers", 20)?;
-    assert_eq!(lines.matches("producer_send_success").count(), 20, "{lines}");
-    let report = tools::producer_performance(&bootstrap, "performance", 1_000, 100, &["acks=all"])?;
-    assert!(report.contains("1000 records sent"), "{report}");
-    let arguments =
-        ["-b", &bootstrap, "-C", "-t", "numbers", "-o", "beginning", "-e", "-q", "-f", "%p %o %s\n"];
-    let Some(output) = tools::kcat(&arguments, b"")? else { return Ok(()) };
-    let wanted: String = (0..20).map(|number| format!("0 {number} {number}\n")).collect();
-    assert_eq!(output.text()?, wanted);
     Ok(())
 }
 

@@ -4,12 +4,9 @@ mod console;
 mod groups;
 mod kcat;
 mod offsets_topic;
-mod producers;
-mod rights;
 mod segments;
 #[path = "../support/mod.rs"]
 mod support;
-mod topics;
 
 use anyhow::Result;
 use milena_broker::{Broker, BrokerConfig};

@@ -17,6 +17,12 @@ use crate::support::LIMIT;
 /// cluster.
 static HEALTHY: RwLock<()> = RwLock::const_new(());
 
+/// An authorizer that allows everything to clients without a login.
+pub(crate) const AUTHORIZER: [(&str, &str); 2] = [
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("super.users", "User:ANONYMOUS"),
+];
+
 /// A lock on the shared cluster of three brokers.
 pub(crate) struct Cluster<Guard> {
     kafka: &'static RealKafka,
@@ -82,6 +88,20 @@ fn shared() -> Option<&'static RealKafka> {
     static SHARED: OnceLock<Option<RealKafka>> = OnceLock::new();
     // A shorter session timeout than in Kafka's defaults: the cluster then replaces a dead broker earlier.
     let builder = RealKafka::builder().brokers(3).property("broker.session.timeout.ms", "4500");
-    let builder = builder.property("auto.create.topics.enable", "false");
+    let login = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_ada="secret";"#;
+    let properties = [
+        ("auto.create.topics.enable", "false"),
+        ("auto.leader.rebalance.enable", "false"),
+        ("share.coordinator.state.topic.num.partitions", "1"),
+        ("delegation.token.secret.key", "secret"),
+        ("sasl.enabled.mechanisms", "PLAIN"),
+        ("listener.name.login.plain.sasl.jaas.config", login),
+    ];
+    let builder = properties
+        .into_iter()
+        .chain(AUTHORIZER)
+        .fold(builder.listener("LOGIN", "SASL_PLAINTEXT"), |builder, (key, value)| {
+            builder.property(key, value)
+        });
     SHARED.get_or_init(|| builder.start_or_skip()).as_ref()
 }

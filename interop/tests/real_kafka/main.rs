@@ -9,6 +9,7 @@ mod main_job;
 mod older;
 mod records;
 mod restarts;
+mod side_by_side;
 #[path = "../support/mod.rs"]
 mod support;
 
