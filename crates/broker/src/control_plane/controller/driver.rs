@@ -383,13 +383,7 @@ impl Controller {
         wanted: Vec<(String, i32, Option<Vec<i32>>)>,
         keeps_factor: bool,
     ) -> Result<Vec<Result<(), ControllerError>>, ControllerError> {
-        let alter = move |engine: &mut ControllerEngine| {
-            let one = |(topic, number, target): (String, i32, _)| {
-                engine.handle_alter_reassignment(&topic, number, target, keeps_factor)
-            };
-            wanted.into_iter().map(one).collect()
-        };
-        self.run(alter).await
+        self.run(move |engine| engine.handle_alter_reassignments(wanted, keeps_factor)).await
     }
 
     /// The partitions with a reassignment in progress.

@@ -27,6 +27,42 @@ impl ControllerEngine {
         target: Option<Vec<i32>>,
         keeps_factor: bool,
     ) -> Result<(), ControllerError> {
+        self.handle_alter_reassignments(vec![(topic.to_owned(), number, target)], keeps_factor)
+            .into_iter()
+            .collect()
+    }
+
+    /// Like [`handle_alter_reassignment`](Self::handle_alter_reassignment) for many partitions, with one request to each broker.
+    pub(super) fn handle_alter_reassignments(
+        &mut self,
+        wanted: Vec<(String, i32, Option<Vec<i32>>)>,
+        keeps_factor: bool,
+    ) -> Vec<Result<(), ControllerError>> {
+        let mut named = BTreeSet::new();
+        let results = self.batched(|engine| {
+            let start = |(topic, number, target): (String, i32, _)| {
+                // One batch cannot stop a replica and then add it again.
+                if !named.insert((topic.clone(), number)) {
+                    return refuse(
+                        ErrorCode::INVALID_REQUEST,
+                        "The request names the partition more than once.",
+                    );
+                }
+                engine.start_reassignment(&topic, number, target, keeps_factor)
+            };
+            wanted.into_iter().map(start).collect()
+        });
+        self.complete_reassignments();
+        results
+    }
+
+    fn start_reassignment(
+        &mut self,
+        topic: &str,
+        number: i32,
+        target: Option<Vec<i32>>,
+        keeps_factor: bool,
+    ) -> Result<(), ControllerError> {
         let Some(partition) = self.state.partition(topic, number) else {
             return refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "The partition does not exist.");
         };
@@ -64,7 +100,6 @@ impl ControllerEngine {
             );
         };
         self.replace_replicas(topic, number, next, &dropped);
-        self.complete_reassignments();
         Ok(())
     }
 
@@ -93,10 +128,13 @@ impl ControllerEngine {
                 Some((name.to_owned(), number, next))
             })
             .collect();
-        for (name, number, next) in done {
-            let before = self.state.partition(&name, number).map(|state| state.removing_replicas.clone());
-            self.replace_replicas(&name, number, next, &before.unwrap_or_default());
-        }
+        self.batched(|engine| {
+            for (name, number, next) in done {
+                let before =
+                    engine.state.partition(&name, number).map(|state| state.removing_replicas.clone());
+                engine.replace_replicas(&name, number, next, &before.unwrap_or_default());
+            }
+        });
     }
 
     /// The partition in its next epoch, with leader and ISR limited to its replicas. `None` if no replica can lead, unless there was no
