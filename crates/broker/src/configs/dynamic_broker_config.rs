@@ -1,12 +1,11 @@
 //! The settings of a broker that can change while it runs (KIP-226). Kafka: `DynamicBrokerConfig`.
 
-use milena_storage::ConfigKey;
-
-use super::broker_config::{BrokerConfig, broker_name};
+use super::broker_config::BrokerConfig;
 use super::dynamic_settings::SettingValues;
 use super::security_config::split_listener_prefix;
 use super::settings::{BrokerSetting, TOPIC_SETTINGS_WITH_UNITS};
 use super::stored_settings::SettingScope;
+use super::topic_synonyms::log_key;
 use crate::BrokerError;
 
 /// The rows of the broker's table whose users ask `SharedConfigs::broker_value`.
@@ -71,11 +70,6 @@ impl UpdateMode {
             None => Self::Unknown,
         }
     }
-}
-
-/// The topic setting for which the broker setting `name` is the default.
-pub(crate) fn log_key(name: &str) -> Option<&'static ConfigKey> {
-    ConfigKey::all().iter().find(|key| broker_name(key.name) == name)
 }
 
 impl BrokerConfig {

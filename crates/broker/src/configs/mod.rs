@@ -5,6 +5,7 @@
 //! - `transaction_config`: the settings of transactions.
 //! - `listeners`, `security_config`: the addresses of the listeners, and their TLS and SASL.
 //! - `settings`: the table of broker settings for `server.properties` and DescribeConfigs.
+//! - `topic_synonyms`: the broker's names for the settings of topics.
 //! - `dynamic_settings`: the table of the settings that clients change. The registry saves it.
 //! - `dynamic_broker_config`, `loggers`: what clients can change of a running broker.
 //! - `stored_settings`, `throttled_replicas`: Kafka's other settings, which are stored as text.
@@ -28,13 +29,14 @@ mod settings;
 mod snapshot;
 mod stored_settings;
 mod throttled_replicas;
+mod topic_synonyms;
 mod transaction_config;
 
 pub(crate) use acl_index::{AclIndex, parse_acl_host};
 pub use authorizer_config::AuthorizerConfig;
 pub(crate) use authorizer_config::STANDARD_AUTHORIZER;
 pub use broker_config::*;
-pub(crate) use dynamic_broker_config::{UpdateMode, log_key};
+pub(crate) use dynamic_broker_config::UpdateMode;
 pub(crate) use dynamic_settings::{DynamicSettings, SettingResource, SettingValues, list_items};
 pub use group_configs::{
     BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy, GroupConfig,
@@ -49,4 +51,5 @@ pub(crate) use settings::BrokerSetting;
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
 pub(crate) use stored_settings::SettingScope;
 pub(crate) use throttled_replicas::ThrottledReplicas;
+pub(crate) use topic_synonyms::{broker_name, log_key};
 pub use transaction_config::TransactionConfig;

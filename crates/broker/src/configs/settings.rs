@@ -6,10 +6,11 @@ use std::time::Duration;
 use milena_storage::{ConfigKey, ConfigType};
 
 use super::authorizer_config::{STANDARD_AUTHORIZER, parse_super_users};
-use super::broker_config::{BrokerConfig, ReplicaSelector, broker_name};
+use super::broker_config::{BrokerConfig, ReplicaSelector};
 use super::group_configs::{ConsumerGroupAssignor, ConsumerGroupMigrationPolicy};
 use super::listeners::set_listeners;
 use super::stored_settings::SettingScope;
+use super::topic_synonyms::broker_name;
 use crate::BrokerError;
 
 /// A setting of the broker. Settings that a topic can override are [`ConfigKey`]s.

@@ -9,9 +9,9 @@ use milena_security::acl::{PatternType, ResourcePattern, ResourceType};
 use milena_storage::{ConfigKey, LogConfig};
 
 use super::acl_index::AclIndex;
-use super::dynamic_broker_config::log_key;
 use super::dynamic_settings::{DynamicSettings, NO_SETTINGS, SettingResource, SettingValues};
 use super::quota_index::QuotaIndex;
+use super::topic_synonyms::log_key;
 use crate::cluster_state::ClusterState;
 
 /// The saved settings, with indexes for requests. Immutable.
