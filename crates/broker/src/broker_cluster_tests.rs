@@ -428,7 +428,7 @@ async fn topic_settings_change_through_any_broker() {
         config_operation: 1,
         ..Default::default()
     };
-    let resources = vec![resource(4, "1", vec![delete])];
+    let resources = vec![resource(4, "", vec![delete])];
     let response =
         connection.call(1, &IncrementalAlterConfigsRequest { resources, ..Default::default() }).await;
     assert_eq!(

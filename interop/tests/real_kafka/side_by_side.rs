@@ -11,7 +11,7 @@ use milena::{
 };
 use milena_broker::EmbeddedCluster;
 use milena_interop::tools;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, interval};
 
 use crate::cluster::{AUTHORIZER, cluster, exclusive_cluster};
 use crate::support::LIMIT;
@@ -27,13 +27,14 @@ async fn embedded() -> Result<EmbeddedCluster> {
 /// Repeats a check until it holds. Kafka's brokers apply a change some time after its confirmation.
 async fn eventually(what: &str, check: impl AsyncFn() -> milena::Result<bool>) -> Result<()> {
     let deadline = Instant::now() + LIMIT / 3;
+    let mut ticks = interval(Duration::from_millis(20));
     loop {
         let outcome = check().await;
         if matches!(outcome, Ok(true)) {
             return Ok(());
         }
         ensure!(Instant::now() < deadline, "{what}: {outcome:?}");
-        sleep(Duration::from_millis(20)).await;
+        ticks.tick().await;
     }
 }
 

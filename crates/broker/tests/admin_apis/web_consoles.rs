@@ -113,7 +113,7 @@ impl WebConsole {
         );
     }
 
-    async fn show_topics(&mut self) {
+    async fn check_topics(&mut self) {
         let topics = self.ask(1, MetadataRequest { topics: None, ..Default::default() }).await.topics;
         assert!(
             topics
@@ -144,7 +144,7 @@ impl WebConsole {
         assert_eq!(self.ask(1, any).await.error_code, ErrorCode::SECURITY_DISABLED);
     }
 
-    async fn show_groups(&mut self) {
+    async fn check_groups(&mut self) {
         let mut groups = Vec::new();
         for id in 1..=3 {
             while self.ask(id, ListGroupsRequest::default()).await.error_code.is_retriable() {}
@@ -169,7 +169,7 @@ impl WebConsole {
         assert_eq!(offsets.groups[0].topics[0].partitions[0].committed_offset, 1);
     }
 
-    async fn show_settings(&mut self, retention: &str) {
+    async fn check_settings(&mut self, retention: &str) {
         for id in 1..=3 {
             let results = self.ask(id, describe(&[(TOPIC, "t"), (BROKER, &id.to_string())])).await.results;
             for (result, name, value, source) in [
@@ -185,10 +185,10 @@ impl WebConsole {
         }
     }
 
-    async fn show_pages(&mut self) {
-        self.show_topics().await;
-        self.show_groups().await;
-        self.show_settings("3600000").await;
+    async fn check_pages(&mut self) {
+        self.check_topics().await;
+        self.check_groups().await;
+        self.check_settings("3600000").await;
     }
 
     async fn save_with_alter_configs(&mut self) {
@@ -198,7 +198,7 @@ impl WebConsole {
                 OK
             );
         }
-        self.show_settings("-1").await;
+        self.check_settings("-1").await;
     }
 }
 
@@ -206,7 +206,7 @@ impl WebConsole {
 async fn admin_41_akhq_gets_its_pages() {
     let mut console = WebConsole::connect().await;
     console.describe_like_java().await;
-    console.show_pages().await;
+    console.check_pages().await;
     console.save_with_alter_configs().await;
 }
 
@@ -214,7 +214,7 @@ async fn admin_41_akhq_gets_its_pages() {
 async fn admin_41_kafbat_gets_its_pages() {
     let mut console = WebConsole::connect().await;
     console.describe_like_java().await;
-    console.show_pages().await;
+    console.check_pages().await;
     let features = ApiVersionsRequest {
         client_software_name: "apache-kafka-java".into(),
         client_software_version: "3.9.1".into(),
@@ -257,7 +257,7 @@ async fn admin_41_redpanda_console_gets_its_pages() {
     ] {
         assert!(announced.iter().any(|one| one.api_key == api as i16), "{api:?}");
     }
-    console.show_pages().await;
+    console.check_pages().await;
     let mut policies = describe(&[(TOPIC, "t"), (TOPIC, "__consumer_offsets")]);
     policies
         .resources

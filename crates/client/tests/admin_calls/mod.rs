@@ -139,7 +139,7 @@ async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
     let missing = [ApiKey::DescribeTopicPartitions, ApiKey::DescribeCluster, ApiKey::IncrementalAlterConfigs]
         .map(|api| api as i16);
     let hide = InterceptAction::change::<ApiVersionsRequest>(move |response| {
-        response.api_keys.retain(|api| !missing.contains(&api.api_key))
+        response.api_keys.retain(|api| !missing.contains(&api.api_key));
     });
     let _guard = cluster.intercept(Intercept::on(ApiKey::ApiVersions), hide)?;
     let admin = Admin::new(cluster.bootstrap())?;

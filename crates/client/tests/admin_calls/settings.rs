@@ -224,7 +224,7 @@ async fn admin_30_unclean_default_elects_a_missing_leader() -> TestResult {
     Ok(cluster.wait("the election", |cluster| cluster.leader("t", 0) == Some(2)).await?)
 }
 
-async fn throttle_holds_back_a_new_replica(role: &str, broker: i32) -> TestResult {
+async fn check_throttle(role: &str, broker: i32) -> TestResult {
     let (cluster, admin) = start().await?;
     let rate = format!("{role}.replication.throttled.rate");
     set(&admin, topic(), &format!("{role}.replication.throttled.replicas"), &format!("0:2,0:{broker}"))
@@ -235,8 +235,11 @@ async fn throttle_holds_back_a_new_replica(role: &str, broker: i32) -> TestResul
         produce(&cluster, 300_000).await?;
     }
     admin.alter_partition_reassignments([(t0(), Some(vec![1, 3]))]).await?.one()?;
-    // A slow machine can only hide a defect here.
-    tokio::time::sleep(std::time::Duration::from_millis(700)).await;
+    while admin.describe_log_dirs([3]).await?.one()?[0].replicas.values().all(|log| log.size == 0) {}
+    // Each record takes two fetches of the other follower. Without a throttle, the new replica needs only two more.
+    for _ in 0..20 {
+        produce(&cluster, 1).await?;
+    }
     assert_eq!(admin.list_partition_reassignments().await?[&t0()].adding_replicas, [3]);
     alter(&admin, ConfigAlteration::new(BrokerDefaults).delete(rate)).await?;
     Ok(cluster.wait("the new replica", |cluster| cluster.isr("t", 0).contains(&3)).await?)
@@ -244,10 +247,10 @@ async fn throttle_holds_back_a_new_replica(role: &str, broker: i32) -> TestResul
 
 #[tokio::test]
 async fn admin_38_leader_throttles_a_new_replica() -> TestResult {
-    throttle_holds_back_a_new_replica("leader", 1).await
+    check_throttle("leader", 1).await
 }
 
 #[tokio::test]
 async fn admin_38_follower_throttles_a_new_replica() -> TestResult {
-    throttle_holds_back_a_new_replica("follower", 3).await
+    check_throttle("follower", 3).await
 }
