@@ -92,7 +92,7 @@ pub use configs::{
     SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
 };
 pub use error::BrokerError;
-pub use faults::{FaultGuard, Intercept, InterceptAction};
+pub use faults::{ClientStatus, FaultGuard, Intercept, InterceptAction};
 pub use milena_protocol as protocol;
 pub use milena_security::ClientProperties;
 pub use milena_security::server::{CertificateAuthority, IssuedCertificate};

@@ -33,7 +33,7 @@ use self::secured::{ADMIN, CLIENT, SecuredSetup};
 pub use self::status::{BrokerState, BrokerStatus};
 use crate::control_plane::controller::{Controller, CreateTopic};
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, SINGLE_BROKER_REGISTRY_FILE};
-use crate::faults::{BrokerFaults, FaultyNetwork, Intercepts};
+use crate::faults::{BrokerFaults, ClientTable, FaultyNetwork, Intercepts};
 use crate::node::{BrokerContext, DataDir, RunningBroker};
 use crate::tasks::{TaskGate, random_uuid};
 use crate::{Broker, BrokerConfig, BrokerError, ListenerConfig};
@@ -82,6 +82,7 @@ pub struct EmbeddedCluster {
     registry: Arc<ClusterRegistry>,
     network: Arc<FaultyNetwork>,
     intercepts: Arc<Intercepts>,
+    clients: Arc<ClientTable>,
     secured: Option<SecuredSetup>,
     /// Locks the directory, so that no other cluster can use it.
     data_dir: DataDir,
@@ -139,12 +140,16 @@ impl EmbeddedCluster {
             secured,
             network: Arc::default(),
             intercepts: Arc::default(),
+            clients: Arc::default(),
             data_dir,
         };
         for mut config in configs {
             let id = config.node_id;
             let _ports = reserve(&mut config).map_err(|source| ClusterError::Broker { id, source })?;
-            let faults = BrokerFaults::new(id, cluster.network.clone(), cluster.intercepts.clone());
+            let faults = BrokerFaults {
+                clients: Arc::clone(&cluster.clients),
+                ..BrokerFaults::new(id, cluster.network.clone(), cluster.intercepts.clone())
+            };
             config.file_system = faults.machine.disk.wrap(config.file_system);
             let broker = cluster.start_broker(config.clone(), faults.clone()).await?;
             for listener in &mut config.listeners {

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
+use tokio::time::Instant;
+
 use super::EmbeddedCluster;
+use crate::faults::ClientStatus;
 
 /// The status of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +47,16 @@ impl fmt::Display for BrokerState {
 }
 
 impl EmbeddedCluster {
+    /// Returns up to 500 connected clients, sorted by client.id. The brokers count records and silences from the first call on.
+    pub fn clients(&self) -> Vec<ClientStatus> {
+        self.clients.status(Instant::now())
+    }
+
+    /// Forgets the past silences of the [`clients`](Self::clients). Call it with a fault, to see the effect of that fault alone.
+    pub fn reset_client_silences(&self) {
+        self.clients.reset_silences(Instant::now());
+    }
+
     /// The status of all brokers, sorted by id.
     pub fn status(&self) -> Vec<BrokerStatus> {
         let controller = self.registry.watch().borrow().controller.map(|controller| controller.id);

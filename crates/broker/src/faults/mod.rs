@@ -5,7 +5,9 @@
 //! - `machine`: faults of the disk and the clock.
 //! - `intercept`: faults of single requests.
 //! - `guard`: [`FaultGuard`], which ends a fault.
+//! - `client_activity`: the effect of faults on the clients.
 
+mod client_activity;
 mod guard;
 mod intercept;
 mod link;
@@ -26,6 +28,8 @@ use std::task::Poll;
 
 use tokio::net::TcpStream;
 
+pub use self::client_activity::ClientStatus;
+pub(crate) use self::client_activity::{ClientActivity, ClientTable};
 pub use self::guard::FaultGuard;
 pub(crate) use self::guard::Undo;
 pub(crate) use self::intercept::{Action, ChangeResponse, Intercepted, Intercepts};
@@ -44,12 +48,13 @@ pub(crate) struct BrokerFaults {
     pub(crate) host: Host,
     pub(crate) machine: Arc<BrokerMachine>,
     pub(crate) intercepts: Arc<Intercepts>,
+    pub(crate) clients: Arc<ClientTable>,
 }
 
 impl BrokerFaults {
     /// Creates the faults of a broker in this network.
     pub(crate) fn new(broker: i32, network: Arc<FaultyNetwork>, intercepts: Arc<Intercepts>) -> Self {
-        Self { host: Host { broker, network }, machine: Arc::default(), intercepts }
+        Self { host: Host { broker, network }, machine: Arc::default(), intercepts, clients: Arc::default() }
     }
 
     /// Creates a broker without faults in its own network.

@@ -28,6 +28,10 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
     } else {
         check_identity(context, &request)
     };
+    if error.is_ok() && context.node.config.is_for_clients(&context.session.listener) {
+        let library = format!("{} {}", request.client_software_name, request.client_software_version);
+        context.client_activity(library.trim());
+    }
     if !error.is_ok() {
         return ApiVersionsResponse { error_code: error, ..Default::default() };
     }

@@ -106,6 +106,7 @@ use self::large_requests::LargeRequests;
 use crate::authorizer::Resource;
 use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::controller::ControllerError;
+use crate::faults::ClientActivity;
 use crate::faults::make_response;
 use crate::network::{
     ClientQuota, ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler,
@@ -402,6 +403,12 @@ impl RequestContext {
             }
             _ => error,
         }
+    }
+
+    /// Returns the connection's entry in the table of clients. The first call of a connection sets its library.
+    fn client_activity(&self, library: &str) -> &Arc<ClientActivity> {
+        let client_id = self.head.client_id.as_deref().unwrap_or_default();
+        self.session.activity.get_or_init(|| self.node.faults.clients.connect(client_id, library))
     }
 
     /// The topic with this id, for versions that identify topics by id.

@@ -30,6 +30,7 @@ use super::transactional_produce::TransactionalBatches;
 use super::{RequestContext, each};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::QuotaType;
+use crate::faults::ClientActivity;
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
@@ -78,10 +79,12 @@ async fn append(
     }
     // The response may come much later, or never.
     context.throttle_response();
+    let client = context.node.faults.clients.is_measuring().then(|| Arc::clone(context.client_activity("")));
     let appender = RequestAppender {
         node: context.node.clone(),
         version,
         request,
+        client,
         transaction: None,
         waiting: Vec::new(),
     };
@@ -199,6 +202,7 @@ fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> 
 /// Appends the records of one request, partition by partition.
 struct RequestAppender {
     node: Arc<BrokerContext>,
+    client: Option<Arc<ClientActivity>>,
     version: i16,
     request: ProduceRequest,
     waiting: Vec<DelayedProduce>,
@@ -320,6 +324,10 @@ impl RequestAppender {
             now: self.node.replica_manager.now(),
         };
         let appended = partition.append(append).await?;
+        if let Some(client) = &self.client {
+            let records = appended.info.last_offset.abs_diff(appended.info.first_offset) + 1;
+            client.record_append(topic.name(), index, records, Instant::now());
+        }
         Ok((partition, appended))
     }
 

@@ -1,12 +1,13 @@
 //! [`ConnectionSession`]: the identity of a connection's client.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::faults::ClientActivity;
 use crate::principal::Principal;
 
 /// The client of a connection. It does not change after the first login.
@@ -16,6 +17,8 @@ pub(crate) struct ConnectionSession {
     pub(crate) address: SocketAddr,
     /// The listener that the client connected to.
     pub(crate) listener: Arc<str>,
+    /// The entry in the table of clients. Clones share it, because ApiVersions comes before the login.
+    pub(crate) activity: Arc<OnceLock<Arc<ClientActivity>>>,
     pub(crate) principal: Principal,
     /// Whether the client is a broker of this cluster. No user name and no ACL makes a client one.
     pub(crate) is_broker: bool,
@@ -28,6 +31,7 @@ impl ConnectionSession {
         Self {
             address,
             listener,
+            activity: Arc::default(),
             principal: Principal::anonymous(),
             is_broker: false,
             mute: ConnectionMute::default(),
