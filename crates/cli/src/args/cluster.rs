@@ -12,7 +12,8 @@ Examples:
 
 Faults stay active until you heal them, even if the broker is killed and restarted. Faults of the same kind add up.
 Programs can send the same commands to the Unix socket whose path is in DIR/milena.control: one JSON object per line, such as
-{\"command\":\"kill\",\"broker\":2}. The answer is one line: {\"ok\":true} or {\"ok\":false,\"error\":\"...\"}, possibly with a \"note\".";
+{\"command\":\"kill\",\"broker\":2}. The answer is one line: {\"ok\":true} or {\"ok\":false,\"error\":\"...\"}, possibly with a \"note\".
+\"for_ms\" is --for. {\"command\":\"watch\",\"topic\":\"orders\"} streams brokers, faults, clients and the leaders of that topic.";
 
 /// Kill, pause, disconnect and heal the brokers of a running `milena broker --brokers N`
 ///
@@ -25,6 +26,9 @@ pub(crate) struct ClusterArgs {
     /// The maximum time for the command in milliseconds, or with a unit: 200ms, 2s
     #[arg(long, global = true, value_name = "TIME", default_value = "30s", value_parser = millis)]
     pub(crate) timeout: u64,
+    /// End the fault after this time: milliseconds, or with a unit. A killed broker restarts, and a paused one resumes
+    #[arg(long = "for", global = true, value_name = "TIME", value_parser = millis)]
+    pub(crate) duration: Option<u64>,
 }
 
 /// A command for a cluster, from the command line or the control socket.
@@ -60,6 +64,13 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         #[serde(default)]
         one_way: bool,
+    },
+    /// End the partition between two brokers
+    Join {
+        #[arg(value_name = "BROKER")]
+        a: i32,
+        #[arg(value_name = "BROKER")]
+        b: i32,
     },
     /// Block the network between clients and a broker. Other brokers can still reach it
     PartitionClients { broker: i32 },
@@ -115,6 +126,20 @@ pub(crate) enum ClusterCommand {
     },
     /// End the faults of one broker or of all brokers. Killed and paused brokers stay in that state
     Heal { broker: Option<i32> },
+}
+
+impl ClusterCommand {
+    /// Whether the command starts a fault.
+    pub(crate) fn is_fault(&self) -> bool {
+        !matches!(
+            self,
+            Self::Status { .. }
+                | Self::Restart { .. }
+                | Self::Resume { .. }
+                | Self::Join { .. }
+                | Self::Heal { .. }
+        )
+    }
 }
 
 fn millis(text: &str) -> Result<u64, String> {

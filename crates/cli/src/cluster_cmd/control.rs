@@ -8,6 +8,9 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::args::ClusterCommand;
 
 /// The file in the data directory with the path of the socket.
 const POINTER: &str = "milena.control";
@@ -15,6 +18,31 @@ const POINTER: &str = "milena.control";
 const SOCKET: &str = "milena.sock";
 /// The maximum length of a socket path. The limit of the operating system is 108 bytes on Linux and 104 elsewhere.
 const MAX_PATH: usize = 100;
+
+/// A line that a program sends to the socket.
+#[derive(Debug)]
+pub(super) enum ControlRequest {
+    Execute {
+        command: ClusterCommand,
+        for_ms: Option<u64>,
+    },
+    /// Streams brokers, faults, clients, and the leaders and ISRs of one topic, until the connection ends.
+    Watch {
+        topic: String,
+    },
+}
+
+impl ControlRequest {
+    pub(super) fn parse(line: &str) -> serde_json::Result<Self> {
+        let mut fields: Map<String, Value> = serde_json::from_str(line)?;
+        if fields.get("command").is_some_and(|command| command == "watch") {
+            let topic = fields.get("topic").and_then(Value::as_str).unwrap_or_default();
+            return Ok(Self::Watch { topic: topic.to_owned() });
+        }
+        let for_ms = serde_json::from_value(fields.remove("for_ms").unwrap_or_default())?;
+        Ok(Self::Execute { command: serde_json::from_value(fields.into())?, for_ms })
+    }
+}
 
 /// The response to a command.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -44,7 +72,7 @@ pub(super) struct Broker {
 /// The location of a cluster's control socket. It is in the data directory if the path is short enough. Otherwise it is in a new temporary
 /// directory, and a file in the data directory has its path. Dropping this removes all of them.
 #[derive(Debug)]
-pub(super) struct SocketFiles {
+pub(crate) struct SocketFiles {
     pub(super) socket: PathBuf,
     pointer: PathBuf,
     own_dir: Option<PathBuf>,
@@ -73,7 +101,7 @@ impl SocketFiles {
     }
 
     /// The control socket of the cluster on `dir`. `None` if it has none.
-    pub(super) fn find(dir: &Path) -> Option<PathBuf> {
+    pub(crate) fn find(dir: &Path) -> Option<PathBuf> {
         fs::read_to_string(dir.join(POINTER)).ok().map(PathBuf::from)
     }
 
@@ -95,7 +123,7 @@ impl Drop for SocketFiles {
 }
 
 /// Creates a temporary directory that only this user can access.
-fn short_dir() -> io::Result<PathBuf> {
+pub(crate) fn short_dir() -> io::Result<PathBuf> {
     let random = RandomState::new().hash_one(std::process::id());
     let dir = std::env::temp_dir().join(format!("milena-{random:016x}"));
     let mut builder = fs::DirBuilder::new();

@@ -1,6 +1,10 @@
 //! `milena cluster`: sends a command to a running cluster through its control socket.
 
 mod control;
+#[cfg(unix)]
+mod executor;
+#[cfg(unix)]
+mod journal;
 mod server;
 
 use std::{
@@ -11,11 +15,12 @@ use std::{
 
 use anyhow::{Context as _, anyhow};
 use milena_broker::{DataDirState, EmbeddedCluster};
-use serde_json::json;
+use serde_json::{Value, json};
 
+pub(crate) use control::{SocketFiles, short_dir};
 pub(crate) use server::ControlServer;
 
-use self::control::{Answer, Broker, SocketFiles};
+use self::control::{Answer, Broker};
 use crate::{
     Outcome,
     args::{ClusterArgs, ClusterCommand, Global},
@@ -25,7 +30,10 @@ use crate::{
 
 pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Outcome> {
     let (dir, command, limit) = (global.data.clone(), args.command, Duration::from_millis(args.timeout));
-    let asked = command.clone();
+    let mut asked = json!(command);
+    if let Some(millis) = args.duration {
+        asked["for_ms"] = millis.into();
+    }
     let asking = tokio::task::spawn_blocking(move || ask(&dir, &asked));
     // The waiting thread does not prevent the process from ending.
     let answer = tokio::time::timeout(limit, asking).await.map_err(|_| {
@@ -51,13 +59,17 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
 }
 
 /// Sends a command and waits for the response. Blocks: a clean shutdown of a broker may take long.
-fn ask(dir: &Path, command: &ClusterCommand) -> anyhow::Result<Answer> {
+fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
     let socket = match DataDirState::of(dir)? {
         DataDirState::Running(_) => SocketFiles::find(dir),
         DataDirState::Busy => {
             return Err(anyhow!("the brokers on {} are starting or stopping", dir.display()));
         }
-        DataDirState::Free => return Err(no_cluster(dir)),
+        // A cluster in memory has only its socket in the directory. The socket of a killed cluster refuses connections.
+        DataDirState::Free => {
+            let socket = SocketFiles::find(dir).filter(|socket| control::connect(socket).is_ok());
+            Some(socket.ok_or_else(|| no_cluster(dir))?)
+        }
     };
     let Some(socket) = socket else {
         if EmbeddedCluster::broker_count_in(dir).is_some() {
