@@ -1,0 +1,59 @@
+// Numbers, times and shell commands as text. An unknown figure is a dash.
+
+import { about, now } from './api.js';
+import { zone } from './store.js';
+
+const INTEGERS = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+
+/** @param {(value: number) => string} format @returns {(value?: number | null) => string} */
+const orDash = (format) => (value) => (value == null ? '–' : format(value));
+const short = (value) => (value < 9.95 ? value.toFixed(1) : INTEGERS.format(value));
+
+export const int = orDash(INTEGERS.format);
+/** @param {number} count @param {string} noun */
+export const counted = (count, noun) => `${int(count)} ${noun}${count === 1 ? '' : 's'}`;
+export const rate = orDash((value) => `${value && short(value)}/s`);
+
+export const size = orDash((bytes) => {
+  const power = Math.min(5, Math.floor(Math.log10(Math.max(bytes, 1) * 1.0005) / 3));
+  return power ? `${short(bytes / 1000 ** power)} ${' kMGTP'[power]}B` : `${bytes} B`;
+});
+
+/** A measured time, such as `2.1 ms`. */
+export const wait = orDash((ms) => (ms < 999.5 ? `${short(ms)} ms` : `${(ms / 1000).toFixed(1)} s`));
+
+/** A rounded time, such as `11 h`. */
+export const span = orDash((ms) => {
+  const units = Object.entries({ years: 31_557_600_000, d: 86_400_000, h: 3_600_000, min: 60_000 });
+  const [name, length] = units.find(([, length]) => ms >= 2 * length) ?? ['s', 1000];
+  return `${int(Math.max(ms, 0) / length)} ${name}`;
+});
+
+/** @param {number} at */
+export const ago = (at) => (at > now() + 2000 ? `in ${span(at - now())}` : `${span(now() - at)} ago`);
+
+const LOCAL_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const zoneName = () => (zone.value === 'utc' ? 'UTC' : LOCAL_ZONE);
+
+/** Returns `2026-01-15 10:42:07.000` in the chosen zone. A timestamp that is no date stays a number. @param {number} at */
+export function dateTime(at) {
+  if (!(at >= 0 && at < 2.5e14)) return String(at);
+  const offset = zone.value === 'utc' ? 0 : new Date(at).getTimezoneOffset() * 60_000;
+  return new Date(at - offset).toISOString().replace('T', ' ').slice(0, -1);
+}
+
+/** Like `dateTime`, without the date if it is today. @param {number} at */
+export const clock = (at) => dateTime(at).replace(dateTime(now()).slice(0, 11), '');
+/** @param {number} at */
+export const clockSeconds = (at) => clock(at).replace(/\.\d+$/, '');
+
+/** Reads the value of a `datetime-local` input in the chosen zone. @param {string} text */
+export const parseTime = (text) => Date.parse(zone.value === 'utc' ? `${text}Z` : text);
+
+/** Quotes a word for a POSIX shell. Names come from the cluster, so they can contain anything. */
+export const quote = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? String(word) : `'${String(word).replaceAll("'", "'\\''")}'`);
+
+/** Returns a command line. `words` can have nested lists, and `false` or `undefined` for words that are left out. */
+export function milena(words, options = about.command_options) {
+  return ['milena', ...words.flat(), ...options].filter((word) => word !== false && word != null).map(quote).join(' ');
+}

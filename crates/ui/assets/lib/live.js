@@ -1,0 +1,51 @@
+// The live events. A tab has one stream, and a hidden tab none: a browser allows six connections to a host (ui_21).
+
+import { useLayoutEffect, useState } from '../vendor/preact.js';
+import { api } from './api.js';
+import { Store, isVisible } from './store.js';
+
+export const CHART_MS = 60_000;
+const NAMES = ['cluster', 'usage', 'groups', 'fault', 'waits', 'clients', 'incident'];
+
+/** @type {Record<string, Store<any>>} */
+const latest = Object.fromEntries(NAMES.map((name) => [name, new Store(undefined)]));
+
+/** @template {keyof LiveEvents} Name @param {Name} name @returns {LiveEvents[Name] | undefined} */
+export const useLive = (name) => latest[name].use();
+
+/** Returns a value that changes with the brokers, the topics and their leaders. */
+export function useClusterVersion() {
+  const cluster = useLive('cluster');
+  return `${cluster?.changes[0]} ${cluster?.health?.reasons} ${!cluster?.outage}`;
+}
+
+/** @param {MessageEvent<string>} event */
+function receive({ type, data }) {
+  const [store, event] = [latest[type], JSON.parse(data)];
+  store.set(type === 'waits' ? [...store.value.filter((old) => old.at > event.at - CHART_MS), event] : event);
+}
+
+/** Keeps the stream open. Returns false while the server does not answer. @param {string} want */
+export function useLiveStream(want) {
+  const [isConnected, setConnected] = useState(true);
+  const [attempt, setAttempt] = useState(0);
+  const isWanted = isVisible.use();
+  useLayoutEffect(() => {
+    if (!isWanted) return;
+    const source = new EventSource(api(['live'], { want }));
+    let timer;
+    NAMES.forEach((name) => source.addEventListener(name, receive));
+    source.addEventListener('reset', () => latest.waits.set([]));
+    source.onopen = () => setConnected(true);
+    source.onerror = () => {
+      setConnected(false);
+      // The browser connects again after a break, but not after an error status.
+      if (source.readyState === EventSource.CLOSED) timer = setTimeout(() => setAttempt(attempt + 1), 3000);
+    };
+    return () => {
+      clearTimeout(timer);
+      source.close();
+    };
+  }, [want, isWanted, attempt]);
+  return isConnected;
+}

@@ -1,0 +1,79 @@
+// The form that produces one record. Fields that the user does not touch keep their bytes.
+
+import { html, useState } from '../vendor/preact.js';
+import { about, api, post, useAction, useApi } from '../lib/api.js';
+import { milena, quote, size, wait } from '../lib/format.js';
+import { view } from '../lib/router.js';
+import { bytesOf, kindOf } from '../lib/values.js';
+import { Command, ErrorText, LoadState, WriteButton } from '../parts/common.js';
+import { Field, parsePairs } from '../parts/forms.js';
+import { Panel } from './record.js';
+import { PartitionInput } from './seek.js';
+
+/** The default of max.request.size. */
+const MAX_BYTES = 1024 * 1024;
+const BASE64 = 'base64:';
+
+/** @param {{ topic: Topic, at?: string, onProduced(): void }} props */
+export function ProducePanel({ topic, at, onProduced }) {
+  /** @type {Loaded<KafkaRecord>} */
+  const source = useApi(at ? api(['topics', topic.name, 'records', ...at.split(':').map(Number)], { length: MAX_BYTES }) : null);
+  const initial = at ? source.data : { key: null, payload: '', headers: [] };
+  return html`
+    <${Panel} label="Produce" title="Produce to ${topic.name}" closed=${{ produce: null }}>
+      ${at && html`<${LoadState} of=${source} />`}
+      ${source.data?.cut
+        ? html`<p class="pad">This record is too large for the form. Download the list, and give the file to <code>milena produce --json</code>.</p>`
+        : initial && html`<${ProduceForm} topic=${topic} initial=${initial} onProduced=${onProduced} />`}
+    <//>`;
+}
+
+/** @param {Header} header */
+const headerLine = ({ key, value, value_encoding }) => (value === null ? key : `${key} = ${value_encoding ? BASE64 : ''}${value}`);
+
+/** @param {string} text @returns {Header[]} */
+const parseHeaders = (text) =>
+  parsePairs(text).map(([key, value]) => (value?.startsWith(BASE64) ? { key, value: value.slice(BASE64.length), value_encoding: 'base64' } : { key, value }));
+
+/** @param {Draft} draft */
+function describeValue({ payload, payload_encoding }) {
+  if (payload === null) return 'null';
+  return payload_encoding ?? `${kindOf(payload) === 'JSON' ? 'JSON' : 'Text'}, ${size(bytesOf(payload).length)}`;
+}
+
+/** @param {{ topic: Topic, initial: Draft, onProduced(): void }} props */
+function ProduceForm({ topic, initial: { key, key_encoding, payload, payload_encoding, headers, partition }, onProduced }) {
+  const [draft, setDraft] = useState({ key, key_encoding, payload, payload_encoding, headers, partition });
+  const [headerText, setHeaderText] = useState(headers.map(headerLine).join('\n'));
+  const { run, isBusy, result, error } = useAction();
+  const change = (changes) => setDraft({ ...draft, ...changes });
+  const changeHeaders = (event) => {
+    setHeaderText(event.target.value);
+    change({ headers: parseHeaders(event.target.value) });
+  };
+  const send = () => isBusy || run(() => post(api(['topics', topic.name, 'records']), draft).finally(onProduced));
+  // This is no <form>: Enter in a field must not send a record (ui_11).
+  return html`
+    <div class="form">
+      <${Field} label="Key" hint=${draft.key === null ? 'null' : key_encoding} class="mono" value=${draft.key ?? ''}
+        onInput=${(event) => change({ key: event.target.value || null })} />
+      <${Field} label="Value" hint=${describeValue(draft)} class="mono" rows="7" value=${draft.payload ?? ''}
+        onInput=${(event) => change({ payload: event.target.value })} />
+      <${Field} label="Headers" hint="name = value, one a line" class="mono" rows="2" value=${headerText} onInput=${changeHeaders} />
+      <div class="row">
+        <${PartitionInput} topic=${topic} none="Partition by key" value=${String(draft.partition ?? '')}
+          onChange=${(value) => change({ partition: value ? Number(value) : undefined })} />
+        <label class="grow">
+          <input type="checkbox" checked=${draft.payload === null} onChange=${(event) => change({ payload: event.target.checked ? null : '' })} />Tombstone
+        </label>
+        <${WriteButton} class="primary" aria-disabled=${!!isBusy || !about.writable} onClick=${send}>Produce<//>
+      </div>
+      <${ErrorText} error=${error} />
+      ${result && html`
+        <p class="ok" role="status">
+          Acknowledged: ${topic.name}-${result.partition} at ${result.offset}, after ${wait(result.wait_ms)}.${' '}
+          <a href=${view({ produce: null, at: `${result.partition}:${result.offset}` })}>Show it</a>
+        </p>`}
+    </div>
+    <${Command} line="${milena(['produce', '-t', topic.name, '-J'])} <<< ${quote(JSON.stringify(draft))}" />`;
+}

@@ -1,0 +1,85 @@
+// One record in detail.
+
+import { html, useLayoutEffect, useMemo, useRef, useState } from '../vendor/preact.js';
+import { api, get, useApi } from '../lib/api.js';
+import { ago, dateTime, milena, size, zoneName } from '../lib/format.js';
+import { go, view } from '../lib/router.js';
+import { bytesOf, colouredJson, hexDump, inline, kindOf, schemaId } from '../lib/values.js';
+import { Command, CopyButton, LoadState, Segments, Table, WriteButton } from '../parts/common.js';
+
+const FIRST_BYTES = 64 * 1024;
+/** More text would make the page slow. The rest is a download. */
+const MAX_SHOWN_BYTES = 1024 * 1024;
+
+/** Returns the record without a cut. @param {KafkaRecord} record @returns {Promise<KafkaRecord>} */
+export const completeRecord = async (record) => (record.cut ? get(api(['topics', record.topic, 'records', record.partition, record.offset])) : record);
+
+/** The card beside a list, or above it on a narrow screen. */
+export function Panel({ label, title, actions, closed, children }) {
+  const header = useRef(/** @type {any} */ (null));
+  useLayoutEffect(() => void header.current.scrollIntoView({ block: 'nearest' }), []);
+  return html`
+    <aside class="card" aria-label=${label}>
+      <header ref=${header}><h2>${title}</h2>${actions}<button class="bare" data-close aria-label="Close" onClick=${() => go(view(closed))}>✕</button></header>
+      ${children}
+    </aside>`;
+}
+
+/** @param {{ topic: string, at: string, link: string }} props */
+export function RecordPanel({ topic, at, link }) {
+  const [partition, offset] = at.split(':').map(Number);
+  const segments = ['topics', topic, 'records', partition, offset];
+  const [length, setLength] = useState(FIRST_BYTES);
+  /** @type {Loaded<KafkaRecord>} */
+  const loaded = useApi(api(segments, { length }));
+  const record = loaded.data;
+  const actions = record && html`
+    <span>
+      <${CopyButton} label="Link" text=${link} />
+      <${CopyButton} text=${async () => (await completeRecord(record)).payload ?? ''} />
+      <${WriteButton} class="bare" onClick=${() => go(view({ produce: 'again' }))}>Produce again<//>
+    </span>`;
+  return html`
+    <${Panel} label="Record" title="${topic}-${partition} at ${offset}" actions=${actions} closed=${{ at: null }}>
+      <${LoadState} of=${loaded} />
+      ${record && html`${facts(record)}<${Value} record=${record} />`}
+      ${record?.cut && html`
+        <div class="row pad ruled">
+          <span class="muted grow">First ${length / 1024} KiB of ${Number(record.payload_len) > length ? size(record.payload_len) : 'key and headers'}.</span>
+          ${length < MAX_SHOWN_BYTES && html`<button onClick=${() => setLength(length * 4)}>Show more</button>`}
+          <a class="button" href=${api([...segments, 'value'])} download="${topic}-${partition}-${offset}">Download</a>
+        </div>`}
+      <${Command} line=${milena(['consume', '-t', topic, '-p', partition, '-o', offset, '-c', 1])} />
+    <//>`;
+}
+
+/** @param {KafkaRecord} record */
+function facts({ ts, key, key_encoding, headers }) {
+  const whole = (text, encoding) => inline(text, encoding, { length: Infinity });
+  const row = (name, content) => html`<tr><td class="muted">${name}</td><td class="mono fill wraps">${content}</td></tr>`;
+  return html`
+    <${Table} label="Time, key and headers" kind="facts">
+      ${row('Time', html`${dateTime(ts)} ${zoneName()} <span class="muted whole">${ts >= 0 && ago(ts)}</span>`)}
+      ${row('Key', whole(key, key_encoding))}
+      ${headers.length > 0 && row('Headers', headers.map((header) => html`<div>${header.key} = ${whole(header.value, header.value_encoding)}</div>`))}
+    <//>`;
+}
+
+/** @param {{ record: KafkaRecord }} props */
+function Value({ record }) {
+  const text = record.payload ?? '';
+  const [bytes, found] = useMemo(() => [bytesOf(text, record.payload_encoding), kindOf(text, record.payload_encoding, record.cut)], [record]);
+  const [kind, setKind] = useState(found);
+  const content = useMemo(() => {
+    if (kind === 'Hex') return hexDump(bytes);
+    return kind === 'JSON' ? colouredJson(text, true) : new TextDecoder().decode(bytes);
+  }, [record, kind]);
+  if (!text) return html`<p class="pad ruled muted">${record.payload === null ? 'The value is null: a tombstone.' : 'The value is empty.'}</p>`;
+  return html`
+    <div class="row pad ruled">
+      <${Segments} options=${{ ...(found === 'JSON' && { JSON: 'JSON' }), Text: 'Text', Hex: 'Hex' }} value=${kind} onChange=${setKind} />
+      <span class="grow">${schemaId(bytes) && html`<span class="tag">schema ${schemaId(bytes)}</span>`}</span>
+      <span class="muted">${size(record.payload_len)}</span>
+    </div>
+    <pre class="ruled" tabindex="0">${content}</pre>`;
+}

@@ -1,0 +1,69 @@
+// The objects of the HTTP interface. Times are milliseconds since 1970.
+
+type Point = [number, number];
+interface List<Row> { rows: Row[]; total: number; after: number; next: number | null }
+interface Loaded<T> { data?: T; error?: Error; loadedAt?: number; reload(): void }
+interface About { description: string; writable: boolean; command_options: string[]; fault_options: string[] | null; now: number }
+
+interface Outage { since: number; next_try_at: number; attempts: Record<string, string> }
+interface Broker {
+  id: number; address: string | null; rack: string | null; controller: boolean; away_since: number | null;
+  leads: number; replicas: number; in_sync: number; faults: string[];
+}
+interface Cluster {
+  updated_at: number | null; outage: Outage | null; brokers: Broker[]; topics: Topic[]; more_topics: number; changes: [number, string][];
+  health: { level: string; alert: string; effect: string; reasons: string[] } | null;
+}
+interface LogDir { path: string; error: string | null; size: number; replicas: number; total_bytes: number | null; usable_bytes: number | null }
+interface Usage { log_dirs: Record<number, LogDir[]>; rates: [number, Record<number, number>][] | null }
+
+interface Topic {
+  name: string; internal: boolean; partitions: number; replicas: number; leaderless: number; under_replicated: number;
+  /** Leader and severity of the first partitions. */
+  map: [number | null, number][];
+  records?: number; size?: number; rate?: number; rates?: number[]; largest_lag?: number; settings?: Record<string, string>;
+}
+interface TopicList extends List<Topic> { partitions: number; hidden: number; problems: number }
+interface Partition { topic: string; partition: number; leader: number | null; replicas: number[]; isr: number[]; start?: number; end?: number; size?: number }
+interface Setting { name: string; value: string | null; source: string; sensitive: boolean; documentation: string | null }
+
+interface Header { key: string; value: string | null; value_encoding?: string }
+interface Draft { key: string | null; key_encoding?: string; payload: string | null; payload_encoding?: string; headers: Header[]; partition?: number }
+interface KafkaRecord extends Draft { topic: string; partition: number; offset: number; ts: number; payload_len: number | null; cut?: true; cols?: (string | null)[] }
+interface Progress {
+  read: number; total: number; remaining: number; found: number; reached: number | null; elapsed_ms: number; leaderless: number; next: string | null;
+  reason?: string; start?: string | null; sampled?: boolean;
+}
+interface Histogram { from: number; step_ms: number; counts: number[] }
+
+interface Group { name: string; state: string; members: number; lag: number | null; behind_ms: number | null; lags: number[]; growing_since: number | null }
+interface GroupList extends List<Group> { omitted: number; incomplete: string | null }
+interface GroupDetail extends Group {
+  topics: string[]; history: Point[]; member_list: { id: string; client_id: string; host: string; partitions: number }[];
+  partitions: List<{ topic: string; partition: number; committed: number; end?: number; lag?: number; client_id?: string; host?: string }>;
+}
+
+interface FaultCommand {
+  command: string; broker?: number | null; a?: number; b?: number; one_way?: boolean; ms?: number; bytes_per_second?: number;
+  api?: string; action?: string; client_id?: string | null; times?: number | null; for_ms?: number | null;
+}
+interface Fault extends FaultCommand { id: number; began_at: number; ended_at: number | null }
+interface Effect { role: 'leader' | 'follower' | 'none'; longest_wait_ms: number; moved_at: number | null }
+interface EmbeddedBroker { broker: number; address: string; state: string; controller: boolean; leads: number; faults: string[] }
+type Change = { at: number; partition: number } & ({ kind: 'leaders'; old: number | null; new: number | null } | { kind: 'isr'; old: number[]; new: number[] });
+interface FaultState {
+  brokers: EmbeddedBroker[]; faults: Fault[]; effects: Record<number, Effect[]>; bands: { at: number; leader: number | null }[][];
+  changes: Change[]; probing: boolean; pinned: boolean; probe_error: string | null; error?: string;
+}
+interface Waits { at: number; brokers: Record<number, { longest_ms: number; acknowledged: number; failed: number }> }
+interface KafkaClient { client_id: string; library: string; rate: number | null; silence_ms: number | null; total_silence_ms: number | null }
+interface Play {
+  duration_ms: number; fault_at: number | null; moved_at: number | null; old_waits: Point[]; new_waits: Point[];
+  events: string[]; verdict: string | null; rows: string[][];
+}
+
+/** The latest live event of each name. `waits` has those of the last minute. */
+interface LiveEvents {
+  cluster: Cluster; usage: Usage; groups: GroupList; fault: FaultState; waits: Waits[]; clients: { rows: KafkaClient[] };
+  incident: { running: boolean; error: string | null; progress: Play | null };
+}

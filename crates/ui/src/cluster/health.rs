@@ -1,0 +1,93 @@
+//! [`Health`]: the state of a cluster in a sentence.
+
+use serde_json::{Value, json};
+
+#[derive(Default, Clone)]
+pub(super) struct Health {
+    pub(super) brokers: usize,
+    pub(super) away: Vec<i32>,
+    pub(super) partitions: usize,
+    pub(super) leaderless: usize,
+    /// Partitions with a leader, and with a replica that is not in sync.
+    pub(super) under_replicated: usize,
+    /// Those of them with only the leader in sync.
+    pub(super) last_replica: usize,
+    /// Those of them below min.insync.replicas. `None` if that setting is unknown for some.
+    pub(super) below_min_isr: Option<usize>,
+    /// Whether an embedded cluster has an active fault. The metadata does not show all of them.
+    pub(super) has_faults: bool,
+}
+
+impl Health {
+    pub(super) fn to_json(&self) -> Value {
+        let alert = match &self.away[..] {
+            [] if self.leaderless > 0 => "Leaders are missing.".to_owned(),
+            [] if self.under_replicated > 0 => "Replicas are behind.".to_owned(),
+            [] if self.has_faults => "A fault is active.".to_owned(),
+            [] if self.brokers == 1 => "The broker serves.".to_owned(),
+            [] => format!("All {} brokers serve.", self.brokers),
+            [one] => format!("Broker {one} is away."),
+            [first, second] => format!("Brokers {first} and {second} are away."),
+            many => format!("{} brokers are away.", many.len()),
+        };
+        let is_whole = self.away.is_empty() && self.under_replicated == 0 && !self.has_faults;
+        let (level, effect) = match (self.leaderless, self.below_min_isr) {
+            (1.., _) => {
+                ("bad", format!("{} cannot be read or written.", counted(self.leaderless, "partition")))
+            }
+            (_, Some(below @ 1..)) => {
+                ("bad", format!("{} cannot be written with acks=all.", counted(below, "partition")))
+            }
+            _ if self.has_faults && self.away.is_empty() => ("warn", "Clients may feel it.".to_owned()),
+            (_, None) => ("warn", "Everything can be read.".to_owned()),
+            _ => (if is_whole { "ok" } else { "warn" }, "Everything can be read and written.".to_owned()),
+        };
+        json!({ "level": level, "alert": alert, "effect": effect, "reasons": self.reasons() })
+    }
+
+    fn reasons(&self) -> Vec<String> {
+        let have = |count| format!("{} {}", grouped(count), if count == 1 { "has" } else { "have" });
+        let leaders = match (self.partitions, self.leaderless) {
+            (0, _) => return vec!["There are no topics yet.".to_owned()],
+            (1, 0) => "The one partition has a leader.".to_owned(),
+            (all, 0) => format!("All {} partitions have a leader.", grouped(all)),
+            (all, leaderless) => format!("Of {}, {} no leader.", counted(all, "partition"), have(leaderless)),
+        };
+        let replicas = match (self.under_replicated, self.last_replica) {
+            (0, _) if self.leaderless > 0 => return vec![leaders],
+            (0, _) => "All replicas are in sync.".to_owned(),
+            (behind, 0) => format!("{} a replica that is not in sync.", have(behind)),
+            (_, last) => {
+                format!("{} one replica left in sync: if its broker fails, too, they stop.", have(last))
+            }
+        };
+        vec![leaders, replicas]
+    }
+}
+
+/// Returns `1 leader` or `1,200 leaders`.
+pub(super) fn counted(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" })
+}
+
+fn grouped(count: usize) -> String {
+    if count < 1000 { count.to_string() } else { format!("{},{:03}", grouped(count / 1000), count % 1000) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sentence_promises_only_what_is_known() {
+        for (leaderless, below_min_isr, effect) in [
+            (0, Some(0), "Everything can be read and written."),
+            (0, None, "Everything can be read."),
+            (0, Some(1), "1 partition cannot be written with acks=all."),
+            (1002, Some(1), "1,002 partitions cannot be read or written."),
+        ] {
+            let health = Health { away: vec![2], leaderless, below_min_isr, ..Health::default() }.to_json();
+            assert_eq!([&health["alert"], &health["effect"]], ["Broker 2 is away.", effect]);
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Polls the metadata, and answers the requests for the cluster and its brokers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use milena::{Cluster, MetadataWatch};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::snapshot::{ClusterOutage, ClusterSnapshot, severity};
+use crate::app::{App, AppState, now_ms};
+use crate::faults::broker_states;
+use crate::http::{ApiError, ApiResult, Paging};
+use crate::topics::{MAX_TOPIC_ROWS, partition_rows};
+
+const INTERVAL: Duration = Duration::from_secs(5);
+const LARGE_INTERVAL: Duration = Duration::from_secs(30);
+const LARGE_PARTITIONS: usize = 10_000;
+const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
+/// The client keeps the failures of its last attempts. It gets this time for new ones.
+const RECONNECT_TIME: Duration = Duration::from_millis(1500);
+
+pub(crate) async fn poll_metadata(app: Arc<App>) {
+    let watch = app.admin.metadata();
+    loop {
+        let (old, asked_at) = (app.cluster.latest(), now_ms());
+        let snapshot = match fetch(&watch).await {
+            Ok(metadata) => complete(&app, old.next(metadata, now_ms())).await,
+            Err(attempts) => {
+                let since = old.outage.as_ref().map_or(asked_at, |outage| outage.since);
+                let mut snapshot = ClusterSnapshot::clone(&old);
+                snapshot.outage = Some(ClusterOutage {
+                    since,
+                    next_try_at: now_ms() + INTERVAL.as_millis() as i64,
+                    attempts,
+                });
+                snapshot
+            }
+        };
+        drop(old);
+        let is_large = snapshot.outage.is_none() && snapshot.health.partitions > LARGE_PARTITIONS;
+        let json = snapshot.to_json();
+        app.cluster.set(snapshot, if is_large { LARGE_INTERVAL } else { INTERVAL });
+        app.live.publish_state("cluster", "cluster", &json);
+        app.cluster.wait_until_due(|| app.live.is_wanted("cluster")).await;
+    }
+}
+
+/// Returns new metadata, or the failure of each address.
+async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, String>> {
+    let (version, started_at) = (watch.view().version, Instant::now());
+    watch.refresh();
+    loop {
+        tokio::select! {
+            view = watch.changed(version), if !watch.view().closed => return Ok(Arc::clone(&view.cluster)),
+            () = sleep(RECONNECT_TIME) => {}
+        }
+        let view = watch.view();
+        let have_all_failed = view.connection_failures.len() >= view.cluster.nodes().len();
+        if have_all_failed || started_at.elapsed() >= METADATA_TIMEOUT {
+            let reason = view.fatal.as_deref().unwrap_or("no answer");
+            let silent =
+                view.cluster.nodes().map(|node| (format!("{}:{}", node.host, node.port), reason.to_owned()));
+            let failed = view
+                .connection_failures
+                .iter()
+                .map(|(address, text)| (address.to_string(), text.to_string()));
+            return Err(silent.chain(failed).collect());
+        }
+    }
+}
+
+/// Adds what the metadata lacks: faults, and min.insync.replicas of the topics with missing replicas.
+async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
+    for state in broker_states(&app.config).await.unwrap_or_default() {
+        let words = state["faults"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .chain([&state["state"]])
+            .filter_map(Value::as_str);
+        let faults: Vec<_> = words.filter(|word| *word != "running").map(str::to_owned).collect();
+        snapshot.health.has_faults |= !faults.is_empty();
+        if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state["broker"] == broker.id) {
+            broker.faults = faults;
+        }
+    }
+    let behind: Vec<_> = snapshot
+        .topics
+        .iter()
+        .filter(|topic| topic.under_replicated > 0)
+        .map(|topic| Arc::clone(&topic.info))
+        .collect();
+    if behind.len() <= MAX_TOPIC_ROWS {
+        app.topic_stats.refresh_settings(&app.admin, &behind).await;
+        let counts = behind.iter().map(|topic| {
+            let min_isr = app.topic_stats.min_isr(&topic.name)?;
+            Some(
+                topic
+                    .partitions
+                    .iter()
+                    .filter(|partition| severity(partition) == 1 && partition.isr.len() < min_isr)
+                    .count(),
+            )
+        });
+        snapshot.health.below_min_isr = counts.sum();
+    }
+    snapshot
+}
+
+/// Returns what does not change while the command runs, and the server's time.
+pub(crate) async fn about(State(app): AppState) -> Json<Value> {
+    Json(json!({
+        "description": app.config.description,
+        "writable": app.allows_writes,
+        "command_options": app.config.command_options,
+        "fault_options": app.config.control.as_ref().map(|control| &control.command_options),
+        "now": now_ms(),
+    }))
+}
+
+#[derive(Deserialize)]
+pub(crate) struct ClusterParams {
+    #[serde(default)]
+    refresh: bool,
+}
+
+pub(crate) async fn get(State(app): AppState, Query(params): Query<ClusterParams>) -> Json<Value> {
+    Json(if params.refresh { app.cluster.refresh().await } else { app.cluster.current().await }.to_json())
+}
+
+pub(crate) async fn get_broker(
+    State(app): AppState,
+    Path(id): Path<i32>,
+    Query(paging): Query<Paging>,
+) -> ApiResult {
+    let snapshot = app.cluster.current().await;
+    let mut json =
+        json!(snapshot.brokers.get(&id).ok_or_else(|| ApiError::not_found(&format!("broker {id}")))?);
+    let partitions = snapshot.partitions().filter(|partition| partition.replicas.contains(&id)).collect();
+    json["partitions"] = partition_rows(&app, partitions, &paging).await;
+    json["log_dirs"] = json!(app.usage.latest().disks.log_dirs.get(&id));
+    Ok(Json(json))
+}

@@ -1,0 +1,113 @@
+//! [`Usage`]: the disks and the traffic of the brokers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde_json::json;
+
+use super::snapshot::ClusterSnapshot;
+use crate::app::{App, POLL_TIMEOUT, now_ms};
+use crate::topics::MAX_TOPIC_ROWS;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+const DISKS_INTERVAL_MS: i64 = 60_000;
+const RATE_HISTORY_MS: i64 = 5 * 60_000;
+/// The traffic of a broker needs the offsets of all partitions. A larger cluster is not asked for them.
+const MAX_MEASURED_PARTITIONS: usize = 2_000;
+
+#[derive(Default, Clone)]
+pub(crate) struct Usage {
+    pub(crate) disks: Arc<Disks>,
+    /// Times with the records per second of each leader.
+    rates: VecDeque<(i64, BTreeMap<i32, f64>)>,
+}
+
+#[derive(Default)]
+pub(crate) struct Disks {
+    read_at: i64,
+    pub(super) log_dirs: BTreeMap<i32, Vec<LogDirRow>>,
+    /// The bytes of the largest replica of each partition, by topic.
+    sizes: BTreeMap<Arc<str>, Vec<Option<i64>>>,
+}
+
+#[derive(Serialize)]
+pub(super) struct LogDirRow {
+    path: String,
+    error: Option<String>,
+    size: i64,
+    replicas: usize,
+    total_bytes: Option<i64>,
+    usable_bytes: Option<i64>,
+}
+
+impl Disks {
+    pub(crate) fn topic_size(&self, topic: &str) -> Option<i64> {
+        self.sizes.get(topic)?.iter().flatten().copied().reduce(i64::saturating_add)
+    }
+
+    pub(crate) fn partition_size(&self, topic: &str, partition: i32) -> Option<i64> {
+        *self.sizes.get(topic)?.get(usize::try_from(partition).ok()?)?
+    }
+
+    /// Asks one broker after the other, because each response lists all its replicas.
+    async fn read(app: &App, cluster: &ClusterSnapshot) -> Self {
+        let sizes = cluster
+            .topics
+            .iter()
+            .map(|topic| (Arc::clone(&topic.info.name), vec![None; topic.info.partitions.len()]))
+            .collect();
+        let mut disks = Self { read_at: now_ms(), sizes, log_dirs: BTreeMap::new() };
+        for broker in cluster.brokers.values() {
+            if broker.away_since.is_some() {
+                continue;
+            }
+            let described = app.admin.describe_log_dirs([broker.id]).timeout(POLL_TIMEOUT).await;
+            // Without the right to ask, the page shows no sizes.
+            for dir in described.and_then(milena::PerItem::all).into_iter().flatten().flatten() {
+                for (id, replica) in &dir.replicas {
+                    if let Some(size) =
+                        disks.sizes.get_mut(&id.topic).and_then(|sizes| sizes.get_mut(id.partition as usize))
+                    {
+                        *size = Some(replica.size).max(*size);
+                    }
+                }
+                disks.log_dirs.entry(broker.id).or_default().push(LogDirRow {
+                    size: dir.replicas.values().map(|replica| replica.size).fold(0, i64::saturating_add),
+                    replicas: dir.replicas.len(),
+                    path: dir.path,
+                    error: dir.error.map(|error| error.to_string()),
+                    total_bytes: dir.total_bytes,
+                    usable_bytes: dir.usable_bytes,
+                });
+            }
+        }
+        disks
+    }
+}
+
+pub(crate) async fn poll_usage(app: Arc<App>) {
+    loop {
+        app.usage.wait_until_due(|| app.live.is_wanted("usage")).await;
+        let (cluster, mut usage) = (app.cluster.current().await, Usage::clone(&app.usage.latest()));
+        let is_small =
+            cluster.topics.len() <= MAX_TOPIC_ROWS && cluster.health.partitions <= MAX_MEASURED_PARTITIONS;
+        let has_new_topic =
+            is_small && cluster.topics.iter().any(|topic| !usage.disks.sizes.contains_key(&topic.info.name));
+        if cluster.outage.is_none() && (has_new_topic || now_ms() - usage.disks.read_at >= DISKS_INTERVAL_MS)
+        {
+            usage.disks = Arc::new(Disks::read(&app, &cluster).await);
+        }
+        usage.rates.retain(|(at, _)| now_ms() - at < RATE_HISTORY_MS);
+        if cluster.outage.is_none() && is_small && app.live.is_wanted("usage") {
+            let topics: Vec<_> = cluster.topics.iter().map(|topic| Arc::clone(&topic.info)).collect();
+            app.topic_stats.refresh_offsets(&app.admin, &topics).await;
+            let rates = app.topic_stats.leader_rates(&topics);
+            usage.rates.extend((!rates.is_empty()).then(|| (now_ms(), rates)));
+        }
+        let json = json!({ "log_dirs": usage.disks.log_dirs, "rates": is_small.then_some(&usage.rates) });
+        app.live.publish_state("usage", "usage", &json);
+        app.usage.set(usage, INTERVAL);
+    }
+}

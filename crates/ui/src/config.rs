@@ -1,0 +1,89 @@
+//! The settings of the server. Those with secrets have no `Debug`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use milena::properties::{ClientKind, clients_of};
+use milena::{Admin, Consumer, Producer};
+
+/// The settings of all clients, unless the user has chosen others. A client gets those that it has.
+const DEFAULTS: [(&str, &str); 4] = [
+    ("client.id", "milena-ui"),
+    ("default.api.timeout.ms", "15000"),
+    ("max.block.ms", "15000"),
+    ("max.in.flight.requests.per.connection", "1"),
+];
+
+/// Where the page is served, and who may use it.
+#[derive(Clone, Default)]
+pub struct AccessConfig {
+    /// The address. By default 127.0.0.1:8092, or the next free port.
+    pub listen: Option<SocketAddr>,
+    /// The path before all others, such as `/kafka`.
+    pub base_path: String,
+    /// Further names that the Host and Origin headers may have.
+    pub public_hosts: Vec<String>,
+    /// Whether requests need a token on loopback. On other addresses they always do.
+    pub needs_token: bool,
+    /// A token that all requests need, in place of a random one.
+    pub token: Option<String>,
+    /// Whether requests may change the cluster.
+    pub allows_writes: bool,
+}
+
+/// The cluster that the page shows.
+#[derive(Clone, Default)]
+pub struct ClusterConfig {
+    /// A few words for the page.
+    pub description: String,
+    /// The options with which a `milena` command uses this cluster.
+    pub command_options: Vec<String>,
+    /// The control socket, if the cluster is embedded.
+    pub control: Option<ControlSocket>,
+    /// The settings of the admin client, with bootstrap.servers.
+    pub admin_settings: Vec<(String, String)>,
+    /// The settings of the consumers, with bootstrap.servers.
+    pub consumer_settings: Vec<(String, String)>,
+    /// The settings of the producers, with bootstrap.servers.
+    pub producer_settings: Vec<(String, String)>,
+}
+
+/// The control socket of an embedded cluster.
+#[derive(Clone, Debug)]
+pub struct ControlSocket {
+    /// The path of the socket.
+    pub path: PathBuf,
+    /// The options with which `milena cluster` uses this socket.
+    pub command_options: Vec<String>,
+}
+
+impl ClusterConfig {
+    pub(crate) fn admin(&self) -> milena::Result<Admin> {
+        Admin::from_properties(with_defaults(ClientKind::Admin, &self.admin_settings)).all_topics().build()
+    }
+
+    /// Starts a consumer with small fetches, whatever the user's file says. The memory limit depends on them (ui_06).
+    pub(crate) fn consumer(&self, fetch_max_wait_ms: u32) -> milena::Result<Consumer> {
+        Consumer::from_properties(with_defaults(ClientKind::Consumer, &self.consumer_settings))
+            .set("fetch.min.bytes", "1")
+            .set("fetch.max.bytes", "1048576")
+            .set("max.partition.fetch.bytes", "262144")
+            .set("max.poll.records", "500")
+            .set("fetch.max.wait.ms", &fetch_max_wait_ms.to_string())
+            .set("auto.offset.reset", "earliest")
+            .build()
+    }
+
+    pub(crate) fn producer(&self) -> milena::Result<Producer> {
+        Producer::from_properties(with_defaults(ClientKind::Producer, &self.producer_settings))
+            .set("linger.ms", "0")
+            .build()
+    }
+}
+
+fn with_defaults(kind: ClientKind, given: &[(String, String)]) -> Vec<(&str, &str)> {
+    let mut all = DEFAULTS.to_vec();
+    all.retain(|(key, _)| clients_of(key).is_ok_and(|kinds| kinds.contains(&kind)));
+    all.extend(given.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+    all
+}

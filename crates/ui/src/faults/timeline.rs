@@ -1,0 +1,186 @@
+//! [`Timeline`]: the leaders of the probe's partitions over time, and the effect of each fault. It does no I/O.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::control::{ClusterReport, ReportedFault};
+
+/// The faults that leave a leader unable to work, although the controller has not replaced it yet.
+const SILENCING: [&str; 3] = ["kill", "pause", "black-hole"];
+const BAND_MS: i64 = 60_000;
+const MAX_CHANGES: usize = 100;
+/// Records that a fault has held up are acknowledged after its end. Their waits count for this long.
+const AFTERMATH_MS: i64 = 5_000;
+
+/// The state of a partition from a time on.
+#[derive(Serialize)]
+struct BandSegment {
+    at: i64,
+    /// `None` also while the leader is silent.
+    leader: Option<i32>,
+    #[serde(skip)]
+    isr: Vec<i32>,
+}
+
+/// The effect of a fault on one partition.
+#[derive(Serialize)]
+struct PartitionEffect {
+    /// The role of the broken broker when the fault began: `leader`, `follower` or `none`.
+    role: &'static str,
+    longest_wait_ms: f64,
+    /// When another broker became the leader in place of the broken one.
+    moved_at: Option<i64>,
+}
+
+#[derive(Default)]
+pub(super) struct Timeline {
+    pub(super) report: ClusterReport,
+    bands: Vec<VecDeque<BandSegment>>,
+    /// By the fault's id. Only for faults that began while the probe ran.
+    effects: BTreeMap<u64, Vec<PartitionEffect>>,
+    changes: VecDeque<Value>,
+    probing_since: Option<i64>,
+}
+
+impl Timeline {
+    /// Returns the changes of leaders and ISRs, with the names of their events.
+    pub(super) fn apply(&mut self, report: ClusterReport) -> Vec<(&'static str, Value)> {
+        let mut changes = Vec::new();
+        for (id, (old, new)) in self.report.partitions.iter().zip(&report.partitions).enumerate() {
+            for (kind, old, new) in
+                [("leaders", json!(old.leader), json!(new.leader)), ("isr", json!(old.isr), json!(new.isr))]
+            {
+                if old != new {
+                    changes.push((
+                        kind,
+                        json!({ "kind": kind, "partition": id, "old": old, "new": new, "at": report.at }),
+                    ));
+                }
+            }
+        }
+        self.changes.extend(changes.iter().map(|(_, change)| change.clone()));
+        self.changes.drain(..self.changes.len().saturating_sub(MAX_CHANGES));
+        self.report = report;
+        self.update_effects();
+        self.extend_bands();
+        changes
+    }
+
+    fn update_effects(&mut self) {
+        let ClusterReport { at, faults, partitions, .. } = &self.report;
+        self.effects.retain(|id, _| faults.iter().any(|fault| fault.id == *id));
+        for fault in
+            faults.iter().filter(|fault| self.probing_since.is_some_and(|since| since <= fault.began_at))
+        {
+            let new_effect =
+                |band| PartitionEffect { role: role_in(band, fault), longest_wait_ms: 0.0, moved_at: None };
+            let effects =
+                self.effects.entry(fault.id).or_insert_with(|| self.bands.iter().map(new_effect).collect());
+            for (effect, partition) in effects.iter_mut().zip(partitions) {
+                let has_moved =
+                    effect.role == "leader" && partition.leader.is_some() && partition.leader != fault.broker;
+                if has_moved && fault.ended_at.is_none() {
+                    effect.moved_at.get_or_insert(*at);
+                }
+            }
+        }
+    }
+
+    fn extend_bands(&mut self) {
+        let ClusterReport { at, faults, partitions, .. } = &self.report;
+        let silencing = faults
+            .iter()
+            .filter(|fault| fault.ended_at.is_none() && SILENCING.contains(&fault.command.as_str()));
+        let silent: Vec<i32> = silencing.filter_map(|fault| fault.broker).collect();
+        self.bands.resize_with(partitions.len(), VecDeque::new);
+        for (band, partition) in self.bands.iter_mut().zip(partitions) {
+            let leader = partition.leader.filter(|leader| !silent.contains(leader));
+            if band.back().is_none_or(|last| last.leader != leader || last.isr != partition.isr) {
+                band.push_back(BandSegment { at: *at, leader, isr: partition.isr.clone() });
+            }
+            while band.get(1).is_some_and(|next| next.at < at - BAND_MS) {
+                band.pop_front();
+            }
+        }
+    }
+
+    /// Takes the longest wait of each partition in the interval that ends `now`.
+    pub(super) fn add_waits(&mut self, now: i64, waits_ms: &[f64]) {
+        self.probing_since.get_or_insert(now);
+        for fault in self
+            .report
+            .faults
+            .iter()
+            .filter(|fault| fault.ended_at.is_none_or(|end| now < end + AFTERMATH_MS))
+        {
+            for (effect, wait) in self.effects.get_mut(&fault.id).into_iter().flatten().zip(waits_ms) {
+                effect.longest_wait_ms = effect.longest_wait_ms.max(wait.min((now - fault.began_at) as f64));
+            }
+        }
+    }
+
+    /// Whether a fault is active, or has ended within the time of the chart.
+    pub(super) fn has_recent_fault(&self) -> bool {
+        self.report.faults.iter().any(|fault| fault.ended_at.is_none_or(|end| self.report.at < end + BAND_MS))
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "brokers": self.report.brokers,
+            "faults": self.report.faults,
+            "effects": self.effects,
+            "bands": self.bands,
+            "changes": self.changes,
+            "probing": self.probing_since.is_some(),
+        })
+    }
+}
+
+/// Reads the band, because a clean shutdown is reported only after its leaders have moved.
+fn role_in(band: &VecDeque<BandSegment>, fault: &ReportedFault) -> &'static str {
+    match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.broker) {
+        (Some(segment), Some(broker)) if segment.leader == Some(broker) => "leader",
+        (Some(segment), Some(broker)) if segment.isr.contains(&broker) => "follower",
+        _ => "none",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Broker 2 dies at 100. Broker 3 leads its partition from 1100 on.
+    fn timeline() -> Value {
+        let mut timeline = Timeline::default();
+        let fault = json!([{ "id": 7, "command": "black-hole", "broker": 2, "began_at": 100 }]);
+        for (at, leader, waits) in [(0, 2, [5000.0; 3]), (110, 2, [1.0; 3]), (1100, 3, [900.0, 1000.0, 3.0])]
+        {
+            let partitions = json!([{ "leader": 1, "isr": [1, 2] }, { "leader": leader, "isr": [leader] }, { "leader": 3, "isr": [3, 1] }]);
+            let faults = if at == 0 { json!([]) } else { fault.clone() };
+            let report =
+                json!({ "at": at, "brokers": [], "clients": [], "faults": faults, "partitions": partitions });
+            timeline.apply(serde_json::from_value(report).unwrap());
+            timeline.add_waits(at, &waits);
+        }
+        timeline.to_json()
+    }
+
+    #[test]
+    fn ui_16_effects_keep_the_roles_from_the_start_of_the_fault() {
+        let expected = json!([
+            { "role": "follower", "longest_wait_ms": 900.0, "moved_at": null },
+            { "role": "leader", "longest_wait_ms": 1000.0, "moved_at": 1100 },
+            { "role": "none", "longest_wait_ms": 3.0, "moved_at": null },
+        ]);
+        assert_eq!(timeline()["effects"]["7"], expected);
+    }
+
+    #[test]
+    fn ui_17_silent_leader_is_no_leader() {
+        let expected =
+            json!([{ "at": 0, "leader": 2 }, { "at": 110, "leader": null }, { "at": 1100, "leader": 3 }]);
+        assert_eq!(timeline()["bands"][1], expected);
+    }
+}

@@ -1,0 +1,157 @@
+//! Polls the groups. This is the only poll that runs without a tab, because the history of the lag needs it (ui_13).
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::{OffsetSpec, TopicPartition};
+use tokio::time::{Instant, timeout_at};
+
+use super::snapshot::{
+    CHANNEL, FirstUnread, GroupLag, GroupParams, GroupsSnapshot, MAX_GROUPS, PartitionLag,
+};
+use crate::app::{App, POLL_TIMEOUT, now_ms};
+use crate::http::Paging;
+use crate::records::{SHORT_POLL_MS, first_record};
+use crate::topics::known_offsets;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+/// The lag in seconds costs one Fetch for each group. With more lagging groups, they take turns.
+const MAX_FETCHES: usize = 20;
+
+pub(crate) async fn poll(app: Arc<App>) {
+    let mut is_requested = false;
+    loop {
+        let mut snapshot = GroupsSnapshot::clone(&app.groups.latest());
+        snapshot.error = update(&app, &mut snapshot).await.err().map(|error| error.to_string());
+        let is_shown = app.live.is_wanted(CHANNEL);
+        if is_requested || is_shown {
+            read_first_unread(&app, &mut snapshot).await;
+        }
+        snapshot.largest_lags = largest_lags(&snapshot);
+        app.groups.set(snapshot, INTERVAL);
+        publish(&app, &app.groups.latest());
+        // The first tab does not wait for the next poll.
+        let first_tab = async {
+            let mut was_shown = is_shown;
+            while std::mem::replace(&mut was_shown, app.live.is_wanted(CHANNEL)) || !was_shown {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        is_requested = tokio::select! {
+            is_requested = app.groups.wait_until_due(|| true) => is_requested,
+            () = first_tab => true,
+        };
+    }
+}
+
+fn publish(app: &App, snapshot: &GroupsSnapshot) {
+    app.live.publish_state(CHANNEL, "groups", &snapshot.to_json(&GroupParams::default(), &Paging::default()));
+    for (name, group) in &snapshot.groups {
+        let channel = format!("group:{name}");
+        if app.live.is_wanted(&channel) {
+            app.live.publish_change(&channel, "group", &group.detail(&Paging::default()));
+        }
+    }
+}
+
+/// Updates the groups whose brokers answer. The others keep their old figures, and the first error is returned.
+async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> {
+    let (mut names, mut outcome) = (Vec::new(), Ok(()));
+    for (_, listed) in app.admin.list_groups().timeout(POLL_TIMEOUT).await? {
+        outcome = outcome.and(listed.map(|groups| {
+            let consumers = groups
+                .into_iter()
+                .filter(|group| ["classic", "consumer"].contains(&group.group_type.as_str()));
+            names.extend(consumers.map(|group| (group.state == "Empty", group.group_id)));
+        }));
+    }
+    // Groups with members come first.
+    names.sort_unstable();
+    snapshot.omitted = names.len().saturating_sub(MAX_GROUPS);
+    let names: BTreeSet<String> = names.into_iter().take(MAX_GROUPS).map(|(_, name)| name).collect();
+    if outcome.is_ok() || snapshot.groups.len() > MAX_GROUPS {
+        snapshot.groups.retain(|name, _| names.contains(name));
+    }
+    if names.is_empty() {
+        return outcome;
+    }
+    let descriptions = app.admin.describe_groups(&names).timeout(POLL_TIMEOUT).await?;
+    let offsets = app.admin.list_group_offsets(&names).timeout(POLL_TIMEOUT).await?;
+    let partitions: BTreeSet<TopicPartition> =
+        offsets.iter().flat_map(|(_, offsets)| offsets).flat_map(BTreeMap::keys).cloned().collect();
+    let mut ends = known_offsets(&app.admin, &Vec::from_iter(partitions), OffsetSpec::Latest).await;
+    // A partition without a leader keeps its last end. Otherwise its lag would seem to be gone.
+    for old in snapshot.groups.values().flat_map(|group| &group.partitions) {
+        if let Some(end) = old.end {
+            ends.entry(old.id.clone()).or_insert(end);
+        }
+    }
+    for ((name, description), (_, offsets)) in descriptions.into_iter().zip(offsets) {
+        let (description, offsets) = match (description, offsets) {
+            (Ok(description), Ok(offsets)) => (description, offsets),
+            (Err(error), _) | (_, Err(error)) => {
+                outcome = outcome.and(Err(error));
+                continue;
+            }
+        };
+        let lags = offsets.into_iter().map(|(id, committed)| PartitionLag {
+            end: ends.get(&id).copied(),
+            committed: committed.offset,
+            id,
+        });
+        let (history, first_unread) =
+            snapshot.groups.remove(&name).map(|old| (old.history, old.first_unread)).unwrap_or_default();
+        let mut group =
+            GroupLag { description, partitions: lags.collect(), updated_at: now_ms(), history, first_unread };
+        group.partitions.sort_by_key(|partition| Reverse(partition.lag()));
+        if let Some(lag) = group.lag(None) {
+            group.history.push(group.updated_at, lag as f64);
+        }
+        snapshot.groups.insert(name, group);
+    }
+    outcome
+}
+
+async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
+    let is_known = |group: &GroupLag| {
+        group.knows_first_unread()
+            && group.first_unread.as_ref().is_some_and(|unread| unread.timestamp.is_some())
+    };
+    let mut due: Vec<_> =
+        snapshot.groups.values_mut().filter(|group| group.lag(None) > Some(0) && !is_known(group)).collect();
+    due.sort_by_key(|group| group.first_unread.as_ref().map(|unread| unread.read_at));
+    due.truncate(MAX_FETCHES);
+    let Some(Ok(mut consumer)) = (!due.is_empty()).then(|| app.config.consumer(SHORT_POLL_MS)) else {
+        return;
+    };
+    let deadline = Instant::now() + POLL_TIMEOUT;
+    for group in due {
+        let Some(PartitionLag { id, committed, end: Some(end) }) = group.partitions.first().cloned() else {
+            continue;
+        };
+        let read = timeout_at(deadline, first_record(&mut consumer, &id, committed..end)).await;
+        let timestamp =
+            read.ok().and_then(Result::ok).flatten().map(|record| record.timestamp).filter(|at| *at >= 0);
+        group.first_unread =
+            Some(FirstUnread { position: (id, committed), timestamp, read_at: group.updated_at });
+        if Instant::now() >= deadline {
+            break;
+        }
+    }
+}
+
+fn largest_lags(snapshot: &GroupsSnapshot) -> BTreeMap<Arc<str>, i64> {
+    let mut largest = BTreeMap::<Arc<str>, i64>::new();
+    for group in snapshot.groups.values() {
+        let mut sums = BTreeMap::<&str, i64>::new();
+        for partition in &group.partitions {
+            let sum = sums.entry(&partition.id.topic).or_default();
+            *sum += partition.lag().unwrap_or(0);
+            let of_topic = largest.entry(Arc::clone(&partition.id.topic)).or_default();
+            *of_topic = (*sum).max(*of_topic);
+        }
+    }
+    largest
+}

@@ -1,0 +1,190 @@
+//! [`GroupsSnapshot`]: the groups of the last poll, and the requests that read them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use milena::{GroupDescription, TopicPartition};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::app::AppState;
+use crate::http::{ApiError, ApiResult, Paging};
+use crate::topics::History;
+
+pub(super) const CHANNEL: &str = "groups";
+pub(super) const MAX_GROUPS: usize = 500;
+const MAX_ROWS: usize = 50;
+
+#[derive(Default, Clone)]
+pub(crate) struct GroupsSnapshot {
+    pub(super) groups: BTreeMap<String, GroupLag>,
+    /// The number of groups beyond [`MAX_GROUPS`].
+    pub(super) omitted: usize,
+    /// Why some groups are missing or old.
+    pub(super) error: Option<String>,
+    /// For each topic, the lag of its slowest group.
+    pub(crate) largest_lags: BTreeMap<Arc<str>, i64>,
+}
+
+#[derive(Clone)]
+pub(super) struct GroupLag {
+    pub(super) description: GroupDescription,
+    /// The largest lag first.
+    pub(super) partitions: Vec<PartitionLag>,
+    pub(super) updated_at: i64,
+    pub(super) history: History,
+    pub(super) first_unread: Option<FirstUnread>,
+}
+
+#[derive(Clone)]
+pub(super) struct PartitionLag {
+    pub(super) id: TopicPartition,
+    pub(super) committed: i64,
+    pub(super) end: Option<i64>,
+}
+
+/// The record at the committed offset of the partition with the largest lag.
+#[derive(Clone)]
+pub(super) struct FirstUnread {
+    pub(super) position: (TopicPartition, i64),
+    /// `None` if the record cannot be read.
+    pub(super) timestamp: Option<i64>,
+    pub(super) read_at: i64,
+}
+
+impl PartitionLag {
+    pub(super) fn lag(&self) -> Option<i64> {
+        Some(self.end?.saturating_sub(self.committed).max(0))
+    }
+}
+
+impl GroupLag {
+    /// Returns the sum of the known lags, on one topic or on all.
+    pub(super) fn lag(&self, topic: Option<&str>) -> Option<i64> {
+        let partitions = self
+            .partitions
+            .iter()
+            .filter(|partition| topic.is_none_or(|topic| *partition.id.topic == *topic));
+        partitions.filter_map(PartitionLag::lag).reduce(i64::saturating_add)
+    }
+
+    /// Whether `first_unread` is still the first unread record.
+    pub(super) fn knows_first_unread(&self) -> bool {
+        let both = self.first_unread.as_ref().zip(self.partitions.first());
+        both.is_some_and(|(unread, slowest)| unread.position == (slowest.id.clone(), slowest.committed))
+    }
+
+    fn behind_ms(&self) -> Option<i64> {
+        if self.lag(None)? == 0 {
+            return Some(0);
+        }
+        let unread = self.first_unread.as_ref()?;
+        let at = if self.knows_first_unread() { self.updated_at } else { unread.read_at };
+        Some((at - unread.timestamp?).max(0))
+    }
+
+    fn topics(&self) -> BTreeSet<&str> {
+        let assigned = self.description.members.iter().flat_map(|member| &member.assignment);
+        self.partitions.iter().map(|partition| &partition.id).chain(assigned).map(|id| &*id.topic).collect()
+    }
+
+    pub(super) fn row(&self, topic: Option<&str>) -> Value {
+        json!({
+            "name": self.description.group_id,
+            "state": self.description.state,
+            "members": self.description.members.len(),
+            "lag": self.lag(topic),
+            "behind_ms": self.behind_ms(),
+            "lags": self.history.spark(),
+            "growing_since": self.history.growing_since(),
+            "updated_at": self.updated_at,
+        })
+    }
+
+    pub(super) fn detail(&self, paging: &Paging) -> Value {
+        let members = &self.description.members;
+        let partitions = paging.select(&self.partitions, MAX_ROWS).iter().map(|partition| {
+            let owner = members.iter().find(|member| member.assignment.contains(&partition.id));
+            json!({
+                "topic": partition.id.topic,
+                "partition": partition.id.partition,
+                "committed": partition.committed,
+                "end": partition.end,
+                "lag": partition.lag(),
+                "client_id": owner.map(|member| &member.client_id),
+                "host": owner.map(|member| &member.host),
+            })
+        });
+        let members = members.iter().map(|member| {
+            json!({ "id": member.member_id, "client_id": member.client_id, "host": member.host, "partitions": member.assignment.len() })
+        });
+        let mut json = self.row(None);
+        json["topics"] = json!(self.topics());
+        json["history"] = json!(self.history);
+        json["partitions"] = paging.to_json(self.partitions.len(), partitions);
+        json["member_list"] = members.collect();
+        json
+    }
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct GroupParams {
+    /// A part of the name of a group, or of one of its topics.
+    filter: String,
+    topic: Option<String>,
+}
+
+impl GroupsSnapshot {
+    /// Returns the groups that fall behind first, then by lag.
+    pub(super) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
+        let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
+        let is_named = |name: &str| name.to_lowercase().contains(&filter);
+        let mut groups: Vec<_> = self.groups.values().collect();
+        groups.retain(|group| {
+            is_named(&group.description.group_id) || group.topics().into_iter().any(is_named)
+        });
+        groups.retain(|group| topic.is_none_or(|topic| group.topics().contains(topic)));
+        groups
+            .sort_by_cached_key(|group| (group.history.growing_since().is_none(), Reverse(group.lag(topic))));
+        let mut list = paging
+            .to_json(groups.len(), paging.select(&groups, MAX_ROWS).iter().map(|group| group.row(topic)));
+        list["omitted"] = self.omitted.into();
+        list["incomplete"] = json!(self.error);
+        list
+    }
+}
+
+pub(crate) async fn list(
+    State(app): AppState,
+    Query(params): Query<GroupParams>,
+    Query(paging): Query<Paging>,
+) -> Json<Value> {
+    Json(app.groups.current().await.to_json(&params, &paging))
+}
+
+pub(crate) async fn get(
+    State(app): AppState,
+    Path(name): Path<String>,
+    Query(paging): Query<Paging>,
+) -> ApiResult {
+    let mut snapshot = app.groups.current().await;
+    let is_incomplete = snapshot
+        .groups
+        .get(&name)
+        .is_none_or(|group| group.first_unread.is_none() && group.lag(None) > Some(0));
+    // A tab asks again after each poll, so its requests must not start one.
+    if is_incomplete && !app.live.is_wanted(CHANNEL) {
+        snapshot = app.groups.refresh().await;
+    }
+    Ok(Json(
+        snapshot
+            .groups
+            .get(&name)
+            .ok_or_else(|| ApiError::not_found(&format!("group {name}")))?
+            .detail(&paging),
+    ))
+}

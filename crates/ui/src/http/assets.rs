@@ -1,0 +1,45 @@
+//! The files of the page. A debug build reads them from the disk for each request.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::Uri;
+use axum::response::{Html, IntoResponse as _, Response};
+
+use super::access::Access;
+use super::error::{ApiError, ApiResult};
+
+/// The first segments of the paths that the page shows.
+const PAGES: [&str; 6] = ["", "topics", "groups", "brokers", "faults", "incident"];
+
+#[derive(rust_embed::Embed)]
+#[folder = "assets"]
+struct Assets;
+
+pub(crate) async fn serve_asset(State(access): State<Arc<Access>>, uri: Uri) -> ApiResult<Response> {
+    find(access.base_path(), uri.path()).ok_or_else(|| ApiError::not_found("such page"))
+}
+
+fn find(base_path: &str, path: &str) -> Option<Response> {
+    let path = if path == base_path { "" } else { path.strip_prefix(base_path)?.strip_prefix('/')? };
+    let Some(name) = path.strip_prefix("assets/") else {
+        let index = Assets::get("index.html")
+            .filter(|_| path.split('/').next().is_some_and(|page| PAGES.contains(&page)))?;
+        let base = format!(r#"<base href="{base_path}/">"#);
+        return Some(
+            Html(String::from_utf8_lossy(&index.data).replace(r#"<base href="/">"#, &base)).into_response(),
+        );
+    };
+    let (stem, extension) = name.split_once('.')?;
+    let is_plain =
+        |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-');
+    let content_type = match extension {
+        _ if !stem.split('/').all(is_plain) => return None,
+        "js" => "text/javascript; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "svg" => "image/svg+xml",
+        "txt" => "text/plain; charset=utf-8",
+        _ => return None,
+    };
+    Some(([("content-type", content_type)], Assets::get(name)?.data).into_response())
+}

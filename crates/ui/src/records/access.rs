@@ -1,0 +1,73 @@
+//! [`RecordAccess`]: the limits and caches that all requests for records share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use milena::{Consumer, Producer, StartAt, TopicPartition};
+use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
+
+use super::histogram::HistogramCache;
+use super::place::SavedPlaces;
+use crate::http::{ApiError, ApiResult};
+
+/// fetch.max.wait.ms of a consumer that seeks. Its next fetch waits for the one in flight.
+pub(crate) const SHORT_POLL_MS: u32 = 10;
+/// Each reader holds a few MiB (ui_06).
+const MAX_READERS: usize = 4;
+const MAX_WAITING_READERS: usize = 32;
+const MAX_FOLLOWERS: usize = 10;
+
+pub(crate) struct RecordAccess {
+    readers: Arc<Semaphore>,
+    waiting_readers: Semaphore,
+    followers: Arc<Semaphore>,
+    pub(super) places: SavedPlaces,
+    pub(super) histograms: Mutex<HistogramCache>,
+    pub(super) producer: OnceCell<Producer>,
+}
+
+impl RecordAccess {
+    pub(crate) fn new() -> Self {
+        Self {
+            readers: Arc::new(Semaphore::new(MAX_READERS)),
+            waiting_readers: Semaphore::new(MAX_WAITING_READERS),
+            followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
+            places: SavedPlaces::default(),
+            histograms: Mutex::default(),
+            producer: OnceCell::new(),
+        }
+    }
+
+    pub(super) async fn admit_reader(&self) -> ApiResult<OwnedSemaphorePermit> {
+        let _waiting = self.waiting_readers.try_acquire().map_err(|_| ApiError::busy("reads"))?;
+        Arc::clone(&self.readers).acquire_owned().await.map_err(|_| ApiError::busy("reads"))
+    }
+
+    pub(super) fn admit_follower(&self) -> ApiResult<OwnedSemaphorePermit> {
+        Arc::clone(&self.followers).try_acquire_owned().map_err(|_| ApiError::busy("followed topics"))
+    }
+}
+
+/// Returns the offset of each partition by its id.
+pub(super) async fn offsets_at(
+    consumer: &Consumer,
+    partitions: &[TopicPartition],
+    at: StartAt,
+) -> ApiResult<BTreeMap<i32, i64>> {
+    if partitions.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let starts: Vec<_> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
+    let found = consumer.offsets_for(starts).await?;
+    Ok(found.into_iter().map(|(partition, offset)| (partition.partition, offset)).collect())
+}
+
+/// Reads only these partitions, from these starts.
+pub(super) fn read_from(
+    consumer: &mut Consumer,
+    starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
+) -> ApiResult<()> {
+    // Otherwise a partition with the same start as before would keep its position and its pause.
+    consumer.assign([])?;
+    Ok(consumer.assign(starts)?)
+}

@@ -1,0 +1,113 @@
+//! The number of records over time, from ListOffsets alone.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use milena::{OffsetSpec, StartAt, TopicPartition, Uuid};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::access::{SHORT_POLL_MS, offsets_at};
+use crate::app::{App, AppState, POLL_TIMEOUT, now_ms};
+use crate::http::{ApiError, ApiResult};
+use crate::topics::{find_topic, led_partitions};
+
+const MAX_BUCKETS: i64 = 48;
+/// A larger topic needs `force=true`.
+const MAX_PARTITIONS: usize = 64;
+const KEPT_MS: i64 = 5 * 60_000;
+const MAX_KEPT: usize = 100;
+
+#[derive(Deserialize, Default, Clone, Copy, PartialEq)]
+#[serde(default)]
+pub(crate) struct HistogramParams {
+    from: Option<i64>,
+    to: Option<i64>,
+    buckets: Option<i64>,
+    force: bool,
+}
+
+/// The latest histograms, oldest first.
+pub(super) type HistogramCache = VecDeque<KeptHistogram>;
+
+pub(super) struct KeptHistogram {
+    key: (Arc<str>, Uuid, HistogramParams),
+    expires_at: i64,
+    json: Value,
+}
+
+pub(crate) async fn histogram(
+    State(app): AppState,
+    Path(topic): Path<String>,
+    Query(params): Query<HistogramParams>,
+) -> ApiResult {
+    let topic = find_topic(&app, &topic).await?;
+    if topic.partitions.len() > MAX_PARTITIONS && !params.force {
+        return Err(ApiError::invalid(format!(
+            "the histogram of more than {MAX_PARTITIONS} partitions is expensive: add force=true"
+        )));
+    }
+    let key = (Arc::clone(&topic.name), topic.id, params);
+    // The lock is the queue: seeking by time has stalled brokers, so only one such request is in flight.
+    let mut cache = app.records.histograms.lock().await;
+    cache.retain(|kept| kept.expires_at > now_ms());
+    if let Some(kept) = cache.iter().find(|kept| kept.key == key) {
+        return Ok(Json(kept.json.clone()));
+    }
+    let Some(json) = measure(&app, &led_partitions(&topic.partitions), params).await? else {
+        return Ok(Json(json!({ "counts": [] })));
+    };
+    if cache.len() == MAX_KEPT {
+        cache.pop_front();
+    }
+    cache.push_back(KeptHistogram { key, expires_at: now_ms() + KEPT_MS, json: json.clone() });
+    Ok(Json(json))
+}
+
+/// Returns `None` if the topic has no record with a timestamp.
+async fn measure(
+    app: &App,
+    partitions: &[TopicPartition],
+    params: HistogramParams,
+) -> ApiResult<Option<Value>> {
+    let Some(first) = timestamps(app, partitions, OffsetSpec::AtTimestamp(0)).await?.into_iter().min() else {
+        return Ok(None);
+    };
+    // Brokers before Kafka 3.0 do not know this question.
+    let last =
+        timestamps(app, partitions, OffsetSpec::MaxTimestamp).await.unwrap_or_default().into_iter().max();
+    let from = params.from.unwrap_or(first).max(0);
+    let to = params.to.or(last).unwrap_or_else(now_ms).max(from);
+    let buckets = params.buckets.unwrap_or(MAX_BUCKETS).clamp(1, MAX_BUCKETS);
+    let step = ((to - from) / buckets).saturating_add(1);
+    // Unlike the admin client, a consumer does not ask for the leaders again with each request.
+    let consumer = app.config.consumer(SHORT_POLL_MS)?;
+    let ends = offsets_at(&consumer, partitions, StartAt::End).await?;
+    let mut sums = Vec::new();
+    for edge in 0..=buckets {
+        let at = from.saturating_add(step.saturating_mul(edge));
+        let times: BTreeMap<_, _> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
+        let mut offsets = ends.clone();
+        for (partition, found) in consumer.offsets_for_times(times).await? {
+            offsets.entry(partition.partition).and_modify(|end| *end = found.offset.min(*end));
+        }
+        sums.push(offsets.values().sum::<i64>());
+    }
+    let counts: Vec<i64> = sums.windows(2).map(|pair| (pair[1] - pair[0]).max(0)).collect();
+    Ok(Some(json!({ "from": from, "step_ms": step, "counts": counts })))
+}
+
+async fn timestamps(app: &App, partitions: &[TopicPartition], spec: OffsetSpec) -> ApiResult<Vec<i64>> {
+    let request =
+        app.admin.list_offsets_with_timestamps(partitions.iter().map(|partition| (partition.clone(), spec)));
+    Ok(request
+        .timeout(POLL_TIMEOUT)
+        .await?
+        .all()?
+        .into_iter()
+        .flatten()
+        .map(|found| found.timestamp)
+        .collect())
+}

@@ -1,0 +1,78 @@
+//! A record in the format of `milena consume -J`. Values stay strings, so that no digit and no key is lost (ui_01).
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use milena::{ConsumerRecord, TimestampType};
+use serde_json::{Value, json};
+
+use super::fields::visit_fields;
+
+/// The bytes of a value in a list.
+const ROW_BYTES: usize = 1024;
+const MAX_COLUMNS: usize = 12;
+const CELL_BYTES: usize = 200;
+/// What an empty header counts, so that the limit holds for their number too.
+const HEADER_OVERHEAD: usize = 16;
+
+/// Cuts the key, the value and the list of headers at `limit` bytes each. Such a record has `"cut":true`.
+pub(super) fn record_json(record: &ConsumerRecord, limit: usize) -> Value {
+    let (mut headers, mut header_bytes) = (Vec::new(), 0);
+    for header in record.headers.iter() {
+        header_bytes +=
+            HEADER_OVERHEAD + header.key.as_bytes().len() + header.value.as_deref().map_or(0, <[u8]>::len);
+        if header_bytes > limit {
+            break;
+        }
+        let mut object = json!({});
+        put_bytes(&mut object, "key", Some(header.key.as_bytes()), limit);
+        put_bytes(&mut object, "value", header.value.as_deref(), limit);
+        headers.push(object);
+    }
+    let mut object = json!({
+        "topic": record.topic,
+        "partition": record.partition,
+        "offset": record.offset,
+        "tstype": if record.timestamp_type == TimestampType::CreateTime { "create" } else { "logappend" },
+        "ts": record.timestamp,
+        "headers": headers,
+        "payload_len": record.value.as_deref().map(<[u8]>::len),
+    });
+    if header_bytes > limit {
+        object["cut"] = true.into();
+    }
+    put_bytes(&mut object, "key", record.key.as_deref(), limit);
+    put_bytes(&mut object, "payload", record.value.as_deref(), limit);
+    object
+}
+
+/// Returns a line of a list. `columns` are paths of fields, separated by commas. They are read before the value is cut.
+pub(super) fn row_line(record: &ConsumerRecord, columns: &str) -> String {
+    let mut object = record_json(record, ROW_BYTES);
+    if !columns.is_empty() {
+        let cells = columns.split(',').take(MAX_COLUMNS).map(|path| {
+            let mut first: Option<&str> = None;
+            visit_fields(record.value.as_deref().unwrap_or_default(), path, &mut |json| {
+                first = first.or(Some(json));
+            });
+            first.map(|json| &json[..json.floor_char_boundary(CELL_BYTES)])
+        });
+        object["cols"] = cells.collect();
+    }
+    format!("{object}\n")
+}
+
+fn put_bytes(object: &mut Value, name: &str, bytes: Option<&[u8]>, limit: usize) {
+    let Some(bytes) = bytes else {
+        object[name] = Value::Null;
+        return;
+    };
+    if bytes.len() > limit {
+        object["cut"] = true.into();
+    }
+    if let Ok(text) = str::from_utf8(bytes) {
+        object[name] = text[..text.floor_char_boundary(limit)].into();
+    } else {
+        object[name] = STANDARD.encode(&bytes[..bytes.len().min(limit)]).into();
+        object[format!("{name}_encoding")] = "base64".into();
+    }
+}

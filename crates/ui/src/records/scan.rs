@@ -1,0 +1,285 @@
+//! A list of records: reads away from a place until it has enough rows, or has used its budget.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Path, Query, State};
+use axum::response::Response;
+use milena::{Consumer, ConsumerRecord, ConsumerRecords, StartAt, TopicPartition};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout_at};
+
+use super::access::{SHORT_POLL_MS, offsets_at, read_from};
+use super::follow::follow;
+use super::json::row_line;
+use super::merge::{Block, FoundRow, Merge, ROUND_BYTES, ReadDirection};
+use super::place::Place;
+use super::search::Search;
+use crate::app::{App, AppState, millis};
+use crate::http::{ApiError, ApiResult, BodySender, stream};
+use crate::topics::find_topic;
+
+const JSON_LINES: &str = "application/x-ndjson";
+const DEFAULT_ROWS: usize = 50;
+const MAX_ROWS: usize = 200;
+const TIME_BUDGET: Duration = Duration::from_secs(10);
+const BROWSE_BYTES: usize = 16 << 20;
+const SEARCH_BYTES: usize = 256 << 20;
+/// The limit for rows that wait for their turn. Only thousands of partitions reach it.
+const MAX_HELD_BYTES: usize = 4 << 20;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+const MAX_PROGRESS_PARTITIONS: usize = 200;
+/// About the bytes of a record without key, value and headers.
+const RECORD_OVERHEAD: usize = 8;
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+pub(crate) struct ListParams {
+    from: String,
+    partition: Option<i32>,
+    q: String,
+    cols: String,
+    limit: Option<usize>,
+}
+
+/// The records that a request asks for.
+pub(super) struct Selection {
+    topic: Arc<str>,
+    pub(super) partitions: Vec<TopicPartition>,
+    pub(super) leaderless: Vec<TopicPartition>,
+    pub(super) search: Search,
+    pub(super) columns: String,
+}
+
+pub(crate) async fn list(
+    State(app): AppState,
+    Path(topic): Path<String>,
+    Query(params): Query<ListParams>,
+) -> ApiResult<Response> {
+    let search = Search::parse(&params.q).map_err(ApiError::invalid)?;
+    let topic = find_topic(&app, &topic).await?;
+    if app.cluster.latest().outage.is_some() {
+        return Err(ApiError::unavailable("no broker answers"));
+    }
+    if let Some(id) = params.partition.filter(|id| topic.partition(*id).is_none()) {
+        return Err(ApiError::not_found(&format!("partition {id} in topic {}", topic.name)));
+    }
+    let [partitions, leaderless] = [true, false].map(|has_leader| {
+        let chosen =
+            topic.partitions.iter().filter(|info| params.partition.is_none_or(|id| id == info.partition));
+        let chosen = chosen.filter(|info| info.leader.is_some() == has_leader);
+        chosen.map(|info| TopicPartition::new(Arc::clone(&info.topic), info.partition)).collect::<Vec<_>>()
+    });
+    let selection =
+        Selection { topic: Arc::clone(&topic.name), partitions, leaderless, search, columns: params.cols };
+    if params.from == "follow" {
+        let permit = app.records.admit_follower()?;
+        return Ok(stream(JSON_LINES, move |out| async move {
+            let _permit = permit;
+            follow(&app, &selection, &out).await
+        }));
+    }
+    let (direction, place) = app.records.places.parse(&params.from)?;
+    let limit = params.limit.unwrap_or(DEFAULT_ROWS).clamp(1, MAX_ROWS);
+    let permit = app.records.admit_reader().await?;
+    let scan = Scan::open(app, selection, direction, place, limit).await?;
+    Ok(stream(JSON_LINES, move |out| async move {
+        let _permit = permit;
+        scan.run(&out).await
+    }))
+}
+
+struct Scan {
+    app: Arc<App>,
+    consumer: Consumer,
+    selection: Selection,
+    direction: ReadDirection,
+    merge: Merge,
+    /// The offsets of partitions without a leader. The next page tries them again.
+    postponed: BTreeMap<i32, i64>,
+    started_at: Instant,
+    totals: ScanTotals,
+}
+
+#[derive(Default)]
+struct ScanTotals {
+    /// The offsets from the place to the end of the logs.
+    offsets: i64,
+    records: usize,
+    bytes: usize,
+    found: usize,
+    /// The timestamp that is furthest from the place.
+    furthest: Option<i64>,
+}
+
+impl Scan {
+    async fn open(
+        app: Arc<App>,
+        selection: Selection,
+        direction: ReadDirection,
+        place: Place,
+        limit: usize,
+    ) -> ApiResult<Self> {
+        let consumer = app.config.consumer(SHORT_POLL_MS)?;
+        let starts = offsets_at(&consumer, &selection.partitions, StartAt::Beginning).await?;
+        let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
+        let offsets = match place {
+            Place::Common(StartAt::Beginning) => starts.clone(),
+            Place::Common(StartAt::End) => ends.clone(),
+            Place::Common(at) => offsets_at(&consumer, &selection.partitions, at).await?,
+            Place::Offsets(offsets) => offsets,
+        };
+        let unread = offsets.iter().filter_map(|(id, offset)| {
+            let (start, end) = (*starts.get(id)?, *ends.get(id)?);
+            let offset = (*offset).max(start).min(end);
+            Some((*id, if direction == ReadDirection::Backward { start..offset } else { offset..end }))
+        });
+        let totals = ScanTotals {
+            offsets: unread.clone().map(|(_, range)| range.end - range.start).sum(),
+            ..ScanTotals::default()
+        };
+        let merge = Merge::new(direction, limit, unread);
+        let postponed = selection
+            .leaderless
+            .iter()
+            .filter_map(|id| Some((id.partition, *offsets.get(&id.partition)?)))
+            .collect();
+        Ok(Self { app, consumer, selection, direction, merge, postponed, started_at: Instant::now(), totals })
+    }
+
+    async fn run(mut self, out: &BodySender) -> ApiResult<()> {
+        let start = self.place();
+        out.send_line(json!({ "progress": self.progress() })).await?;
+        let mut reported_at = Instant::now();
+        let reason = loop {
+            if let Some(reason) = self.stop_reason(ROUND_BYTES) {
+                break reason;
+            }
+            self.read_round().await?;
+            self.send_rows(out, Merge::pop).await?;
+            if reported_at.elapsed() >= PROGRESS_INTERVAL {
+                out.send_line(json!({ "progress": self.progress() })).await?;
+                reported_at = Instant::now();
+            }
+        };
+        // The other rows may be out of order. A list of large values leaves them to its next page.
+        if reason != "bytes" || self.totals.found == 0 || !self.selection.search.is_empty() {
+            self.send_rows(out, Merge::pop_any).await?;
+        }
+        let mut end = self.progress();
+        end["reason"] = reason.into();
+        end["next"] = self.place().into();
+        end["start"] = start.into();
+        out.send_line(json!({ "end": end })).await
+    }
+
+    /// `planned_bytes` must still fit the budget.
+    fn stop_reason(&self, planned_bytes: usize) -> Option<&'static str> {
+        let byte_budget = if self.selection.search.is_empty() { BROWSE_BYTES } else { SEARCH_BYTES };
+        let reasons = [
+            ("end", self.merge.is_at_end()),
+            ("limit", self.merge.is_full()),
+            (
+                "bytes",
+                self.totals.bytes + planned_bytes >= byte_budget || self.merge.held_bytes() >= MAX_HELD_BYTES,
+            ),
+            ("time", self.started_at.elapsed() >= TIME_BUDGET),
+        ];
+        reasons.into_iter().find_map(|(reason, applies)| applies.then_some(reason))
+    }
+
+    async fn send_rows(
+        &mut self,
+        out: &BodySender,
+        pop: fn(&mut Merge) -> Option<FoundRow>,
+    ) -> ApiResult<()> {
+        while let Some(row) = pop(&mut self.merge) {
+            self.totals.found += 1;
+            out.send(row.line.into()).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the next blocks. A block that is incomplete at the end of the budget counts as unread.
+    async fn read_round(&mut self) -> ApiResult<()> {
+        let mut blocks = self.merge.plan();
+        let topic = Arc::clone(&self.selection.topic);
+        let partition = |id: i32| TopicPartition::new(Arc::clone(&topic), id);
+        read_from(
+            &mut self.consumer,
+            blocks.iter().map(|(id, block)| (partition(*id), StartAt::Offset(block.offsets.start))),
+        )?;
+        while !blocks.is_empty() && self.stop_reason(0).is_none() {
+            let Ok(polled) = timeout_at(self.started_at + TIME_BUDGET, self.consumer.poll()).await else {
+                break;
+            };
+            let records = polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
+            let Some(mut block) = blocks.remove(&records.partition) else { continue };
+            let next_offset = self.fill(&mut block, &records)?;
+            if next_offset < block.offsets.end {
+                blocks.insert(records.partition, block);
+            } else {
+                self.consumer.control().pause(&partition(records.partition))?;
+                self.totals.records += block.records;
+                self.merge.complete(records.partition, block, next_offset);
+            }
+            // A poll is ready at once while records are buffered. Stop must not wait for all of them (ui_05).
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// Adds records to their block. Returns the first offset that was not added.
+    fn fill(&mut self, block: &mut Block, records: &ConsumerRecords) -> ApiResult<i64> {
+        let further = if self.direction == ReadDirection::Backward { i64::min } else { i64::max };
+        for record in records {
+            let record = record?;
+            if record.offset >= block.offsets.end {
+                return Ok(record.offset);
+            }
+            // After a truncation, the consumer starts again at the beginning.
+            if record.offset < block.offsets.start {
+                continue;
+            }
+            let bytes = size_of_record(&record);
+            self.totals.bytes += bytes;
+            self.totals.furthest =
+                Some(further(self.totals.furthest.unwrap_or(record.timestamp), record.timestamp));
+            let line =
+                self.selection.search.matches(&record).then(|| row_line(&record, &self.selection.columns));
+            block.add(record.offset, record.timestamp, bytes, line);
+        }
+        Ok(records.next_offset)
+    }
+
+    fn place(&self) -> Option<String> {
+        self.app.records.places.format(self.direction, self.merge.place().chain(self.postponed.clone()))
+    }
+
+    fn progress(&self) -> Value {
+        json!({
+            "read": self.totals.records,
+            "total": self.totals.offsets,
+            "remaining": self.merge.remaining(),
+            "bytes": self.totals.bytes,
+            "found": self.totals.found,
+            "reached": if self.merge.is_at_end() { self.totals.furthest } else { self.merge.reached_timestamp() },
+            "elapsed_ms": millis(self.started_at.elapsed()),
+            "leaderless": self.selection.leaderless.len(),
+            // Saving a long place with each line would push the useful ones out.
+            "next": if self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS { self.place() } else { None },
+        })
+    }
+}
+
+pub(super) fn size_of_record(record: &ConsumerRecord) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let headers: usize = record
+        .headers
+        .iter()
+        .map(|header| header.key.as_bytes().len() + length(header.value.as_deref()))
+        .sum();
+    RECORD_OVERHEAD + length(record.key.as_deref()) + length(record.value.as_deref()) + headers
+}

@@ -1,0 +1,199 @@
+//! [`Search`]: terms such as `us mag>=4.5 place:"Mill Creek" header.trace-id:7f3 -test`. It runs no code of the user.
+
+use std::cmp::Ordering::{self, Equal, Greater, Less};
+
+use memchr::memmem::Finder;
+use milena::ConsumerRecord;
+
+use super::decimal::Decimal;
+use super::fields::visit_fields;
+
+const MAX_TERMS: usize = 32;
+/// The operators with the orders that match. `:` has none: it looks for a part of the text.
+const OPERATORS: [(&str, &[Ordering]); 6] = [
+    ("<=", &[Less, Equal]),
+    (">=", &[Greater, Equal]),
+    ("<", &[Less]),
+    (">", &[Greater]),
+    ("=", &[Equal]),
+    (":", &[]),
+];
+
+/// Terms that all must match.
+pub(super) struct Search(Vec<Term>);
+
+struct Term {
+    is_negated: bool,
+    subject: Subject,
+    orders: &'static [Ordering],
+    text: String,
+    finder: Finder<'static>,
+}
+
+enum Subject {
+    Anywhere,
+    Key,
+    Header(String),
+    Field(String),
+}
+
+impl Search {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let (mut terms, mut rest) = (Vec::new(), text.trim());
+        while !rest.is_empty() {
+            if terms.len() == MAX_TERMS {
+                return Err(format!("a search can have at most {MAX_TERMS} terms"));
+            }
+            let (term, after) = Term::parse(rest)?;
+            terms.push(term);
+            rest = after.trim_start();
+        }
+        // JSON is parsed only for records that pass the other terms.
+        terms.sort_by_key(|term| matches!(term.subject, Subject::Field(_)));
+        Ok(Self(terms))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn matches(&self, record: &ConsumerRecord) -> bool {
+        self.0.iter().all(|term| term.is_in(record) != term.is_negated)
+    }
+}
+
+impl Term {
+    /// Returns the first term, and the text after it.
+    fn parse(input: &str) -> Result<(Self, &str), String> {
+        let (is_negated, input) = input.strip_prefix('-').map_or((false, input), |rest| (true, rest));
+        let name_length =
+            input.find(|c: char| !c.is_alphanumeric() && !"_-.@$".contains(c)).unwrap_or(input.len());
+        let (name, after_name) = input.split_at(name_length);
+        // 10:42 and https://example.com are words.
+        let is_name = name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
+        let (subject, orders, operand) =
+            match OPERATORS.iter().find(|(sign, _)| is_name && after_name.starts_with(sign)) {
+                Some((sign, orders)) => (Subject::named(name), *orders, &after_name[sign.len()..]),
+                None => (Subject::Anywhere, &[][..], input),
+            };
+        let (text, rest) = if operand.starts_with('"') {
+            let mut strings = serde_json::Deserializer::from_str(operand).into_iter::<String>();
+            let text = strings
+                .next()
+                .and_then(Result::ok)
+                .ok_or(r#"a quoted text is not closed: end it with ", and write \" and \\ in it"#)?;
+            (text, &operand[strings.byte_offset()..])
+        } else {
+            let (text, rest) = operand.split_once(char::is_whitespace).unwrap_or((operand, ""));
+            let is_operator = OPERATORS.iter().any(|(sign, _)| *sign == text);
+            if text.is_empty() || is_operator {
+                return Err(
+                    "a term lacks its value: write it without spaces, such as mag>=4.5, or in quotes"
+                        .to_owned(),
+                );
+            }
+            (text.to_owned(), rest)
+        };
+        Ok((Self { is_negated, subject, orders, finder: Finder::new(&text).into_owned(), text }, rest))
+    }
+
+    fn is_in(&self, record: &ConsumerRecord) -> bool {
+        let accepts = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.accepts(bytes, self.orders));
+        match &self.subject {
+            Subject::Anywhere => {
+                accepts(record.value.as_deref())
+                    || accepts(record.key.as_deref())
+                    || record.headers.iter().any(|header| {
+                        accepts(Some(header.key.as_bytes())) || accepts(header.value.as_deref())
+                    })
+            }
+            Subject::Key => accepts(record.key.as_deref()),
+            Subject::Header(name) => record
+                .headers
+                .iter()
+                .any(|header| header.key.as_bytes() == name.as_bytes() && accepts(header.value.as_deref())),
+            Subject::Field(path) => {
+                let mut is_found = false;
+                visit_fields(record.value.as_deref().unwrap_or_default(), path, &mut |json| {
+                    is_found |= self.accepts_json(json);
+                });
+                is_found
+            }
+        }
+    }
+
+    fn accepts_json(&self, json: &str) -> bool {
+        match json.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
+            Some(text) if text.contains('\\') => serde_json::from_str::<String>(json)
+                .is_ok_and(|text| self.accepts(text.as_bytes(), self.orders)),
+            Some(text) => self.accepts(text.as_bytes(), self.orders),
+            // `id:7` does not find 17.
+            None if self.orders.is_empty() && Decimal::parse(json).is_some() => {
+                self.accepts(json.as_bytes(), &[Equal])
+            }
+            None => self.accepts(json.as_bytes(), self.orders),
+        }
+    }
+
+    /// A number is compared only with numbers. Other text is compared byte by byte, which sorts ISO dates.
+    fn accepts(&self, bytes: &[u8], orders: &[Ordering]) -> bool {
+        if orders.is_empty() {
+            return self.finder.find(bytes).is_some();
+        }
+        let order = match Decimal::parse(&self.text) {
+            Some(wanted) => {
+                str::from_utf8(bytes).ok().and_then(Decimal::parse).map(|number| number.compare(&wanted))
+            }
+            None => Some(bytes.cmp(self.text.as_bytes())),
+        };
+        order.is_some_and(|order| orders.contains(&order))
+    }
+}
+
+impl Subject {
+    /// A point at the start names a field: `.key` is the field `key` of the value.
+    fn named(name: &str) -> Self {
+        match name.strip_prefix("header.") {
+            Some(header) => Self::Header(header.to_owned()),
+            None if name == "key" => Self::Key,
+            None => Self::Field(name.trim_start_matches('.').to_owned()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(search: &str, value: &str) -> bool {
+        let mut record = ConsumerRecord::new("t", 0, 0);
+        (record.key, record.value) = (Some("us7".into()), Some(value.to_owned().into()));
+        Search::parse(search).unwrap().matches(&record)
+    }
+
+    #[test]
+    fn terms_select_records() {
+        let value = r#"{"mag":4.50,"place":"Mill Creek","a":[1,{"b":17},{"b":null}],"d":1,"d":2,"x.y":"\u00e9","key":"10:42"}"#;
+        let found = r#"|us mag>=4.5 -test|place:"Mill Creek" key=us7|mag:4.5|a.b=17|d=1 d=2|x.y:é|.key:10|10:42|place<N|-no:1"#;
+        for search in found.split('|') {
+            assert!(matches(search, value), "{search}");
+        }
+        for search in
+            "mag>4.5|us -Mill|key:Mill|a.b:7|a.b>17|place=Mill|place>1|header.a:us|ma:4.5".split('|')
+        {
+            assert!(!matches(search, value), "{search}");
+        }
+    }
+
+    #[test]
+    fn incomplete_terms_are_refused() {
+        for search in ["mag>=", "mag >= 4", "place:\"Mill", "-", &"a ".repeat(MAX_TERMS + 1)] {
+            assert!(Search::parse(search).is_err(), "{search}");
+        }
+    }
+
+    #[test]
+    fn deep_json_does_not_overflow_the_stack() {
+        assert!(!matches("a=1", &"[".repeat(1_000_000)));
+    }
+}

@@ -1,0 +1,149 @@
+//! Reads or produces one record.
+
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse as _, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use milena::{Consumer, ConsumerRecord, Header, Record, StartAt, TopicPartition};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::access::{SHORT_POLL_MS, offsets_at, read_from};
+use super::json::record_json;
+use crate::app::{App, AppState, millis};
+use crate::http::{ApiError, ApiResult};
+use crate::topics::find_topic;
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+
+type RecordPath = Path<(String, i32, i64)>;
+
+#[derive(Deserialize)]
+pub(crate) struct ByteRange {
+    #[serde(default)]
+    offset: usize,
+    length: Option<usize>,
+}
+
+pub(crate) async fn get(State(app): AppState, path: RecordPath, Query(range): Query<ByteRange>) -> ApiResult {
+    Ok(Json(record_json(&read(&app, path).await?, range.length.unwrap_or(usize::MAX))))
+}
+
+pub(crate) async fn value(
+    State(app): AppState,
+    path: RecordPath,
+    Query(range): Query<ByteRange>,
+) -> ApiResult<Response> {
+    let value = read(&app, path).await?.value.unwrap_or_default();
+    let mut part = value.slice(range.offset.min(value.len())..);
+    part.truncate(range.length.unwrap_or(usize::MAX));
+    // A browser must never show these bytes as a page (ui_29).
+    Ok(([("content-type", "application/octet-stream"), ("content-disposition", "attachment")], part)
+        .into_response())
+}
+
+async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<ConsumerRecord> {
+    let missing = || {
+        ApiError::not_found(&format!(
+            "record at offset {offset} of {topic}-{id}: it was deleted, or never written"
+        ))
+    };
+    find_topic(app, &topic).await?.partition(id).ok_or_else(missing)?;
+    let _permit = app.records.admit_reader().await?;
+    let mut consumer = app.config.consumer(SHORT_POLL_MS)?;
+    let partition = [TopicPartition::new(topic.as_str(), id)];
+    let start = offsets_at(&consumer, &partition, StartAt::Beginning).await?.remove(&id);
+    let end = offsets_at(&consumer, &partition, StartAt::End).await?.remove(&id);
+    if !(start..end).contains(&Some(offset)) {
+        return Err(missing());
+    }
+    first_record(&mut consumer, &partition[0], offset..offset + 1).await?.ok_or_else(missing)
+}
+
+/// Returns the first record in `offsets`, which must be in the log.
+pub(crate) async fn first_record(
+    consumer: &mut Consumer,
+    partition: &TopicPartition,
+    offsets: std::ops::Range<i64>,
+) -> ApiResult<Option<ConsumerRecord>> {
+    read_from(consumer, [(partition.clone(), StartAt::Offset(offsets.start))])?;
+    let silent = |_| {
+        ApiError::unavailable(format!("the leader of {partition} has not answered for {FETCH_TIMEOUT:?}"))
+    };
+    while let Some(records) = timeout(FETCH_TIMEOUT, consumer.poll()).await.map_err(silent)?? {
+        let first = records.iter().next().transpose()?;
+        if first.is_some() || records.next_offset >= offsets.end {
+            return Ok(first.filter(|record| offsets.contains(&record.offset)));
+        }
+    }
+    Ok(None)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewRecord {
+    key: Option<String>,
+    key_encoding: Option<TextEncoding>,
+    // The field is mandatory, so that a mistake does not become a tombstone.
+    #[serde(deserialize_with = "Option::deserialize")]
+    payload: Option<String>,
+    payload_encoding: Option<TextEncoding>,
+    #[serde(default)]
+    headers: Vec<NewHeader>,
+    partition: Option<i32>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewHeader {
+    key: String,
+    value: Option<String>,
+    value_encoding: Option<TextEncoding>,
+}
+
+#[derive(Deserialize, Clone, Copy)]
+#[serde(rename_all = "lowercase")]
+enum TextEncoding {
+    Base64,
+}
+
+fn decode(what: &str, text: Option<String>, encoding: Option<TextEncoding>) -> ApiResult<Option<Vec<u8>>> {
+    let bytes = text.map(|text| match encoding {
+        None => Ok(text.into_bytes()),
+        Some(TextEncoding::Base64) => STANDARD.decode(text),
+    });
+    bytes.transpose().map_err(|error| ApiError::invalid(format!("{what} is not valid base64: {error}")))
+}
+
+pub(crate) async fn produce(
+    State(app): AppState,
+    Path(topic): Path<String>,
+    Json(new): Json<NewRecord>,
+) -> ApiResult {
+    let info = find_topic(&app, &topic).await?;
+    if let Some(id) = new.partition.filter(|id| info.partition(*id).is_none()) {
+        return Err(ApiError::not_found(&format!("partition {id} in topic {topic}")));
+    }
+    let key = decode("the key", new.key, new.key_encoding)?;
+    let value = decode("the value", new.payload, new.payload_encoding)?;
+    let mut decoded = Vec::new();
+    for header in new.headers {
+        decoded.push((header.key, decode("a header", header.value, header.value_encoding)?));
+    }
+    let headers: Vec<_> =
+        decoded.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+    let mut record = Record::to(&topic).headers(&headers);
+    (record.key, record.value, record.partition) = (key.as_deref(), value.as_deref(), new.partition);
+    let producer = app.records.producer.get_or_try_init(|| std::future::ready(app.config.producer())).await?;
+    let delivery = producer.send(record).await?;
+    let sent_at = Instant::now();
+    let placed = delivery.await?;
+    app.topic_stats.expire(&topic);
+    Ok(Json(
+        json!({ "partition": placed.partition, "offset": placed.offset, "wait_ms": millis(sent_at.elapsed()) }),
+    ))
+}

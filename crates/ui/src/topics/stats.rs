@@ -1,0 +1,204 @@
+//! [`TopicStatsCache`]: records, rates and retention of the topics that were on a screen. All tabs share it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use milena::{Admin, ConfigResource, OffsetSpec, TopicInfo, TopicPartition};
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::lookup::{known_offsets, led_partitions};
+use crate::app::{POLL_TIMEOUT, now_ms};
+
+/// A little less than the interval of the pages, so that each of their requests gets new figures.
+const SAMPLE_INTERVAL_MS: i64 = 9_000;
+const SETTINGS_INTERVAL_MS: i64 = 60_000;
+const HISTORY_MS: i64 = 3_600_000;
+const SPARK_POINTS: usize = 40;
+const MAX_TOPICS: usize = 500;
+const KEPT_SETTINGS: [&str; 4] = ["cleanup.policy", "retention.ms", "retention.bytes", "min.insync.replicas"];
+
+/// Times with a value, for the last hour. At most 400 of them.
+#[derive(Default, Clone, Serialize)]
+pub(crate) struct History(VecDeque<(i64, f64)>);
+
+impl History {
+    pub(crate) fn push(&mut self, now: i64, value: f64) {
+        while self.0.pop_front_if(|(at, _)| *at <= now - HISTORY_MS).is_some() {}
+        if self.0.back().is_none_or(|(at, _)| now - at >= SAMPLE_INTERVAL_MS) {
+            self.0.push_back((now, value));
+        }
+    }
+
+    /// Returns the peaks of a few intervals.
+    pub(crate) fn spark(&self) -> Vec<f64> {
+        let values: Vec<f64> = self.0.iter().map(|(_, value)| *value).collect();
+        values
+            .chunks(values.len().div_ceil(SPARK_POINTS).max(1))
+            .map(|chunk| chunk.iter().copied().fold(0.0, f64::max))
+            .collect()
+    }
+
+    /// Returns the start of the growth, if the value has grown at least three times in a row up to now.
+    pub(crate) fn growing_since(&self) -> Option<i64> {
+        let pairs = self.0.iter().rev().zip(self.0.iter().rev().skip(1));
+        pairs.take_while(|(new, old)| new.1 > old.1).skip(2).last().map(|(_, old)| old.0)
+    }
+}
+
+#[derive(Default)]
+struct TopicStats {
+    offsets_read_at: i64,
+    settings_read_at: i64,
+    /// By partition.
+    ends: Vec<Option<i64>>,
+    /// `None` if the offsets of a partition are unknown.
+    records: Option<i64>,
+    /// The records per second of each leader. Empty without two recent samples.
+    rates: BTreeMap<i32, f64>,
+    history: History,
+    settings: BTreeMap<String, String>,
+}
+
+impl TopicStats {
+    fn rate(&self) -> Option<f64> {
+        (!self.rates.is_empty()).then(|| self.rates.values().sum())
+    }
+
+    fn add_sample(&mut self, topic: &TopicInfo, starts: &[Option<i64>], ends: Vec<Option<i64>>, now: i64) {
+        self.records = starts.iter().zip(&ends).map(|(start, end)| Some(((*end)? - (*start)?).max(0))).sum();
+        self.rates.clear();
+        let elapsed_ms = now - self.offsets_read_at;
+        for ((partition, old), new) in topic.partitions.iter().zip(&self.ends).zip(&ends) {
+            if let (Some(leader), Some(old), Some(new), 1..SETTINGS_INTERVAL_MS) =
+                (partition.leader, old, new, elapsed_ms)
+            {
+                *self.rates.entry(leader).or_default() += (new - old).max(0) as f64 * 1e3 / elapsed_ms as f64;
+            }
+        }
+        if let Some(rate) = self.rate() {
+            self.history.push(now, rate);
+        }
+        (self.ends, self.offsets_read_at) = (ends, now);
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct TopicStatsCache {
+    topics: Mutex<BTreeMap<Arc<str>, TopicStats>>,
+    /// Requests wait for their turn. Most of them then find the figures that the one before has read.
+    offsets_turn: tokio::sync::Mutex<()>,
+    settings_turn: tokio::sync::Mutex<()>,
+}
+
+impl TopicStatsCache {
+    pub(crate) async fn refresh_offsets(&self, admin: &Admin, topics: &[Arc<TopicInfo>]) {
+        let _turn = self.offsets_turn.lock().await;
+        let due = self.due(topics, |stats| stats.offsets_read_at + SAMPLE_INTERVAL_MS);
+        let partitions = led_partitions(due.iter().flat_map(|topic| &topic.partitions));
+        let starts = known_offsets(admin, &partitions, OffsetSpec::Earliest).await;
+        let answered: Vec<_> = starts.keys().cloned().collect();
+        let ends = known_offsets(admin, &answered, OffsetSpec::Latest).await;
+        for topic in due {
+            let [starts, ends] = [&starts, &ends].map(|offsets| {
+                let ids = topic
+                    .partitions
+                    .iter()
+                    .map(|info| TopicPartition::new(Arc::clone(&info.topic), info.partition));
+                ids.map(|id| offsets.get(&id).copied()).collect::<Vec<_>>()
+            });
+            self.update(&topic.name, |stats| stats.add_sample(topic, &starts, ends, now_ms()));
+        }
+    }
+
+    pub(crate) async fn refresh_settings(&self, admin: &Admin, topics: &[Arc<TopicInfo>]) {
+        let _turn = self.settings_turn.lock().await;
+        let due = self.due(topics, |stats| stats.settings_read_at + SETTINGS_INTERVAL_MS);
+        if due.is_empty() {
+            return;
+        }
+        let request = admin.describe_configs(due.iter().map(|topic| ConfigResource::topic(&*topic.name)));
+        let described = request.timeout(POLL_TIMEOUT).await;
+        for (topic, (_, entries)) in due.iter().zip(described.into_iter().flatten()) {
+            if entries.as_ref().is_err_and(milena::Error::is_retriable) {
+                continue;
+            }
+            let kept =
+                entries.into_iter().flatten().filter(|entry| KEPT_SETTINGS.contains(&entry.name.as_str()));
+            let settings = kept.filter_map(|entry| Some((entry.name, entry.value?))).collect();
+            self.update(&topic.name, |stats| (stats.settings, stats.settings_read_at) = (settings, now_ms()));
+        }
+    }
+
+    /// Makes the next request read the topic again, because the user has changed it.
+    pub(crate) fn expire(&self, topic: &str) {
+        if let Some(stats) = self.topics.lock().get_mut(topic) {
+            (stats.offsets_read_at, stats.settings_read_at) = (0, 0);
+        }
+    }
+
+    pub(crate) fn min_isr(&self, topic: &str) -> Option<usize> {
+        self.topics.lock().get(topic)?.settings.get("min.insync.replicas")?.parse().ok()
+    }
+
+    /// Returns the records per second of each leader.
+    pub(crate) fn leader_rates(&self, topics: &[Arc<TopicInfo>]) -> BTreeMap<i32, f64> {
+        let (known, mut sums) = (self.topics.lock(), BTreeMap::<i32, f64>::new());
+        for (leader, rate) in
+            topics.iter().filter_map(|topic| known.get(&topic.name)).flat_map(|stats| &stats.rates)
+        {
+            *sums.entry(*leader).or_default() += rate;
+        }
+        sums
+    }
+
+    /// Adds the known figures of a topic to its row.
+    pub(super) fn describe(&self, topic: &str, row: &mut Value) {
+        if let Some(stats) = self.topics.lock().get(topic) {
+            row["records"] = stats.records.into();
+            row["rate"] = stats.rate().into();
+            row["rates"] = stats.history.spark().into();
+            row["settings"] = json!(stats.settings);
+        }
+    }
+
+    fn due<'a>(
+        &self,
+        topics: &'a [Arc<TopicInfo>],
+        due_at: fn(&TopicStats) -> i64,
+    ) -> Vec<&'a Arc<TopicInfo>> {
+        let (known, now) = (self.topics.lock(), now_ms());
+        topics
+            .iter()
+            .filter(|topic| known.get(&topic.name).is_none_or(|stats| due_at(stats) <= now))
+            .collect()
+    }
+
+    fn update(&self, topic: &Arc<str>, change: impl FnOnce(&mut TopicStats)) {
+        let mut known = self.topics.lock();
+        change(known.entry(Arc::clone(topic)).or_default());
+        if known.len() > MAX_TOPICS
+            && let Some((oldest, _)) =
+                known.iter().min_by_key(|(_, stats)| stats.offsets_read_at.max(stats.settings_read_at))
+        {
+            let oldest = Arc::clone(oldest);
+            known.remove(&oldest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ui_13_history_keeps_one_hour() {
+        let mut history = History::default();
+        for second in 0..10_000 {
+            history.push(second * 1000, (second - 9_000).max(0) as f64);
+        }
+        assert_eq!((history.0.len(), history.spark().len()), (400, SPARK_POINTS));
+        assert_eq!(history.growing_since(), Some(9_000_000));
+    }
+}
