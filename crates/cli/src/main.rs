@@ -28,6 +28,7 @@ mod signals;
 mod silence;
 mod topics;
 mod transactions;
+mod ui;
 mod users;
 
 use std::{
@@ -117,6 +118,7 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Mirror(args) => mirror::run(&global, &args).await,
         Command::Metadata(args) => metadata_cmd::run(&global, &args).await,
         Command::Users(command) => users::run(&global, &command).await,
+        Command::Ui(args) => ui::run(&global, &args).await,
         Command::Broker(args) => broker_cmd::run(&global, &args).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,
         Command::Incident(args) => incident::run(&global, &args).await,
@@ -146,6 +148,8 @@ fn init_log(cli: &Cli) {
     let default = match (&cli.command, &cli.global) {
         (_, Global { verbose: true, .. }) => "info,milena=debug,milena_core=debug,milena_broker=debug",
         (Command::Broker(_), _) => "info",
+        // The page reports unreachable brokers.
+        (Command::Ui(_), _) => "error,milena_storage=warn",
         // Only the log reports truncated logs of the embedded broker, unreachable brokers and missing topics.
         _ => "error,milena_storage=warn,milena_core::network=warn,milena_core::consumer=warn",
     };

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 8] = [
+const LAYERS: [(&str, &[&str]); 9] = [
     ("milena-protocol", &[]),
     ("milena-security", &["milena-protocol"]),
     ("milena-core", &["milena-protocol"]),
@@ -17,7 +17,8 @@ const LAYERS: [(&str, &[&str]); 8] = [
     ("milena-storage", &["milena-protocol"]),
     ("milena-broker", &["milena-protocol", "milena-security", "milena-storage"]),
     ("milena-old-producer", &["milena-protocol"]),
-    ("milena-cli", &["milena", "milena-broker", "milena-old-producer", "milena-protocol"]),
+    ("milena-ui", &["milena"]),
+    ("milena-cli", &["milena", "milena-ui", "milena-broker", "milena-old-producer", "milena-protocol"]),
 ];
 
 /// Crates without async runtime and sockets. They must not depend on [`IMPURE`] crates, not even indirectly.

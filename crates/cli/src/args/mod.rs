@@ -12,6 +12,7 @@ mod produce;
 mod property;
 pub(crate) mod quotas;
 mod topics;
+mod ui;
 mod users;
 
 use std::path::PathBuf;
@@ -31,6 +32,7 @@ pub(crate) use mirror::MirrorArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
 pub(crate) use property::{Properties, Property};
 pub(crate) use topics::{CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicsCommand};
+pub(crate) use ui::UiArgs;
 pub(crate) use users::{PasswordArg, UserArgs, UsersCommand};
 
 const EXAMPLES: &str = "\
@@ -41,6 +43,7 @@ Examples:
   milena -F client.properties topics list                       with the brokers and the login of a Java client
   milena broker --data /tmp/kafka --port 9092                   a broker for other programs
   milena broker --brokers 3                                     a cluster of three brokers; `milena cluster` can break and heal it
+  milena ui --brokers 3                                         a web page that shows a cluster, with buttons that break it
 
 Exit codes: 0 success; 1 failure, with the reason on standard error; 2 invalid command line; 130 interrupted before all records
 were produced.";
@@ -80,6 +83,7 @@ impl Cli {
         let own = match cli.command {
             Command::Broker(_) => "`milena broker` starts brokers on a data directory (--data)",
             Command::Cluster(_) => "`milena cluster` controls the cluster on a data directory (--data)",
+            Command::Ui(UiArgs { brokers: Some(_), .. }) => "`milena ui --brokers` starts brokers in memory",
             _ => return Ok(cli),
         };
         if is_said && cli.global.bootstrap().is_some() {
@@ -103,7 +107,7 @@ pub(crate) struct Global {
     /// The properties file of a Java client, with brokers, TLS, login and other settings. -b and -X override it. Settings of other kinds of
     /// clients are skipped. A value can refer to a secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
     #[arg(short = 'F', long, alias = "command-config", global = true, value_name = "FILE")]
-    config_file: Option<PathBuf>,
+    pub(crate) config_file: Option<PathBuf>,
     /// The content of `config_file`.
     #[arg(skip)]
     pub(crate) settings: SettingsFile,
@@ -165,6 +169,7 @@ pub(crate) enum Command {
     Metadata(MetadataArgs),
     #[command(subcommand)]
     Users(UsersCommand),
+    Ui(UiArgs),
     Broker(BrokerArgs),
     Cluster(ClusterArgs),
     Incident(IncidentArgs),

@@ -3,7 +3,7 @@
 use std::{fs::OpenOptions, path::PathBuf, time::Duration};
 
 use anyhow::Context as _;
-use clap::Args;
+use clap::{Args, FromArgMatches as _};
 
 use crate::usage_error;
 
@@ -76,6 +76,17 @@ pub(crate) struct IncidentArgs {
 pub(super) struct Interval(pub(super) Option<Duration>);
 
 impl IncidentArgs {
+    /// The defaults, with all times divided by `speed`.
+    pub(super) fn at_speed(speed: u32) -> anyhow::Result<Self> {
+        let matches =
+            Self::augment_args(clap::Command::new("incident")).try_get_matches_from(["incident"])?;
+        let mut args = Self::from_arg_matches(&matches)?;
+        args.duration /= speed;
+        args.request_timeout /= speed;
+        args.interval.0 = args.interval.0.map(|interval| interval / speed);
+        Ok(args)
+    }
+
     pub(super) fn fault_at(&self) -> Duration {
         self.fault_at.unwrap_or(self.duration / 10)
     }

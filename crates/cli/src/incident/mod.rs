@@ -1,9 +1,10 @@
 //! `milena incident`: the host of a broker dies while the producer of Kafka 0.8 and Milena's producer are sending.
 //!
 //! [`stage`] provides the cluster and kills the host. [`old`] and [`new`] are the producers, each with a [`schedule`] and a [`meter`].
-//! [`probe`] watches the leaders. [`time_line`], [`summary`] and [`plot`] create the output.
+//! [`probe`] watches the leaders. [`time_line`], [`summary`] and [`plot`] create the output for an [`audience`].
 
 mod args;
+mod audience;
 mod meter;
 mod new;
 mod old;
@@ -16,13 +17,13 @@ mod time_line;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::Write as _,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, anyhow};
 use milena_old_producer::ProducerConfig;
+use milena_ui::IncidentProgress;
 use tokio::{
     sync::mpsc,
     time::{Instant as TokioInstant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout},
@@ -30,6 +31,7 @@ use tokio::{
 
 pub(crate) use self::args::IncidentArgs;
 use self::{
+    audience::{Audience, PageAudience},
     meter::Meter,
     new::NewProducer,
     old::OldProducer,
@@ -55,7 +57,7 @@ pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> anyhow::Result<
     let stop = Stop::listen()?;
     let mut stage = Stage::open(global, args).await?;
     let played = tokio::select! {
-        played = play(&mut stage, args) => played.map(|()| Outcome::Done),
+        played = play_in_terminal(&mut stage, args) => played.map(|()| Outcome::Done),
         () = stop.asked(1) => Ok(Outcome::Interrupted),
     };
     let closed = tokio::select! {
@@ -65,7 +67,26 @@ pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> anyhow::Result<
     played.and_then(|outcome| closed.map(|()| outcome))
 }
 
-async fn play(stage: &mut Stage, args: &IncidentArgs) -> anyhow::Result<()> {
+/// Plays the incident for `milena ui`, on a cluster of its own. Blocks, and returns the plot.
+pub(crate) fn play_for_page(speed: u32, show: &dyn Fn(&IncidentProgress)) -> Result<String, String> {
+    let played = tokio::runtime::Handle::current().block_on(async {
+        let args = IncidentArgs::at_speed(speed)?;
+        let mut stage = Stage::embedded(&args).await?;
+        let played = play(&mut stage, &args, &mut PageAudience::new(args.duration, show)).await;
+        stage.close().await.and(played)
+    });
+    played.map_err(|error| crate::in_one_line(&error))
+}
+
+async fn play_in_terminal(stage: &mut Stage, args: &IncidentArgs) -> anyhow::Result<()> {
+    let mut out = Sink::stdout();
+    let svg = play(stage, args, &mut out).await?;
+    std::fs::write(&args.svg, svg).with_context(|| format!("cannot write {}", args.svg.display()))?;
+    out.show_text(&format!("The plot is in {}\n", args.svg.display()))
+}
+
+/// Returns the plot.
+async fn play(stage: &mut Stage, args: &IncidentArgs, audience: &mut dyn Audience) -> anyhow::Result<String> {
     let bootstrap = stage.bootstrap();
     let mut list = ProducerConfig::default();
     list.set("metadata.broker.list", &bootstrap)?;
@@ -82,7 +103,7 @@ async fn play(stage: &mut Stage, args: &IncidentArgs) -> anyhow::Result<()> {
 
     let start = Instant::now();
     let schedule = Schedule::new(&args.topic, partitions, args.rate, start, args.duration);
-    let mut play = Play::new(args, start, before);
+    let mut play = Play::new(args, start, before, audience);
     play.print(&play.opening(&stage.describe(args)))?;
     let old = OldProducer::start(old, schedule.clone(), Arc::clone(&play.old), sender.clone())?;
     let new = NewProducer::start(new, schedule.clone(), Arc::clone(&play.new), sender.clone());
@@ -91,10 +112,8 @@ async fn play(stage: &mut Stage, args: &IncidentArgs) -> anyhow::Result<()> {
     let summary = play.summary(&schedule);
     new.close().await;
 
-    play.print(&format!("\n{}\n{}", summary.table(), summary.findings()))?;
-    let svg = plot::svg(&summary, args.duration, &play.subtitle());
-    std::fs::write(&args.svg, svg).with_context(|| format!("cannot write {}", args.svg.display()))?;
-    play.print(&format!("The plot is in {}\n", args.svg.display()))
+    play.audience.show_summary(&summary)?;
+    Ok(plot::svg(&summary, args.duration, &play.subtitle()))
 }
 
 /// Waits until each partition of the topic has a leader.
@@ -117,7 +136,7 @@ async fn first_view(views: &mut mpsc::Receiver<Seen>, topic: &str) -> anyhow::Re
 struct Play<'a> {
     args: &'a IncidentArgs,
     start: Instant,
-    out: Sink,
+    audience: &'a mut dyn Audience,
     /// The topic before the fault.
     before: View,
     /// The broker ids by address.
@@ -132,12 +151,12 @@ struct Play<'a> {
 }
 
 impl<'a> Play<'a> {
-    fn new(args: &'a IncidentArgs, start: Instant, before: View) -> Self {
+    fn new(args: &'a IncidentArgs, start: Instant, before: View, audience: &'a mut dyn Audience) -> Self {
         let addresses = before.brokers.iter().map(|(id, address)| (address.clone(), *id)).collect();
         Self {
             args,
             start,
-            out: Sink::stdout(),
+            audience,
             before,
             addresses,
             old: Arc::new(Meter::new(start)),
@@ -182,8 +201,9 @@ impl<'a> Play<'a> {
         mut views: mpsc::Receiver<Seen>,
     ) -> anyhow::Result<()> {
         let start = TokioInstant::from_std(self.start);
-        let mut seconds = interval_at(start + Duration::from_secs(1), Duration::from_secs(1));
-        seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let interval = self.audience.waits_interval();
+        let mut ticks = interval_at(start + interval, interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let end = start + self.args.duration;
         let fault_at = start + self.args.fault_at();
         loop {
@@ -196,7 +216,7 @@ impl<'a> Play<'a> {
                     let text = stage.strike(sender.clone())?;
                     self.print(&time_line::line(self.start.elapsed(), &text))?;
                 }
-                _ = seconds.tick() => self.second()?,
+                _ = ticks.tick() => self.show_waits()?,
                 () = sleep_until(end) => break,
             }
         }
@@ -252,10 +272,11 @@ impl<'a> Play<'a> {
         self.print(&time_line::line(at, &text))
     }
 
-    fn second(&mut self) -> anyhow::Result<()> {
+    fn show_waits(&mut self) -> anyhow::Result<()> {
         let now = self.start.elapsed();
         let (old, new) = (self.old.take_longest_wait(now), self.new.take_longest_wait(now));
-        self.print(&time_line::second(now, old, new))
+        self.audience.mark_times(self.fault, self.moved);
+        self.audience.show_waits(now, old, new)
     }
 
     fn summary(&self, schedule: &Schedule) -> Summary {
@@ -272,10 +293,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Prints the text immediately. If the output is closed, the run continues, because it still has to write the plot.
     fn print(&mut self, text: &str) -> anyhow::Result<()> {
-        self.out.print(|out| out.write_all(text.as_bytes()))?;
-        self.out.flush()?;
-        Ok(())
+        self.audience.show_text(text)
     }
 }

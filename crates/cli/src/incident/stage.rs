@@ -69,8 +69,13 @@ impl Stage {
                  its own cluster.)",
             )),
             (None, Some(_)) => Err(usage_error("--fault needs the cluster that it affects: add -b")),
-            (None, None) => Embedded::open(args).await.map(Self::Embedded),
+            (None, None) => Self::embedded(args).await,
         }
+    }
+
+    /// Starts three embedded brokers, and creates the topic.
+    pub(super) async fn embedded(args: &IncidentArgs) -> anyhow::Result<Self> {
+        Embedded::open(args).await.map(Self::Embedded)
     }
 
     /// The bootstrap servers for both producers.

@@ -74,6 +74,11 @@ impl Summary {
             ("NO REPLICA THERE", Align::Right),
             ("LEADERS HAVE MOVED", Align::Right),
         ];
+        table(columns, self.rows())
+    }
+
+    /// The cells of [`table`](Self::table).
+    pub(super) fn rows(&self) -> [[String; 8]; 2] {
         let row = |name: &str, samples: &[Sample]| {
             let failed = samples.iter().filter(|sample| sample.status == RecordStatus::Failed).count() as u64;
             let before = |sample: &Sample| sample.due + sample.wait < self.fault;
@@ -89,7 +94,27 @@ impl Summary {
                 longest(&|sample| self.moved.is_some_and(|moved| sample.due > moved)),
             ]
         };
-        table(columns, [row("old", &self.old), row("new", &self.new)])
+        [row("old", &self.old), row("new", &self.new)]
+    }
+
+    /// The results in one line.
+    pub(super) fn verdict(&self) -> String {
+        let cluster = self.moved.map_or_else(
+            || "No leader has moved".to_owned(),
+            |moved| format!("The cluster got over it in {}", wait(moved.saturating_sub(self.fault))),
+        );
+        let old = match self.held_up().map(Refresh::held_up).max() {
+            Some(longest) => format!(
+                "stopped {} to ask the dead host, for up to {}",
+                times(self.held_up().count()),
+                wait(longest)
+            ),
+            None => format!("waited {}", show(self.after(&self.old))),
+        };
+        format!(
+            "{cluster}. The longest wait of Milena's producer was {}. That of Kafka 0.8 {old}.",
+            show(self.after(&self.new))
+        )
     }
 
     /// The results in words: a line for the cluster and for each producer.

@@ -1,0 +1,163 @@
+//! `milena ui`: finds or starts a cluster, and serves the page of the crate `milena-ui` for it.
+
+use std::{
+    env, fs,
+    io::{self, Write as _},
+    net::{Ipv4Addr, TcpListener},
+    path::Path,
+    process::{Command, Stdio},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::Context as _;
+use milena::properties::ClientKind;
+use milena_broker::{EmbeddedCluster, FsyncPolicy};
+use milena_ui::{AccessConfig, ClusterConfig, ControlSocket, UiServer};
+
+use crate::{
+    Outcome,
+    args::{Global, UiArgs},
+    cluster::Cluster,
+    cluster_cmd::{ControlServer, SocketFiles, short_dir},
+    incident,
+    output::Sink,
+    say,
+    settings::SettingsFile,
+    signals::Stop,
+    usage_error,
+};
+
+const KAFKA_PORT: u16 = 9092;
+/// With --brokers, a replica leaves the ISR and a leader returns after this time. Kafka's defaults do not fit a chart of one minute.
+const REACTION_TIME: Duration = Duration::from_secs(5);
+
+pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcome> {
+    let stop = Stop::listen()?;
+    let server = UiServer::bind(AccessConfig {
+        listen: args.listen,
+        base_path: args.base_path.clone().unwrap_or_default(),
+        public_hosts: args.public_host.clone(),
+        needs_token: args.token,
+        token: env::var("MILENA_UI_TOKEN").ok().filter(|token| !token.is_empty()),
+        allows_writes: args.allow_writes || args.brokers.is_some() || global.bootstrap().is_none(),
+    });
+    let server = server.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidInput => usage_error(error),
+        _ => error.into(),
+    })?;
+    let Some(brokers) = args.brokers else {
+        return Cluster::with(global, async |cluster| {
+            serve(server, existing(global, args, cluster), args, &stop).await
+        })
+        .await;
+    };
+    if global.config_file.is_some() {
+        return Err(usage_error("`milena ui --brokers` starts brokers in memory: leave -F out"));
+    }
+    let cluster = Arc::new(start_in_memory(brokers, args.port).await?);
+    let dir = short_dir().context("cannot create a directory for the control socket")?;
+    let control = ControlServer::start(&dir, &cluster, FsyncPolicy::EveryBatch).inspect_err(|error| {
+        say(&format!("the page has no faults, because there is no control socket: {error}"));
+    });
+    let config = ClusterConfig {
+        description: "embedded · in memory".to_owned(),
+        command_options: vec!["-b".to_owned(), cluster.bootstrap()],
+        control: control_socket(&dir),
+        ..clients(&cluster.bootstrap(), &SettingsFile::default(), args)
+    };
+    let outcome = serve(server, config, args, &stop).await;
+    drop(control);
+    // An empty directory that stays does no harm.
+    let _ = fs::remove_dir(dir);
+    outcome
+}
+
+async fn start_in_memory(brokers: u16, port: Option<u16>) -> anyhow::Result<EmbeddedCluster> {
+    let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+    let port =
+        port.unwrap_or_else(|| if (KAFKA_PORT..KAFKA_PORT + brokers).all(is_free) { KAFKA_PORT } else { 0 });
+    let builder =
+        EmbeddedCluster::builder().brokers(brokers.into()).listen((Ipv4Addr::LOCALHOST, port).into());
+    let builder = builder.configure(|config| {
+        // Only then does the fault `fsync-fails` show.
+        config.fsync = FsyncPolicy::EveryBatch;
+        config.replica_lag_time_max = REACTION_TIME;
+        config.leader_imbalance_check_interval = REACTION_TIME;
+        config.leader_imbalance_per_broker_percentage = 0;
+    });
+    builder.start().await.context("the embedded cluster does not start")
+}
+
+/// Describes the cluster of -b or of the data directory. The page's commands leave -X out, because it can contain a secret.
+fn existing(global: &Global, args: &UiArgs, cluster: &Cluster) -> ClusterConfig {
+    let mut config = clients(cluster.bootstrap(), cluster.settings(), args);
+    if let Some(list) = global.bootstrap() {
+        list.clone_into(&mut config.description);
+        config.command_options = vec!["-b".to_owned(), list.to_owned()];
+    } else {
+        config.description = format!("embedded · {}", global.data.display());
+        config.command_options = data_option(&global.data);
+        config.control = control_socket(&global.data);
+    }
+    if let Some(file) = &global.config_file {
+        config.command_options.extend(["-F".to_owned(), file.display().to_string()]);
+    }
+    config
+}
+
+fn clients(bootstrap: &str, file: &SettingsFile, args: &UiArgs) -> ClusterConfig {
+    let settings = |kind| -> Vec<(String, String)> {
+        let given = file.of(kind).cloned().chain(args.properties.of(kind));
+        let mut all = vec![("bootstrap.servers".to_owned(), bootstrap.to_owned())];
+        all.extend(given.map(|setting| (setting.key.clone(), setting.value.clone())));
+        all
+    };
+    ClusterConfig {
+        admin_settings: settings(ClientKind::Admin),
+        consumer_settings: settings(ClientKind::Consumer),
+        producer_settings: settings(ClientKind::Producer),
+        ..ClusterConfig::default()
+    }
+}
+
+fn control_socket(dir: &Path) -> Option<ControlSocket> {
+    SocketFiles::find(dir).map(|path| ControlSocket { path, command_options: data_option(dir) })
+}
+
+fn data_option(dir: &Path) -> Vec<String> {
+    if dir == Path::new("./.milena") {
+        Vec::new()
+    } else {
+        vec!["--data".to_owned(), dir.display().to_string()]
+    }
+}
+
+async fn serve(
+    server: UiServer,
+    config: ClusterConfig,
+    args: &UiArgs,
+    stop: &Stop,
+) -> anyhow::Result<Outcome> {
+    let link = server.link();
+    let _running = server.start(config, incident::play_for_page).await.map_err(usage_error)?;
+    let mut out = Sink::stdout();
+    out.print(|out| writeln!(out, "{link}"))?;
+    out.flush()?;
+    if args.open {
+        tokio::task::spawn_blocking(move || open_browser(&link));
+    }
+    stop.asked(1).await;
+    Ok(Outcome::Done)
+}
+
+fn open_browser(link: &str) {
+    let program = match env::consts::OS {
+        "macos" => "open",
+        "windows" => "explorer",
+        _ => "xdg-open",
+    };
+    if let Err(error) = Command::new(program).arg(link).stdin(Stdio::null()).stdout(Stdio::null()).status() {
+        say(&format!("cannot run {program}: {error}. Open the address in a browser"));
+    }
+}
