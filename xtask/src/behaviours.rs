@@ -100,12 +100,14 @@ fn tests_of(root: &Path) -> Result<Vec<Test>> {
     let mut tests = Vec::new();
     for file in source::tracked_files(root)? {
         let searched = file.starts_with("crates") || file.starts_with("interop");
-        if !searched || file.extension().is_none_or(|extension| extension != "rs") {
+        let name = file.display().to_string();
+        let is_browser_test = name.ends_with(".test.js");
+        if !searched || !(is_browser_test || name.ends_with(".rs")) {
             continue;
         }
         let text = std::fs::read_to_string(root.join(&file))
             .with_context(|| format!("cannot read {}", file.display()))?;
-        tests.extend(tests_in(&file.display().to_string(), &text)?);
+        tests.extend(if is_browser_test { browser_tests_in(&name, &text) } else { tests_in(&name, &text)? });
     }
     Ok(tests)
 }
@@ -121,6 +123,21 @@ fn tests_in(file: &str, text: &str) -> Result<Vec<Test>> {
             name: function.name,
         })
         .collect())
+}
+
+/// Finds the tests of `node --test`. Each starts a line with `test('name'`, and ends at the next line that starts with `}`.
+fn browser_tests_in(file: &str, text: &str) -> Vec<Test> {
+    let test = |(index, line): (usize, &str)| {
+        let (name, options) = line.strip_prefix("test('")?.split_once('\'')?;
+        let mut body = text.lines().skip(index).take_while(|line| !line.starts_with('}'));
+        Some(Test {
+            name: name.to_owned(),
+            place: format!("{file}:{}", index + 1),
+            can_fail: body.any(|line| line.contains("assert") || line.contains("expect")),
+            ignored: options.contains("skip"),
+        })
+    };
+    text.lines().enumerate().filter_map(test).collect()
 }
 
 /// The output of the command.

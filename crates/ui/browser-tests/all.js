@@ -1,0 +1,6 @@
+// All tests run in one process, so that they share the browser and the servers.
+
+import './looking.test.js';
+import './security.test.js';
+import './always.test.js';
+import './breaking.test.js';

@@ -1,0 +1,179 @@
+// Starts `milena` and Chromium for the tests. CONTRIBUTING.md lists the environment variables.
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import http from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { after, afterEach } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { chromium } from 'playwright-core';
+
+export const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+export const EARTHQUAKES = inRepository('examples/data/earthquakes.jsonl');
+const MILENA = process.env.MILENA ?? inRepository('target/debug/milena');
+/** Only a failing test waits this long. */
+const TIMEOUT_MS = Number(process.env.UI_TEST_TIMEOUT_MS ?? 90_000);
+
+export const scratch = mkdtempSync(join(tmpdir(), 'milena-ui-'));
+const [children, contexts, pageErrors] = [new Set(), [], []];
+let browser, commonPage;
+
+afterEach(async () => {
+  await commonPage?.unrouteAll({ behavior: 'ignoreErrors' });
+  await Promise.all(contexts.splice(0).map((context) => context.close()));
+  assert.deepEqual(pageErrors.splice(0), []);
+});
+after(async () => {
+  await (await browser)?.close();
+  children.forEach((child) => child.kill('SIGKILL'));
+});
+process.on('exit', () => {
+  children.forEach((child) => child.kill('SIGKILL'));
+  rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+});
+
+/** Returns a function that runs `create` once. */
+export function shared(create) {
+  let created;
+  return () => (created ??= create());
+}
+
+export function launch(program, args, env = {}) {
+  const child = spawn(program, args.map(String), { cwd: scratch, env: { PATH: process.env.PATH, TMPDIR: scratch, ...env } });
+  children.add(child);
+  child.stdin.on('error', () => {});
+  const [log, closed] = [text(child.stderr), once(child, 'close')];
+  const stop = () => (child.kill('SIGKILL'), closed.then(() => log));
+  return { child, log, closed, stop };
+}
+
+/** Runs a command to its end, and returns its output. */
+export async function milena(args, input = '') {
+  const { child, log, closed } = launch(MILENA, args);
+  child.stdin.end(input);
+  const [output, [code]] = await Promise.all([text(child.stdout), closed]);
+  assert.equal(code, 0, `milena ${args.join(' ')}: ${await log}`);
+  return output;
+}
+
+/** Starts a command that prints its address when it is ready. */
+export async function serve(args, env) {
+  const server = launch(MILENA, args, env);
+  const [line] = await Promise.race([once(server.child.stdout, 'data'), server.log.then(() => [])]);
+  return line ? { ...server, address: String(line).trim() } : assert.fail(await server.log);
+}
+
+export const startBroker = (name, ...args) => serve(['broker', '--data', name, '--port', 0, ...args]);
+export const startUi = (args, env) => serve(['ui', ...(args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0']), ...args], env);
+
+/** Unlike `fetch`, this sends any path and any header unchanged. With `json` it is a POST. */
+export async function request(ui, path, { json, headers, ...options } = {}) {
+  const sent = http.request({
+    host: '127.0.0.1',
+    port: new URL(ui.address).port,
+    path,
+    agent: false,
+    method: json ? 'POST' : 'GET',
+    headers: { ...(json && { 'content-type': 'application/json' }), ...headers },
+    ...options,
+  });
+  sent.end(json && JSON.stringify(json));
+  const [response] = await once(sent, 'response');
+  return { status: response.statusCode, headers: response.headers, body: await text(response) };
+}
+
+export const parseLines = (lines) => lines.trim().split('\n').map((line) => JSON.parse(line));
+
+/** Returns the last object of a successful response. */
+export async function api(ui, path, json) {
+  const { status, body } = await request(ui, `/api/${path}`, { json });
+  assert.equal(status, 200, body);
+  return parseLines(body).at(-1);
+}
+
+/** Repeats `check` until it passes. */
+export async function eventually(check) {
+  for (const deadline = Date.now() + TIMEOUT_MS; ; await setTimeout(25)) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+    }
+  }
+}
+
+export const expectText = (locator, pattern) => eventually(async () => assert.match((await locator.allTextContents()).join('\n'), pattern));
+export const expectCount = (locator, count) => eventually(async () => assert.equal(await locator.count(), count));
+
+/** Reports the duration of `work`. The limit is checked only with UI_TEST_TIMES, because it needs a quiet machine. */
+export async function timed(t, limitMs, work) {
+  const start = performance.now();
+  await work();
+  const elapsed = Math.round(performance.now() - start);
+  t.diagnostic(`${elapsed} ms of ${limitMs} ms`);
+  assert.ok(!process.env.UI_TEST_TIMES || elapsed <= limitMs, `${elapsed} ms`);
+}
+
+/** An error of a script or a violation of the content policy fails the test. */
+async function newPage(options) {
+  browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--disable-gpu'] });
+  const context = await (await browser).newContext({ viewport: { width: 1400, height: 900 }, ...options });
+  context.setDefaultTimeout(TIMEOUT_MS);
+  context.on('weberror', (error) => pageErrors.push(error.error().stack));
+  context.on('console', (message) => /Content.Security.Policy/.test(message.text()) && pageErrors.push(message.text()));
+  if (options) contexts.push(context);
+  return context.newPage();
+}
+
+/** Loads a page. With `options`, also empty ones, it gets a browser profile of its own, which takes longer. */
+export async function open(ui, path, options) {
+  const page = options ? await newPage(options) : (commonPage ??= await newPage());
+  await page.goto(new URL(path, ui.address).href);
+  await expectCount(page.locator('main'), 1);
+  return page;
+}
+
+/** Shows another view without loading the page again. */
+export const visit = (page, path) => page.evaluate(async (path) => (await import('/assets/lib/router.js')).go(`./${path}`), path);
+
+/** Tabs of a browser without a screen are always visible. */
+export const setHidden = (page, value) =>
+  page.evaluate((value) => Object.defineProperty(document, 'hidden', { value, configurable: true }).dispatchEvent(new Event('visibilitychange')), value);
+
+export const button = (within, name) => within.getByRole('button', { name, exact: true });
+export const field = (within, name) => within.getByLabel(name, { exact: true });
+export const rowsOf = (page, label) => page.locator(`[role=group][aria-label="${label}"] tbody tr:not(.spacer)`);
+export const statusOf = (page) => page.locator('[data-status]');
+
+export async function download(locator) {
+  const [file] = await Promise.all([locator.page().waitForEvent('download'), locator.click()]);
+  return readFileSync(await file.path(), 'utf8');
+}
+
+/** A cluster with the earthquakes and the group `billing`, which has read none of them, and a page that may write. */
+export const quakes = shared(async () => {
+  const bootstrap = process.env.UI_TEST_BOOTSTRAP ?? (await startBroker('quakes')).address;
+  const run = (args, input) => milena([...args, '-b', bootstrap], input);
+  const createTopic = async (name, records, ...options) => {
+    await run(['topics', 'create', '-t', name, ...options]);
+    await run(['produce', '-t', name, '-J', '-X', 'max.request.size=30000000'], records.map((record) => `${JSON.stringify(record)}\n`).join(''));
+  };
+  const lines = readFileSync(EARTHQUAKES, 'utf8').trim().split('\n');
+  const records = lines.map((payload) => ({ payload, key: JSON.parse(payload).net, ts: JSON.parse(payload).time }));
+  await createTopic('quakes', records, '-p', 6, '-c', 'retention.ms=9223372036854775807');
+  const createGroup = (name) => run(['groups', 'reset', name, '--create', '-t', 'quakes', '--to-earliest']);
+  await createGroup('billing');
+  return { ...(await startUi(['-b', bootstrap, '--allow-writes'])), bootstrap, run, createTopic, createGroup, lines };
+});
+
+/** Three brokers in memory. */
+export const breakable = shared(async () => {
+  const ui = await startUi(['--brokers', 3, '--port', 0]);
+  const about = await api(ui, 'about');
+  return { ...ui, bootstrap: about.command_options[1], control: (...args) => milena(['cluster', ...args, ...about.fault_options]) };
+});
