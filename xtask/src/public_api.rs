@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::source;
 
 /// The crate that users have, and then those whose items it exports.
-const CRATES: [&str; 4] = ["milena", "milena-core", "milena-protocol", "milena-security"];
+const CRATES: [&str; 5] = ["milena", "milena-core", "milena-metrics", "milena-protocol", "milena-security"];
 /// Other crates that may show in signatures.
 const VISIBLE: [&str; 5] = ["std", "core", "alloc", "bytes", "futures_core"];
 

@@ -23,7 +23,7 @@ use std::{
 
 use crate::{
     ClientConfig, ConsumerBuilder, ConsumerControl, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder,
-    GroupControl, PartitionInfo, Pattern, ProducerBuilder, Record, RecordMetadata, Result, StartAt,
+    GroupControl, Metrics, PartitionInfo, Pattern, ProducerBuilder, Record, RecordMetadata, Result, StartAt,
     TopicPartition,
 };
 
@@ -75,6 +75,11 @@ impl Producer {
     /// Like [`Producer::send`](crate::Producer::send).
     pub fn send(&self, record: Record<'_>) -> Result<Delivery> {
         wait(self.0.send(record)).map(Delivery)
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.0.metrics()
     }
 
     /// Blocks until all records that are queued now are acknowledged or have failed.
@@ -163,6 +168,11 @@ impl Consumer {
         wait(self.0.partitions_for(topic))
     }
 
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.0.metrics()
+    }
+
     /// Returns a handle that can pause, seek and close this consumer from other threads.
     pub fn control(&self) -> ConsumerControl {
         self.0.control()
@@ -238,6 +248,11 @@ impl GroupConsumer {
     /// Like [`GroupConsumer::commit_record`](crate::GroupConsumer::commit_record).
     pub fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
         wait(self.0.commit_record(last_handled))
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.0.metrics()
     }
 
     /// Returns a handle that can store offsets, pause, seek and close from other threads.

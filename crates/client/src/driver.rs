@@ -32,6 +32,7 @@ use crate::{
     clock::Clock,
     connection::{self, Outgoing},
     error::{Error, Result},
+    meters::DriverMeter,
     security::SaslExchange,
     transport::{ChannelBuilder, Connector},
 };
@@ -78,6 +79,9 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     let failed = |error| Error::of_driver(&error);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = OwnRuntime(Some(runtime.map_err(failed)?));
+    if let Some(metrics) = engine.metrics() {
+        metrics.set_wall_clock(clock.wall());
+    }
     let (life, alive) = watch::channel(());
     let drive = move || {
         let _life = life;
@@ -168,13 +172,28 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         let authenticator = self.channels.security.authenticator.clone();
         let _refreshes = authenticator
             .map(|authenticator| OwnedTask::spawn(async move { authenticator.keep_fresh().await }));
+        #[cfg(feature = "metrics")]
+        let _publisher = self.engine.metrics().map(|metrics| {
+            OwnedTask::spawn(crate::meters::publish_periodically(
+                Arc::clone(metrics),
+                Arc::clone(&self.clock),
+            ))
+        });
+        let mut meter = self.engine.metrics().map(DriverMeter::new);
         loop {
             let now = self.clock.now();
+            if let Some(meter) = &mut meter {
+                meter.record_turn(now);
+            }
             self.engine.poll(now);
             while let Some(command) = self.engine.poll_command() {
                 self.execute_command(command);
             }
             if self.engine.is_closed() {
+                #[cfg(feature = "metrics")]
+                if let Some(metrics) = self.engine.metrics() {
+                    metrics.snapshot(now).publish();
+                }
                 return;
             }
             if !self.found.is_empty() {

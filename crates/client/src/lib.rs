@@ -171,6 +171,7 @@ mod driver;
 mod error;
 mod group_consumer;
 mod metadata;
+mod meters;
 mod producer;
 mod security;
 mod transact_session;
@@ -210,6 +211,7 @@ pub use milena_core::{
     metadata::{MetadataView, RefreshReason, RefreshReport},
     record::{Record, RecordBuf, RecordMetadata, Timestamp},
 };
+pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 pub use milena_protocol::{
     Uuid,
     records::{Compression, Header, HeaderIter, HeaderKey, Headers, RecordHeader, TimestampType},

@@ -2,7 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use milena_core::{consumer::group::TransactLoop, producer::TransactionError, record::Record};
+use milena_core::{
+    consumer::group::TransactLoop, metrics::SensorId, producer::TransactionError, record::Record,
+};
 use tracing::Instrument;
 
 use crate::{
@@ -154,6 +156,7 @@ impl TransactBatch<'_> {
     /// The transaction was aborted for a reason that would repeat, such as a missing right. Or max.block.ms has passed, or the
     /// producer has failed.
     pub async fn commit(&mut self) -> Result<TransactionOutcome> {
+        let _timer = self.transaction.producer.meter().time(SensorId::TxnCommitTime);
         let span = &self.transaction.span;
         let Some(cause) = self.rounds.commit().instrument(span.clone()).await? else {
             span.record("outcome", "committed");

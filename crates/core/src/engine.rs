@@ -12,6 +12,7 @@ use milena_protocol::frame::Frame;
 use crate::{
     authentication::{SaslCommand, SaslStep},
     cluster::NodeId,
+    metrics::ClientMetrics,
     time::Instant,
 };
 
@@ -149,4 +150,9 @@ pub trait Engine: Send {
 
     /// Whether the engine was closed and has no more work. The driver then closes all connections and ends.
     fn is_closed(&self) -> bool;
+
+    /// The metrics, to which the driver adds its own times.
+    fn metrics(&self) -> Option<&Arc<ClientMetrics>> {
+        None
+    }
 }

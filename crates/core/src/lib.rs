@@ -19,6 +19,7 @@ pub mod config;
 pub mod consumer;
 pub mod engine;
 pub mod metadata;
+pub mod metrics;
 pub mod network;
 pub mod producer;
 pub mod record;

@@ -11,12 +11,13 @@ use std::{
 };
 
 use milena_core::{
-    config::ProducerConfig,
+    config::{Acks, ProducerConfig},
     producer::{Append, Delivery},
     record::{Header, Record},
 };
+use milena_protocol::ApiKey;
 use producer_support::{Test, config, transactions::TransactionTest};
-use support::ms;
+use support::{Reply, ms};
 
 struct Counting;
 
@@ -146,4 +147,29 @@ fn idle_producer_holds_no_memory_for_batches() {
         much < little + little / 20,
         "{much} bytes after many records, {little} after one to each partition"
     );
+}
+
+/// Counts the allocations of the caller, of the driver and of the snapshot, in seconds with one batch each.
+#[test]
+fn metrics_06_reading_each_second_costs_nothing_per_record() {
+    let allocations_with = |records: usize| {
+        let mut test = Test::warm(
+            ProducerConfig { acks: Acks::None, idempotence: false, batch_size: 500_000, ..config() },
+            1,
+            &[1],
+        );
+        // The simulated log allocates for each record.
+        test.harness.peer.script(ApiKey::Produce, |_, _| Reply::Nothing);
+        let (topic, before) = (test.topic(), COUNT.with(Cell::get));
+        for second in 1..=10 {
+            (0..records).for_each(|_| drop(test.send_to(&topic, 0, "v")));
+            test.harness.advance(ms(1000));
+            assert_eq!(test.metrics().get("record-send-total"), Some((1 + second * records) as f64));
+        }
+        COUNT.with(Cell::get) - before
+    };
+    let [few, many] = [200, RECORDS].map(allocations_with);
+    println!("{few} allocations for 2,000 records, {many} for 200,000");
+    // The buffer of a larger batch grows in a few steps.
+    assert!(many <= few + 50);
 }

@@ -146,6 +146,7 @@ fn security_29_login_is_repeated_with_nothing_in_flight() {
         test.harness.peer.requests.iter().filter(|request| request.connection == connection).collect();
     let logins: Vec<_> = requests.windows(3).filter(|three| three[1].api == ApiKey::SaslHandshake).collect();
     assert!(logins.len() >= 4, "{}", logins.len());
+    assert_eq!(test.metrics().get("successful-reauthentication-total"), Some((logins.len() - 1) as f64));
     for pair in logins.windows(2) {
         let [before, handshake, after] = pair[1] else { unreachable!("three requests") };
         let logged_in_at = pair[0][2].at + ms(51);
@@ -160,6 +161,7 @@ fn security_29_failed_renewal_gets_a_new_connection() {
     let mut seen = BTreeSet::new();
     let mut test = producer(1, secs(3), move |request| !seen.insert(request.connection));
     assert_eq!(produce_steadily(&mut test), 4);
+    assert_eq!(test.metrics().get("failed-reauthentication-total"), Some(3.0));
 }
 
 #[test]
@@ -195,6 +197,7 @@ fn security_30_refusal_ends_the_wait_and_is_retried_slowly() {
     }
     wait_for_topic(&mut test, secs(2)).unwrap();
     assert_gaps(&test.harness.peer.connect_gaps(), &[50, 100, 200, 400, 800]);
+    assert_eq!(test.metrics().get("failed-authentication-total"), Some(6.0));
 }
 
 #[test]

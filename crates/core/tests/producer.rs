@@ -1,5 +1,6 @@
 //! Tests of the whole producer with simulated brokers in virtual time.
 
+mod producer_metrics;
 mod producer_support;
 mod support;
 

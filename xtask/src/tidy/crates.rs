@@ -11,11 +11,12 @@ use serde::Deserialize;
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
 const LAYERS: [(&str, &[&str]); 9] = [
     ("milena-protocol", &[]),
+    ("milena-metrics", &[]),
     ("milena-security", &["milena-protocol"]),
-    ("milena-core", &["milena-protocol"]),
-    ("milena", &["milena-core", "milena-protocol", "milena-security"]),
+    ("milena-core", &["milena-metrics", "milena-protocol"]),
+    ("milena", &["milena-core", "milena-metrics", "milena-protocol", "milena-security"]),
     ("milena-storage", &["milena-protocol"]),
-    ("milena-broker", &["milena-protocol", "milena-security", "milena-storage"]),
+    ("milena-broker", &["milena-metrics", "milena-protocol", "milena-security", "milena-storage"]),
     ("milena-old-producer", &["milena-protocol"]),
     ("milena-ui", &["milena"]),
     ("milena-cli", &["milena", "milena-ui", "milena-broker", "milena-old-producer", "milena-protocol"]),

@@ -15,11 +15,11 @@ const THIS_FILE: &str = "xtask/src/tidy/modules.rs";
 const ORDER: [(&str, &str); 2] = [
     (
         "core",
-        "time signal backoff authentication record work config cluster engine network metadata client producer admin consumer",
+        "time signal backoff authentication record work config cluster metrics engine network metadata client producer admin consumer",
     ),
     (
         "broker",
-        "error principal tasks faults metadata_cache cluster_state configs network authorizer replica_manager control_plane coordinator \
+        "error principal tasks faults metadata_cache cluster_state configs metrics network authorizer replica_manager control_plane coordinator \
          node kafka_apis broker simulation cluster engines",
     ),
 ];

@@ -43,6 +43,7 @@ use milena_core::{
     admin::{AdminConfig, AdminEngine, AdminHandle},
     metadata::MetadataTopics,
 };
+use milena_metrics::Metrics;
 pub use offsets::OffsetSpec;
 pub use options::{
     AlterOptions, CreateTopicsOptions, DescribeClusterOptions, DescribeConfigsOptions,
@@ -67,6 +68,7 @@ use crate::{
     driver::{self, DriverHandle},
     error::Result,
     metadata::MetadataWatch,
+    meters::Meter,
 };
 
 /// Collects the settings of an [`Admin`].
@@ -171,6 +173,11 @@ impl Admin {
         properties
             .into_iter()
             .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        Meter::new(self.0.handle.client(), &self.0.clock).snapshot()
     }
 
     /// Returns the metadata of the cluster that this client has, and its refreshes.

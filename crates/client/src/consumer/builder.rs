@@ -86,6 +86,6 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
             driver::spawn("milena-consumer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         let authentication = AuthenticationWatch::new(handle.metadata());
         let control = ConsumerControl { handle, clock, timeout: config.api_timeout };
-        Ok(Consumer { control, driver, authentication }.into())
+        Ok(Consumer { control, driver, authentication, is_polling: false }.into())
     }
 }

@@ -6,11 +6,13 @@ use milena_core::{
     cluster::TopicPartition,
     consumer::{ConsumerHandle, StartAt},
 };
+use milena_metrics::Metrics;
 
 use super::check_start;
 use crate::{
     clock::Clock,
     error::{Error, Result},
+    meters::Meter,
 };
 
 /// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method waits.
@@ -63,6 +65,15 @@ impl ConsumerControl {
     /// first fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         self.handle.lag(partition)
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.meter().snapshot()
+    }
+
+    pub(crate) fn meter(&self) -> Meter<'_> {
+        Meter::new(self.handle.client(), &self.clock)
     }
 
     /// Closes the consumer. Its `poll` then returns None, and its stream ends.

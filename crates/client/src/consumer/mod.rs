@@ -28,6 +28,7 @@ use milena_core::{
     consumer::{OffsetAndTimestamp, StartAt},
     metadata::{AuthenticationWatch, MetadataError},
 };
+use milena_metrics::Metrics;
 pub use records::{ConsumerRecord, ConsumerRecords, ConsumerRecordsIter};
 pub use stream::ConsumerStream;
 pub(crate) use stream::StreamedRecords;
@@ -63,6 +64,8 @@ pub struct Consumer {
     control: ConsumerControl,
     driver: DriverHandle,
     authentication: AuthenticationWatch,
+    /// Whether a poll has begun and has not ended yet.
+    is_polling: bool,
 }
 
 impl Consumer {
@@ -110,19 +113,30 @@ impl Consumer {
     /// by itself when it is allowed. It is also an error if there is no partition to read.
     /// If no broker accepts the login, the error is [`ErrorKind::NotAuthenticated`].
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
-        poll_fn(|cx| self.poll_records(cx)).await
+        let poll = RunningPoll(self);
+        poll_fn(|cx| poll.0.poll_records(cx)).await
     }
 
     fn poll_records(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<ConsumerRecords>>> {
+        if !std::mem::replace(&mut self.is_polling, true) {
+            self.control.meter().begin_poll();
+        }
         let Poll::Ready(next) = self.control.handle.poll_next(cx) else {
             let failure = ready!(self.authentication.poll_failure(cx));
             return Poll::Ready(Err(Error::of_authentication(&failure)));
         };
+        self.end_poll();
         Poll::Ready(match next {
             Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
             Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
             None => self.ended(),
         })
+    }
+
+    fn end_poll(&mut self) {
+        if std::mem::take(&mut self.is_polling) {
+            self.control.meter().end_poll(self.control.clock.now());
+        }
     }
 
     /// Returns why there are no more records: None if the consumer was closed, otherwise an error.
@@ -150,6 +164,11 @@ impl Consumer {
     /// borrows it.
     pub fn control(&self) -> ConsumerControl {
         self.control.clone()
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.control.metrics()
     }
 
     /// Returns the metadata of the cluster that this consumer has.
@@ -205,6 +224,15 @@ impl Consumer {
     pub async fn close(self) {
         self.control.close();
         self.driver.ended().await;
+    }
+}
+
+/// Ends a poll in the metrics if its future is dropped.
+struct RunningPoll<'a>(&'a mut Consumer);
+
+impl Drop for RunningPoll<'_> {
+    fn drop(&mut self) {
+        self.0.end_poll();
     }
 }
 

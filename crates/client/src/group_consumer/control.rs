@@ -10,13 +10,16 @@ use milena_core::{
         group::{CommitError, CommitMode, CommitScope, GroupHandle, GroupMetadata, MembershipError},
     },
     metadata::MetadataError,
+    metrics::SensorId,
 };
+use milena_metrics::Metrics;
 
 use crate::{
     clock::Clock,
     consumer::{ConsumerControl, ConsumerRecord, check_start},
     error::{Error, Result},
     metadata::unless_refused,
+    meters::Meter,
 };
 
 /// How long a dropped consumer may take in the background to commit and to leave its group.
@@ -98,6 +101,7 @@ impl GroupControl {
     }
 
     async fn commit_scope(&self, what: CommitScope) -> Result<()> {
+        let _timer = self.meter().time(SensorId::CommitSyncTime);
         let pending = self.handle.commit(what, CommitMode::Sync, self.clock.now());
         self.commit_outcome(self.unless_refused(pending).await?)
     }
@@ -144,6 +148,7 @@ impl GroupControl {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
+        let _timer = self.meter().time(SensorId::CommittedTime);
         let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
         self.commit_outcome(self.unless_refused(pending).await?)
     }
@@ -201,6 +206,15 @@ impl GroupControl {
     /// Returns the distance from the [position](Self::position) to the end of the partition at the last fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         self.handle.consumer().lag(partition)
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.meter().snapshot()
+    }
+
+    pub(crate) fn meter(&self) -> Meter<'_> {
+        Meter::new(self.handle.consumer().client(), &self.clock)
     }
 
     /// Closes the consumer in the background, without callbacks. Its `poll` then returns None.

@@ -33,6 +33,7 @@ use milena_core::{
         group::{GroupEvent, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection},
     },
 };
+use milena_metrics::Metrics;
 pub use partitions::{PartitionReader, Partitions};
 pub use pattern::Pattern;
 use rebalance_listener::Callbacks;
@@ -96,13 +97,16 @@ struct PollGuard<'a>(&'a GroupControl);
 impl<'a> PollGuard<'a> {
     fn new(control: &'a GroupControl, of: Option<&TopicPartition>) -> Self {
         control.handle.begin_poll(of);
+        control.meter().begin_poll();
         Self(control)
     }
 }
 
 impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
-        self.0.handle.end_poll(self.0.clock.now());
+        let now = self.0.clock.now();
+        self.0.handle.end_poll(now);
+        self.0.meter().end_poll(now);
     }
 }
 
@@ -320,6 +324,11 @@ impl GroupConsumer {
     /// Returns a handle that can commit, pause, seek and close from other tasks.
     pub fn control(&self) -> GroupControl {
         self.control.clone()
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.control.metrics()
     }
 
     /// Returns the metadata of the cluster that this consumer has.

@@ -6,7 +6,9 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use milena_core::{cluster::TopicPartition, consumer::group::RebalanceEvent, time::Instant};
+use milena_core::{
+    cluster::TopicPartition, consumer::group::RebalanceEvent, metrics::SensorId, time::Instant,
+};
 
 use super::GroupControl;
 use crate::error::{Error, Result};
@@ -86,6 +88,11 @@ impl Callbacks {
 
     /// Runs the listener for an event, and then lets the rebalance continue.
     pub(super) async fn run(&mut self, control: &GroupControl, event: &RebalanceEvent) {
+        let _timer = control.meter().time(match event {
+            RebalanceEvent::Assigned(_) => SensorId::AssignedCallback,
+            RebalanceEvent::Revoked(_) => SensorId::RevokedCallback,
+            RebalanceEvent::Lost(_) => SensorId::LostCallback,
+        });
         let outcome = match &mut self.listener {
             Some(listener) => {
                 listener.get_mut().unwrap_or_else(PoisonError::into_inner).handle(control, event).await

@@ -25,6 +25,7 @@ pub use interceptor::{HeaderSink, ProducerInterceptor, RecordInfo};
 use milena_core::{
     cluster::{PartitionInfo, TopicInfo},
     metadata::MetadataWait,
+    metrics::SensorId,
     producer::{Append, AppendError, MemoryWait, PoolClosed, ProducerShared, Reservation},
     record::Record,
     time::Instant,
@@ -35,6 +36,7 @@ pub use transactional::{
 };
 pub use typed::{BoxError, Serializer, TypedProducer};
 
+use milena_metrics::Metrics;
 use milena_protocol::records::Headers;
 
 use crate::{
@@ -43,6 +45,7 @@ use crate::{
     driver::DriverHandle,
     error::{Error, ErrorKind, Fault, Result},
     metadata::MetadataWatch,
+    meters::Meter,
 };
 
 /// Sends records to Kafka.
@@ -142,7 +145,8 @@ impl Producer {
             return Ok(delivery);
         }
         // Boxed, so that the future of the common case stays small and fast.
-        Box::pin(self.send_slowly(record)).await.map(|delivery| *delivery)
+        let queued = Box::pin(self.send_slowly(record)).await;
+        queued.map(|delivery| *delivery).inspect_err(|_| self.meter().count(SensorId::RecordsFailed))
     }
 
     /// Like [`send`](Self::send), but never waits.
@@ -159,7 +163,10 @@ impl Producer {
         let (record, now) = (with_headers(record, headers.as_ref()), self.clock.now());
         match self.append(&record, now, None)? {
             Some(Append::Appended(delivery)) => Ok(Delivery::new(delivery)),
-            Some(Append::NeedsMemory(_)) => Err(would_block()),
+            Some(Append::NeedsMemory(_)) => {
+                self.meter().count(SensorId::BufferExhausted);
+                Err(would_block())
+            }
             None => {
                 let metadata = self.shared.metadata();
                 let mut wait = MetadataWait::new(record.topic, record.partition, Instant::FAR_FUTURE);
@@ -213,6 +220,7 @@ impl Producer {
     /// Some of these records were not delivered. The text contains their number and the error of the first
     /// one.
     pub async fn flush(&self) -> Result<()> {
+        let _timer = self.meter().time(SensorId::FlushTime);
         self.shared.flush().await.map_err(Error::of_undelivered)
     }
 
@@ -226,6 +234,23 @@ impl Producer {
         let flush = self.shared.flush();
         self.driver.ended().await;
         flush.await.map_err(Error::of_undelivered)
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    ///
+    /// ```no_run
+    /// # fn run(producer: milena::Producer) {
+    /// let metrics = producer.metrics();
+    /// println!("{:?} records have failed", metrics.get("record-error-total"));
+    /// let page = metrics.to_prometheus();
+    /// # }
+    /// ```
+    pub fn metrics(&self) -> Metrics {
+        self.meter().snapshot()
+    }
+
+    pub(crate) fn meter(&self) -> Meter<'_> {
+        Meter::new(self.shared.client(), &self.clock)
     }
 
     /// Returns the metadata of the cluster that this producer has.
@@ -290,6 +315,7 @@ impl Producer {
                 Some(Append::Appended(delivery)) => return Ok(Box::new(Delivery::new(delivery))),
                 Some(Append::NeedsMemory(wait)) => {
                     let mut wait = wait;
+                    let _timer = self.meter().time(SensorId::BufferWaitTime);
                     match self.shared.client().until(deadline, &mut wait).await {
                         Some(Ok(reservation)) => Some(reservation),
                         // The next attempt returns the error of the closed producer.
@@ -313,6 +339,7 @@ impl Producer {
     }
 
     async fn wait_on_metadata(&self, record: &Record<'_>, deadline: Instant) -> Result<()> {
+        let _timer = self.meter().time(SensorId::MetadataWaitTime);
         let handle = self.shared.metadata();
         let mut wait = MetadataWait::new(record.topic, record.partition, deadline);
         loop {
@@ -326,6 +353,7 @@ impl Producer {
     }
 
     fn buffer_full(&self, wait: &MemoryWait) -> AppendError {
+        self.meter().count(SensorId::BufferExhausted);
         let (pool, needed, waited) = (self.shared.accumulator().pool(), wait.needed(), self.max_block);
         match wait.held_up_by() {
             Some(reason) => AppendError::HeldUp { reason, needed, share: pool.share(), waited },

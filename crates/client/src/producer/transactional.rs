@@ -4,9 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use milena_core::{
     cluster::PartitionInfo,
+    metrics::SensorId,
     producer::{ProducerIdentity, TransactionHandle},
     record::Record,
 };
+use milena_metrics::Metrics;
 use tracing::{Instrument, Span, field};
 
 use super::{Delivery, Producer, ProducerBuilder};
@@ -68,7 +70,9 @@ impl TransactionalProducerBuilder {
                 "`transactional.id` is missing or empty",
             ));
         };
+        let timer = producer.meter().time(SensorId::TxnInitTime);
         handle.init(self.keeps_prepared).await?;
+        drop(timer);
         Ok(TransactionalProducer { producer, handle })
     }
 }
@@ -124,6 +128,7 @@ impl TransactionalProducer {
     /// The producer has failed, or the dropped transaction has not ended within max.block.ms. [`ErrorKind::Aborted`] means that
     /// its commit was in progress and has failed. The next call then begins a transaction.
     pub async fn begin(&mut self) -> Result<Transaction<'_>> {
+        let _timer = self.producer.meter().time(SensorId::TxnBeginTime);
         self.handle.finish_abandoned().await?;
         self.handle.begin()?;
         Ok(Transaction::new(self))
@@ -146,6 +151,11 @@ impl TransactionalProducer {
     /// The same as there.
     pub async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
         self.producer.partitions_for(topic).await
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.producer.metrics()
     }
 
     /// Returns the metadata of the cluster that this producer has.
@@ -192,7 +202,7 @@ impl PreparedTransaction {
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped is aborted: call `commit`"]
 pub struct Transaction<'a> {
-    producer: &'a Producer,
+    pub(crate) producer: &'a Producer,
     pub(crate) handle: &'a TransactionHandle,
     pub(crate) span: Span,
 }
@@ -237,6 +247,7 @@ impl<'a> Transaction<'a> {
     /// [`ErrorKind::Aborted`] if the consumer uses auto-commit, or has lost partitions whose records are not committed. Otherwise like
     /// [`commit`](Self::commit).
     pub async fn send_offsets(&mut self, consumer: &impl AsRef<GroupControl>) -> Result<()> {
+        let _timer = self.producer.meter().time(SensorId::TxnSendOffsetsTime);
         match consumer.as_ref().handle.transaction_offsets() {
             Ok(offsets) => Ok(self.handle.send_offsets(offsets).instrument(self.span.clone()).await?),
             Err(failure) => {
@@ -255,6 +266,7 @@ impl<'a> Transaction<'a> {
     /// - [`ErrorKind::Timeout`]: max.block.ms has passed, and the commit continues. Call it again.
     /// - An error that [is fatal](Error::is_fatal), such as [`ErrorKind::Fenced`]: the producer cannot find out the result.
     pub async fn commit(&mut self) -> Result<()> {
+        let _timer = self.producer.meter().time(SensorId::TxnCommitTime);
         self.handle.commit().instrument(self.span.clone()).await?;
         self.span.record("outcome", "committed");
         Ok(())
@@ -265,6 +277,7 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// max.block.ms has passed, a commit is in progress, or the producer has failed.
     pub async fn abort(&mut self) -> Result<()> {
+        let _timer = self.producer.meter().time(SensorId::TxnAbortTime);
         self.handle.abort().instrument(self.span.clone()).await?;
         self.span.record("outcome", "aborted");
         Ok(())
@@ -280,6 +293,7 @@ impl<'a> Transaction<'a> {
             let text = "`prepare` needs `transaction.two.phase.commit.enable=true`";
             return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
         }
+        let _timer = self.producer.meter().time(SensorId::TxnPrepareTime);
         let identity = self.handle.prepare().instrument(self.span.clone()).await?;
         Ok(PreparedTransaction::new(identity.id, identity.epoch))
     }

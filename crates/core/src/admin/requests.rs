@@ -17,6 +17,7 @@ use crate::{
     client::{ClientEngine, ClientHandle, Completion, RequestManager, Target, Turn, UnsentRequest},
     config::ClientConfig,
     metadata::{MetadataHandle, MetadataTopics},
+    metrics::MetricsRole,
     network::{NodeStateChange, OutboundRequest, RequestToken},
     signal::Signal,
     time::Instant,
@@ -111,6 +112,11 @@ impl AdminHandle {
         self.client.metadata()
     }
 
+    /// The callers' side of the client.
+    pub fn client(&self) -> &ClientHandle {
+        &self.client
+    }
+
     /// Wakes the driver.
     pub fn signal(&self) -> &Arc<Signal> {
         self.client.signal()
@@ -119,7 +125,8 @@ impl AdminHandle {
     /// Ends the engine. Requests without a response fail with [`AdminError::Closed`].
     pub fn close(&self) {
         self.queue.lock().refusal.get_or_insert(AdminError::Closed);
-        self.client.begin_close(Instant::ORIGIN);
+        // Only the last telemetry push delays the close, and it has its own timeout.
+        self.client.begin_close(Instant::FAR_FUTURE);
     }
 }
 
@@ -142,7 +149,8 @@ impl AdminEngine {
         let requests =
             AdminRequests { queue: Arc::clone(&queue), calls: BTreeMap::new(), api_drivers: Vec::new() };
         let backoff = ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max);
-        (engine.with(requests), AdminHandle { queue, client, backoff })
+        let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
+        (engine, AdminHandle { queue, client, backoff })
     }
 }
 

@@ -65,10 +65,11 @@ impl ClientCore {
     ) -> (Self, ClientHandle) {
         let signal = Arc::new(Signal::default());
         let metadata = Metadata::new(config, Arc::clone(&signal), seed, now).with_topics(topics);
-        let handle = ClientHandle::new(metadata.handle(), signal);
+        let network = NetworkClient::new(config, seed ^ 1);
+        let handle = ClientHandle::new(metadata.handle(), signal, Arc::clone(network.metrics()));
         let core = Self {
             metadata,
-            network: NetworkClient::new(config, seed ^ 1),
+            network,
             updater: MetadataUpdater::new(config),
             unsent: UnsentRequests::new(config, seed ^ 3),
             coordinators: Coordinators::default(),
@@ -89,6 +90,17 @@ impl ClientCore {
         now: Instant,
     ) -> Result<RequestToken, ClientRequest> {
         self.network.send(node, RequestOwner::Manager(self.caller), request, now)
+    }
+
+    /// Like [`send`](Self::send), also on a connection that is full. A busy producer would never leave room for telemetry.
+    pub(super) fn send_beyond_limit(
+        &mut self,
+        node: NodeId,
+        request: ClientRequest,
+        now: Instant,
+    ) -> Option<RequestToken> {
+        let owner = RequestOwner::Manager(self.caller);
+        self.network.is_ready(node, now).then(|| self.network.transmit(node.into(), owner, request, now))
     }
 
     /// Submits a request: finds the target broker, connects to it, and sends the request as soon as possible. It ends at its deadline at

@@ -1,12 +1,15 @@
 //! [`ClientEngine`]: the main loop of all clients.
 
-use std::{any::Any, collections::VecDeque};
+use std::{any::Any, collections::VecDeque, sync::Arc};
 
-use super::{ClientCore, ClientHandle, RequestManager, Turn, client_core::OwnedJob};
+use super::{
+    ClientCore, ClientHandle, RequestManager, Turn, client_core::OwnedJob, telemetry::TelemetryManager,
+};
 use crate::{
     config::ClientConfig,
     engine::{Command, Engine, Event},
     metadata::{Metadata, MetadataTopics},
+    metrics::{ClientMetrics, MetricsRole, Sensors},
     network::NetworkClient,
     time::Instant,
 };
@@ -59,6 +62,21 @@ impl<S> ClientEngine<S> {
     pub fn with(mut self, manager: impl RequestManager<S> + 'static) -> Self {
         self.managers.push(PolledManager { manager: Box::new(manager), poll_at: Instant::ORIGIN });
         self
+    }
+
+    /// Selects the metrics, and adds the telemetry as the last manager. `probe` adds current values to each snapshot.
+    pub(crate) fn with_metrics(
+        self,
+        role: MetricsRole,
+        config: &ClientConfig,
+        seed: u64,
+        probe: impl Fn(&mut Sensors) + Send + Sync + 'static,
+    ) -> Self {
+        self.handle.metrics().set_role(role, Box::new(probe));
+        match config.metrics_push.unwrap_or(role != MetricsRole::Admin) {
+            true => self.with(TelemetryManager::new(config.request_timeout, seed ^ 714)),
+            false => self,
+        }
     }
 
     /// The metadata, for tests and monitoring.
@@ -150,6 +168,8 @@ impl<S: Send> Engine for ClientEngine<S> {
         if self.is_closed {
             return;
         }
+        // All values of this turn are recorded at this time.
+        drop(self.handle.metrics().at(now));
         self.handle.timeouts().wake_due(now);
         while let Some(OwnedJob { owner, job }) = self.jobs.pop_front() {
             self.call(owner.into(), now, |polled, turn| polled.manager.handle_job(job, turn));
@@ -183,6 +203,10 @@ impl<S: Send> Engine for ClientEngine<S> {
         let close_at = self.handle.close_at().unwrap_or(Instant::FAR_FUTURE);
         let others = [self.client.next_timeout(), self.handle.timeouts().next_at(), close_at];
         managers.chain(others).min().filter(|at| *at != Instant::FAR_FUTURE)
+    }
+
+    fn metrics(&self) -> Option<&Arc<ClientMetrics>> {
+        Some(self.handle.metrics())
     }
 
     fn is_closed(&self) -> bool {

@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::caller_timeouts::CallerTimeouts;
-use crate::{metadata::MetadataHandle, signal::Signal, time::Instant};
+use crate::{metadata::MetadataHandle, metrics::ClientMetrics, signal::Signal, time::Instant};
 
 /// The value of `close_at` before the client is closed.
 const OPEN: u64 = u64::MAX;
@@ -24,17 +24,23 @@ pub struct ClientHandle {
     /// The deadline of the close in nanoseconds. [`OPEN`] before `begin_close`.
     close_at: Arc<AtomicU64>,
     timeouts: Arc<CallerTimeouts>,
+    metrics: Arc<ClientMetrics>,
 }
 
 impl ClientHandle {
-    pub(super) fn new(metadata: MetadataHandle, signal: Arc<Signal>) -> Self {
+    pub(super) fn new(metadata: MetadataHandle, signal: Arc<Signal>, metrics: Arc<ClientMetrics>) -> Self {
         let timeouts = Arc::new(CallerTimeouts::new(Arc::clone(&signal)));
-        Self { metadata, signal, close_at: Arc::new(AtomicU64::new(OPEN)), timeouts }
+        Self { metadata, signal, close_at: Arc::new(AtomicU64::new(OPEN)), timeouts, metrics }
     }
 
     /// The metadata of the cluster. The driver refreshes it.
     pub fn metadata(&self) -> &MetadataHandle {
         &self.metadata
+    }
+
+    /// The metrics of the client.
+    pub fn metrics(&self) -> &Arc<ClientMetrics> {
+        &self.metrics
     }
 
     /// Wakes the driver.

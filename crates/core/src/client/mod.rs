@@ -14,6 +14,7 @@
 //! | `completion.rs` | [`Completion`]: the result of a request |
 //! | `client_handle.rs` | [`ClientHandle`]: the callers' side of all clients |
 //! | `caller_timeouts.rs` | timeouts of waiting callers, which the driver checks |
+//! | `telemetry.rs` | pushes the metrics to the brokers (KIP-714) |
 //! | `throttle.rs` | throttle_time_ms |
 
 mod caller_timeouts;
@@ -25,6 +26,7 @@ mod coordinators;
 mod request_manager;
 mod submitted_request;
 mod target;
+mod telemetry;
 mod throttle;
 mod unsent_requests;
 

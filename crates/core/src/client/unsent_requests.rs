@@ -18,6 +18,7 @@ use crate::{
     backoff::ExponentialBackoff,
     config::ClientConfig,
     metadata::{Metadata, RefreshReason},
+    metrics::SensorId,
     network::{
         Attempts, ClientRequest, ClientResponse, Lane, NetworkClient, NodeId, NodeLane, RequestFailure,
         RequestOwner, RequestToken, Response,
@@ -54,6 +55,8 @@ pub(super) struct UnsentRequests {
     /// At most one for each submitted request.
     ended: VecDeque<Completion>,
     wake_at: Instant,
+    /// The number of requests without an attempt in flight, as the metrics have it.
+    waiting: usize,
 }
 
 impl UnsentRequests {
@@ -66,6 +69,7 @@ impl UnsentRequests {
             attempts: BTreeMap::new(),
             ended: VecDeque::new(),
             wake_at: Instant::FAR_FUTURE,
+            waiting: 0,
         }
     }
 
@@ -148,7 +152,7 @@ impl UnsentRequests {
         now: Instant,
     ) {
         self.wake_at = Instant::FAR_FUTURE;
-        if self.requests.is_empty() {
+        if self.requests.is_empty() && self.waiting == 0 {
             return;
         }
         let mut requests = std::mem::take(&mut self.requests);
@@ -165,6 +169,10 @@ impl UnsentRequests {
                 Ok(watch_at) => self.wake_at = self.wake_at.min(watch_at),
                 Err(former) => stranded.extend(submitted.attempts.tokens().map(|token| (token, former))),
             }
+        }
+        let waiting = requests.values().filter(|submitted| submitted.attempts.is_empty()).count();
+        if std::mem::replace(&mut self.waiting, waiting) != waiting {
+            network.metrics().lock().client().record(SensorId::UnsentRequests, waiting as f64);
         }
         self.requests = requests;
         for (token, former) in stranded {
@@ -320,6 +328,7 @@ impl UnsentRequests {
         let Ok(token) = network.send(lane, RequestOwner::Submitted, request, now) else {
             return Instant::FAR_FUTURE;
         };
+        network.metrics().lock().client().time(SensorId::UnsentTime, now - next_attempt_at);
         self.attempts.insert(token, submitted.token);
         submitted.attempts.add(token, node, now);
         submitted.next_attempt_at()

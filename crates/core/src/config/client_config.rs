@@ -51,6 +51,14 @@ settings! {
     "allow.auto.create.topics" allow_auto_create_topics: bool = true, boolean;
     /// The maximum number of unanswered requests on one connection.
     "max.in.flight.requests.per.connection" max_in_flight: usize = 5, between::<1, INT_MAX, _>;
+    /// Whether the client pushes its metrics to brokers that ask for them (KIP-714). By default, all but the admin client do.
+    "enable.metrics.push" metrics_push: Option<bool> = None, metrics_push;
+    /// The number of samples that rates, averages and maximums cover.
+    "metrics.num.samples" metrics_samples: u32 = 2, between::<1, INT_MAX, _>;
+    /// The length of a sample.
+    "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis;
+    /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does not.
+    "metrics.recording.level" has_debug_metrics: bool = false, recording_level;
     /// The minimum time without an answer before the client suspects that a broker is dead. 0 disables this.
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis;
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added.
@@ -73,5 +81,17 @@ impl ClientConfig {
     /// Whether to check that a connection leads to the broker in the metadata (KIP-1242).
     pub(crate) fn checks_identity(&self) -> bool {
         self.metadata_cluster_check && self.rebootstrap
+    }
+}
+
+fn metrics_push(key: &str, value: &str) -> Result<Option<bool>, ConfigError> {
+    boolean(key, value).map(Some)
+}
+
+fn recording_level(key: &str, value: &str) -> Result<bool, ConfigError> {
+    match value.to_ascii_uppercase().as_str() {
+        "INFO" => Ok(false),
+        "DEBUG" | "TRACE" => Ok(true),
+        _ => Err(super::value::invalid(key, value, "`INFO`, `DEBUG` or `TRACE`")),
     }
 }

@@ -92,8 +92,8 @@ mod tests {
     fn all_listed_settings_can_be_set() {
         for key in names_of::<ProducerConfig>() {
             let mut config = ProducerConfig::default();
-            let tried =
-                ["1", "true", "none", "localhost:9092", "random", "ssl"].map(|value| config.set(key, value));
+            let tried = ["1", "true", "none", "localhost:9092", "random", "ssl", "INFO"]
+                .map(|value| config.set(key, value));
             assert!(tried.iter().any(Result::is_ok), "{key}: {tried:?}");
             assert!(!tried.iter().any(|t| matches!(t, Err(ConfigError::Unknown { .. }))), "{key}: {tried:?}");
         }

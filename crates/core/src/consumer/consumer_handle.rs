@@ -178,7 +178,20 @@ impl ConsumerHandle {
     /// Returns the next batches of any partition, or the error that ended the reading of one. None if no partition is being
     /// read, or the client has ended.
     pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
-        self.buffer.poll_take(None, self.client.signal(), cx)
+        self.poll_take(None, cx)
+    }
+
+    /// Like [`poll_next`](Self::poll_next). `of` selects one partition.
+    pub(super) fn poll_take(
+        &self,
+        of: Option<&TopicPartition>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<FetchOutcome>> {
+        let next = self.buffer.poll_take(of, self.client.signal(), cx);
+        if let Poll::Ready(Some(Ok(fetched))) = &next {
+            fetched.record_consumed(&mut self.client.metrics().lock());
+        }
+        next
     }
 
     /// Ends the driver. Calls without an answer fail. Before that, the driver asks the brokers to close its fetch sessions, for

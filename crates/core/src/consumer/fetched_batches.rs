@@ -23,6 +23,7 @@ pub struct FetchedBatches {
     pub topic_id: Uuid,
     /// The offset after the last record that consumers may read.
     pub high_watermark: i64,
+    pub(super) log_start_offset: i64,
     /// The requested offset. The first batch may start before it.
     pub from: i64,
     /// The offset at which the next poll continues. The last batch may end before it (transaction markers) or after it
@@ -32,7 +33,7 @@ pub struct FetchedBatches {
     pub batches: Vec<AnyRecordBatch>,
     /// The aborted transactions with their first offsets. Only with isolation.level=read_committed.
     aborted: Vec<AbortedTransaction>,
-    /// The memory of the batches in bytes.
+    /// The memory of the batches in bytes. A [`part`](Self::part) has its share of it.
     pub(super) size: usize,
     /// The leader epochs of the positions `from` and `next_offset`.
     epochs: (Option<i32>, Option<i32>),
@@ -60,6 +61,13 @@ impl Bookmark {
     }
 }
 
+/// The number of records of a batch from one offset to another, as far as its header shows it.
+fn records_between(batch: &AnyRecordBatch, from: i64, to: i64) -> i64 {
+    let AnyRecordBatch::Current(current) = batch else { return 1 };
+    let offsets = batch.next_offset().min(to).saturating_sub(batch.base_offset().max(from));
+    offsets.min(current.header().record_count.into()).max(0)
+}
+
 /// Returns the leader epoch in which a batch was written. None if its format has none.
 #[inline]
 pub fn leader_epoch_of(batch: &AnyRecordBatch) -> Option<i32> {
@@ -74,6 +82,7 @@ impl FetchedBatches {
             partition,
             topic_id,
             high_watermark: position.offset,
+            log_start_offset: 0,
             from: position.offset,
             next_offset: position.offset,
             batches: Vec::new(),
@@ -96,8 +105,12 @@ impl FetchedBatches {
     ) -> (Self, Option<PartitionError>) {
         let mut aborted = data.aborted_transactions.unwrap_or_default();
         aborted.sort_by_key(|transaction| transaction.first_offset);
-        let mut fetched =
-            Self { high_watermark: data.high_watermark, aborted, ..Self::empty(partition, topic_id, from) };
+        let mut fetched = Self {
+            high_watermark: data.high_watermark,
+            log_start_offset: data.log_start_offset,
+            aborted,
+            ..Self::empty(partition, topic_id, from)
+        };
         let error = fetched.read_batches(data.records.unwrap_or_default()).err();
         let offset = fetched.next_offset;
         (fetched, error.map(|source| PartitionError::Records { offset, source }))
@@ -161,12 +174,7 @@ impl FetchedBatches {
         let (mut count, mut records, mut next_offset) = (rest.len(), 0, self.next_offset);
         for (index, batch) in rest.iter().enumerate() {
             let first = batch.base_offset().max(from);
-            records += match batch {
-                AnyRecordBatch::Current(current) => {
-                    batch.next_offset().saturating_sub(first).min(current.header().record_count.into()).max(0)
-                }
-                _ => 1,
-            };
+            records += records_between(batch, from, i64::MAX);
             if records > max_records {
                 (count, next_offset) = match rest[..index].last() {
                     Some(last) if last.next_offset() > from => (index, last.next_offset()),
@@ -180,11 +188,25 @@ impl FetchedBatches {
             from,
             next_offset,
             batches: rest[..count].to_vec(),
+            size: self.size_before(next_offset).saturating_sub(self.size_before(from)),
             aborted: Vec::new(),
             epochs: (self.position_at(from).offset_epoch, self.position_at(next_offset).offset_epoch),
             bookmark: self.bookmark.clone(),
             ..*self
         }
+    }
+
+    /// Estimates the bytes before an offset.
+    fn size_before(&self, offset: i64) -> usize {
+        let share =
+            offset.saturating_sub(self.from) as f64 / self.next_offset.saturating_sub(self.from) as f64;
+        (self.size as f64 * share) as usize
+    }
+
+    pub(super) fn record_count(&self) -> f64 {
+        self.batches
+            .iter()
+            .fold(0.0, |sum, batch| sum + records_between(batch, self.from, self.next_offset) as f64)
     }
 
     /// Checks the checksums, and removes control batches and batches of aborted transactions.

@@ -17,6 +17,7 @@ use super::{
     ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, LeaderRequestError,
     PartitionError,
     consumer_handle::CLOSE_TIMEOUT,
+    fetch_metrics::FetchTotals,
     fetch_session_handler::{FetchSessionHandler, PartitionFetch},
     missing_topics::{MissingTopics, refused_topics},
     offset_query::is_retriable_failure,
@@ -92,6 +93,8 @@ impl Fetcher {
         if turn.state.subscription.get(&partition).is_some() {
             self.missing_topics.check(&partition.topic, &turn.client.metadata);
             self.leave_deleted_log(&partition, turn);
+        } else {
+            turn.client.network.metrics().lock().remove_partition(&partition);
         }
         let mut target = target_of(&partition, turn);
         if let Some((node, _)) = target.take_if(|(node, _)| turn.state.buffer.is_behind(&partition, *node)) {
@@ -221,6 +224,7 @@ impl Fetcher {
 
     fn handle_response(&mut self, id: NodeId, response: FetchResponse, turn: &mut Turn<'_, ConsumerState>) {
         let endpoints: Vec<Node> = response.node_endpoints.into_iter().filter_map(node_of).collect();
+        let mut totals = FetchTotals::default();
         for topic in response.responses {
             for mut data in topic.partitions {
                 if self.config.isolation_level == IsolationLevel::ReadCommitted
@@ -243,10 +247,11 @@ impl Fetcher {
                         self.read_from_follower(&partition, data.preferred_read_replica, turn);
                         continue;
                     }
-                    handle_partition(id, &partition, topic.topic_id, data, &endpoints, turn);
+                    handle_partition(id, &partition, topic.topic_id, data, &endpoints, &mut totals, turn);
                 }
             }
         }
+        totals.record(response.throttle_time_ms, &mut turn.client.network.metrics().lock());
     }
 }
 
@@ -257,10 +262,12 @@ fn handle_partition(
     topic_id: Uuid,
     data: PartitionData,
     endpoints: &[Node],
+    totals: &mut FetchTotals,
     turn: &mut Turn<'_, ConsumerState>,
 ) {
     let Some(known) = turn.state.subscription.get(partition) else { return };
     let (id, position) = (known.id, known.position);
+    let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
     // A follower may not have the newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
         return turn.state.subscription.retry_later(partition, turn.now);
@@ -298,6 +305,7 @@ fn handle_partition(
         code => return turn.state.fail(partition, PartitionError::Refused(code)),
     }
     let (fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
+    totals.add(&fetched, follower, turn.client.network.metrics());
     let end = fetched.end();
     if !turn.state.buffer.push(id, node, fetched) {
         return;

@@ -10,6 +10,7 @@
 //! | `start_at.rs` | [`StartAt`]: where to start reading a partition, and how to look up that offset |
 //! | `subscription_state.rs` | `SubscriptionState`: the assigned partitions and their positions |
 //! | `fetcher.rs` | `Fetcher`: the manager that sends Fetch |
+//! | `fetch_metrics.rs` | the metrics of fetches and polls |
 //! | `missing_topics.rs` | `MissingTopics`: assigned topics that do not exist |
 //! | `fetch_session_handler.rs` | `FetchSessionHandler`: fetch sessions (KIP-227) |
 //! | `offsets_manager.rs` | `OffsetsManager`: the manager that sends ListOffsets and OffsetForLeaderEpoch |
@@ -21,6 +22,7 @@ mod config;
 mod consumer_handle;
 mod error;
 mod fetch_buffer;
+mod fetch_metrics;
 mod fetch_session_handler;
 mod fetched_batches;
 mod fetcher;
@@ -45,11 +47,12 @@ use crate::{
     client::ClientEngine,
     cluster::TopicPartition,
     metadata::MetadataTopics,
+    metrics::MetricsRole,
     time::{Instant, WallClock},
 };
 use fetch_buffer::FetchBuffer;
 use fetcher::Fetcher;
-use group::MemberState;
+use group::{GroupMetadata, MemberState};
 use offsets_manager::OffsetsManager;
 use subscription_state::{FetchId, FetchPosition, FetchStart, FetchState, SubscriptionState};
 
@@ -139,12 +142,23 @@ impl ConsumerEngine {
         let config = Arc::new(config);
         let buffer = Arc::new(FetchBuffer::new(&config));
         let subscription = SubscriptionState::new(&config.client, seed ^ 4);
+        let GroupMetadata { group_id, instance_id, .. } = group.member.clone();
         let state = ConsumerState { subscription, buffer: Arc::clone(&buffer), group };
         let (engine, client) =
             Self::without_managers(&config.client, MetadataTopics::Wanted, state, seed, now);
+        let instance_id = instance_id.unwrap_or_default();
+        for (name, value) in
+            [("client_rack", &*config.rack), ("group_id", &group_id), ("group_instance_id", &instance_id)]
+        {
+            client.metrics().lock().describe_client(name, value);
+        }
         let mailbox = Arc::default();
         let offsets = OffsetsManager::new(&config, &mailbox, clock, seed ^ 5);
-        let (engine, handle) = add_group(engine, ConsumerHandle { client, mailbox, buffer });
-        (engine.with(offsets).with(Fetcher::new(&config, seed ^ 6)), handle)
+        let (engine, handle) =
+            add_group(engine, ConsumerHandle { client, mailbox, buffer: Arc::clone(&buffer) });
+        let engine = engine.with(offsets).with(Fetcher::new(&config, seed ^ 6));
+        let role = if group_id.is_empty() { MetricsRole::Consumer } else { MetricsRole::GroupMember };
+        let probe = move |sensors: &mut _| fetch_metrics::probe_positions(&buffer, sensors);
+        (engine.with_metrics(role, &config.client, seed, probe), handle)
     }
 }

@@ -300,6 +300,7 @@ impl Metadata {
             topics: names,
             planned_at: now,
             broker: None,
+            span: tracing::info_span!(parent: None, "metadata_refresh", %reason, partial),
         }
     }
 
@@ -451,6 +452,8 @@ impl Metadata {
     }
 
     fn report(&self, planned: &PlannedRequest, error: Option<Arc<str>>, now: Instant) {
+        let broker = planned.broker.as_deref();
+        tracing::debug!(parent: &planned.span, broker, error = error.as_deref(), "the metadata refresh has ended");
         self.shared.report(RefreshReport {
             reason: planned.reason,
             partial: planned.partial,

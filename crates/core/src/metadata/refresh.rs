@@ -80,6 +80,7 @@ pub struct PlannedRequest {
     pub planned_at: Instant,
     /// The `host:port` of the broker that gets the request, if it is known already.
     pub broker: Option<Arc<str>>,
+    pub(super) span: tracing::Span,
 }
 
 /// The result of a metadata refresh, for monitoring.

@@ -6,6 +6,7 @@ mod attempts;
 mod channel;
 mod cluster_connection_states;
 mod connect_race;
+mod connection_metrics;
 mod handshake;
 mod in_flight_requests;
 mod network_client;

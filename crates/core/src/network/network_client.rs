@@ -23,12 +23,13 @@ use super::{
     RequestFailure, RequestOwner, RequestToken,
     cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection},
     connect_race::ConnectRace,
+    connection_metrics::ConnectionMetrics,
     handshake::{BrokerIdentity, ChannelSecurity},
     in_flight_requests::{InFlightRequest, Purpose},
 };
 use crate::{
     authentication::AuthenticationFailure, cluster::Cluster, config::ClientConfig, engine::Command,
-    time::Instant,
+    metrics::ClientMetrics, time::Instant,
 };
 
 /// A state change of a connection.
@@ -121,6 +122,7 @@ pub struct NetworkClient {
     completed: VecDeque<ClientResponse>,
     /// Limited by the events of a turn.
     changes: VecDeque<NodeStateChange>,
+    metrics: ConnectionMetrics,
 }
 
 impl NodeStateChange {
@@ -182,7 +184,12 @@ impl NetworkClient {
             aborted: VecDeque::new(),
             completed: VecDeque::new(),
             changes: VecDeque::new(),
+            metrics: ConnectionMetrics::new(ClientMetrics::new(config)),
         }
+    }
+
+    pub(crate) fn metrics(&self) -> &Arc<ClientMetrics> {
+        &self.metrics.client
     }
 
     /// Updates the nodes from the metadata.
@@ -427,6 +434,17 @@ impl NetworkClient {
         if !self.can_send(node, now) {
             return Err(request);
         }
+        Ok(self.transmit(node, owner, request, now))
+    }
+
+    /// Sends a request to a node that is ready, whatever the number of its requests in flight.
+    pub(crate) fn transmit(
+        &mut self,
+        node: NodeLane,
+        owner: RequestOwner,
+        request: ClientRequest,
+        now: Instant,
+    ) -> RequestToken {
         let token = self.next_token(owner);
         let api = request.request.api_key();
         let both = request.versions.intersect(request.request.versions()).unwrap_or(VersionRange::EMPTY);
@@ -461,7 +479,7 @@ impl NetworkClient {
                 self.aborted.push_back(response);
             }
         }
-        Ok(token)
+        token
     }
 
     fn next_correlation(&mut self) -> i32 {
@@ -471,7 +489,7 @@ impl NetworkClient {
 
     /// The next command for the driver.
     pub fn poll_command(&mut self) -> Option<Command> {
-        self.commands.pop_front()
+        self.commands.pop_front().inspect(|command| self.metrics.note_command(command, &self.client_id))
     }
 
     /// The next completed request: first those that could not be sent, then the others in the order of completion.

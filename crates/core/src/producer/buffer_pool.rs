@@ -120,6 +120,11 @@ impl BufferPool {
         self.state.lock().spare.bytes()
     }
 
+    pub(super) fn waiter_count(&self) -> usize {
+        let state = self.state.lock();
+        state.waiters.len() + state.parked.len()
+    }
+
     /// Whether a caller waits for memory. The Sender then sends all batches immediately (accumulator_22).
     pub fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0

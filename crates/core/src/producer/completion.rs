@@ -15,7 +15,11 @@ use milena_protocol::{ErrorCode, records::NO_TIMESTAMP};
 use parking_lot::Mutex;
 
 use super::{ProduceError, unseen_failures::UnseenFailures};
-use crate::{cluster::TopicPartition, record::RecordMetadata};
+use crate::{
+    cluster::TopicPartition,
+    metrics::{ClientMetrics, SensorId},
+    record::RecordMetadata,
+};
 
 /// The result of a batch.
 #[derive(Clone, Debug)]
@@ -299,6 +303,8 @@ impl fmt::Debug for Delivery {
 #[derive(Debug, Default)]
 pub(crate) struct IncompleteBatches {
     next: AtomicU64,
+    /// Counts the failed records.
+    pub(super) metrics: OnceLock<Arc<ClientMetrics>>,
     observer: OnceLock<Arc<dyn BatchObserver>>,
     unseen: Arc<UnseenFailures>,
     batches: Mutex<BTreeMap<u64, Arc<BatchCompletion>>>,
@@ -320,7 +326,12 @@ impl IncompleteBatches {
         let completion =
             Arc::new(BatchCompletion { topic, partition, attempts, records, unseen, id, outcome, wakers });
         self.batches.lock().insert(id, Arc::clone(&completion));
-        Completer { completion, incomplete: Arc::clone(self), is_piece: false }
+        Completer {
+            completion,
+            incomplete: Arc::clone(self),
+            is_piece: false,
+            sizes: OriginalSizes::default(),
+        }
     }
 
     /// Sets the observer that is called when a batch has a result. Only the first call has an effect.
@@ -360,6 +371,15 @@ pub(crate) struct Completer {
     incomplete: Arc<IncompleteBatches>,
     /// The completion of the batch that was split. The deliveries of the records refer to it.
     is_piece: bool,
+    pub(crate) sizes: OriginalSizes,
+}
+
+/// The sizes of a batch before compression, for the metrics.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OriginalSizes {
+    /// 0 for the pieces of a batch that was too large.
+    pub(crate) batch: usize,
+    pub(crate) largest_record: usize,
 }
 
 impl Completer {
@@ -373,6 +393,7 @@ impl Completer {
         let attempts = attempts.load(Ordering::Relaxed);
         let mut piece = self.incomplete.open_after(Arc::clone(topic), self.completion.partition(), attempts);
         piece.is_piece = true;
+        piece.sizes.largest_record = self.sizes.largest_record;
         piece
     }
 
@@ -395,6 +416,10 @@ impl Completer {
             let partition =
                 TopicPartition::new(Arc::clone(&self.completion.topic), self.completion.partition());
             self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
+            if let Some(metrics) = self.incomplete.metrics.get() {
+                let failed = (SensorId::RecordsFailed, self.completion.records() as f64);
+                metrics.lock().record_for_topic(&self.completion.topic, [failed]);
+            }
         }
         self.completion.resolve(outcome);
         self.incomplete.batches.lock().remove(&self.completion.id);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{
     Append, AppendError, Flush, RecordAccumulator, Reservation, Sender,
     idempotence_manager::IdempotenceManager,
+    producer_metrics,
     producer_state::ProducerState,
     transaction::{MarkerWatch, TransactionHandle, TransactionManager},
     unseen_failures::UnseenFailuresLog,
@@ -14,6 +15,7 @@ use crate::{
     cluster::TopicInfo,
     config::ProducerConfig,
     metadata::{MetadataHandle, MetadataTopics, RefreshReport},
+    metrics::MetricsRole,
     record::Record,
     signal::Signal,
     time::Instant,
@@ -125,6 +127,15 @@ impl ProducerEngine {
             // Without transactions, no commit reports the failed records.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
         };
+        accumulator.set_metrics(client.metrics());
+        client
+            .metrics()
+            .lock()
+            .describe_client("transactional_id", config.transactional_id.as_deref().unwrap_or_default());
+        let (pool, metadata) = (Arc::clone(accumulator.pool()), client.metadata().clone());
+        let engine = engine.with_metrics(MetricsRole::Producer, &config.client, seed, move |sensors| {
+            producer_metrics::probe(&pool, &metadata, sensors);
+        });
         (engine, Arc::new(ProducerShared { config, accumulator, client, transactions }))
     }
 }

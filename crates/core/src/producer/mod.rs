@@ -17,6 +17,7 @@ mod partition_state;
 mod partitioner;
 mod placement;
 mod producer_batch;
+mod producer_metrics;
 mod producer_state;
 mod queue_id;
 mod record_accumulator;

@@ -178,6 +178,8 @@ impl PartitionQueue {
         };
         batch.placement.note(index, sticky);
         let after = batch.builder.len();
+        let sizes = &mut batch.completer.sizes;
+        sizes.largest_record = sizes.largest_record.max(after - before);
         let crossed = |size: usize| before < size && after >= size;
         let mut wake_size = self.hints.wake_size.load(Ordering::Relaxed);
         if crossed(self.batch_size) {
@@ -279,6 +281,7 @@ impl PartitionQueue {
         drop(state);
         if let Some(batch) = &mut batch {
             batch.completer.set_records(batch.builder.record_count());
+            batch.completer.sizes.batch = batch.builder.len();
             batch.give_back_unused();
         }
         batch

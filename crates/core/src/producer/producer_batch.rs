@@ -12,7 +12,7 @@ use milena_protocol::{
 
 use super::{
     buffer_pool::{BufferPool, Reservation},
-    completion::{BatchCompletion, Completer, Outcome, Piece},
+    completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece},
     partition_queue::{OpenBatch, QueueId},
 };
 use crate::time::Instant;
@@ -198,6 +198,10 @@ impl ProducerBatch {
     /// response.
     pub(crate) fn is_complete(&self) -> bool {
         self.completer.is_complete()
+    }
+
+    pub(crate) fn original_sizes(&self) -> OriginalSizes {
+        self.completer.sizes
     }
 
     pub(crate) fn completion(&self) -> &Arc<BatchCompletion> {

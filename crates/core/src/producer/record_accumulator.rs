@@ -34,6 +34,7 @@ use super::{
 use crate::{
     cluster::{TopicInfo, TopicPartition},
     config::{KeyPartitioner, ProducerConfig},
+    metrics::ClientMetrics,
     record::Record,
     signal::Signal,
     time::Instant,
@@ -173,6 +174,10 @@ impl RecordAccumulator {
     pub fn incomplete_records(&self) -> usize {
         let queues = self.queues.lock().all().to_vec();
         queues.iter().map(|queue| queue.records()).sum::<usize>() + self.incomplete.records()
+    }
+
+    pub(super) fn set_metrics(&self, metrics: &Arc<ClientMetrics>) {
+        self.incomplete.metrics.get_or_init(|| Arc::clone(metrics));
     }
 
     /// Sets the observer that is called when a batch is delivered or has failed. Call this before the first

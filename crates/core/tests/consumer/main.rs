@@ -1,6 +1,7 @@
 //! Tests the consumer's managers against fake brokers that hold logs and fetch sessions.
 
 mod fetching;
+mod metrics;
 mod positions;
 #[path = "../support/mod.rs"]
 mod support;

@@ -72,6 +72,10 @@ impl Test {
         logs.forget_records();
     }
 
+    pub fn metrics(&self) -> milena_metrics::Metrics {
+        self.shared.client().metrics().snapshot(self.harness.now)
+    }
+
     pub fn topic(&mut self) -> Arc<TopicInfo> {
         self.topic_named("t")
     }

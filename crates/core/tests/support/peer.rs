@@ -51,7 +51,8 @@ impl Broker {
             silent: false,
             delay: Duration::ZERO,
             api_versions: ApiKey::ApiVersions.stable_versions(),
-            max_versions: BTreeMap::new(),
+            // Like Kafka without a plug-in for telemetry.
+            max_versions: BTreeMap::from([(ApiKey::GetTelemetrySubscriptions as i16, -1)]),
             other_cluster: None,
         }
     }

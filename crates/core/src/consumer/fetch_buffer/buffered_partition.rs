@@ -74,6 +74,7 @@ pub(super) struct PartitionProgress {
     /// The topic that the positions belong to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
     pub(super) high_watermark: Option<i64>,
+    pub(super) log_start_offset: i64,
 }
 
 #[derive(Debug, Default)]
@@ -152,7 +153,14 @@ impl PartitionProgress {
             FetchStart::At(start) => (start.offset().map(FetchPosition::new), Uuid::ZERO),
             FetchStart::Resume(position, topic_id) => (Some(position), topic_id),
         };
-        Self { position, handled: position, committed: position, topic_id, high_watermark: None }
+        Self {
+            position,
+            handled: position,
+            committed: position,
+            topic_id,
+            high_watermark: None,
+            log_start_offset: 0,
+        }
     }
 
     /// Returns the position, if the application has received records since its last commit.

@@ -28,6 +28,7 @@ impl FetchBuffer {
             };
             buffered.health = PartitionHealth::Good;
             buffered.progress.high_watermark = Some(fetched.high_watermark);
+            buffered.progress.log_start_offset = fetched.log_start_offset;
             let size = fetched.size;
             if !fetched.batches.is_empty() {
                 buffered.unread.push(node, fetched, &self.config);

@@ -31,6 +31,17 @@ impl FetchBuffer {
         Some(end.saturating_sub(position.offset).max(0))
     }
 
+    /// Returns the log start offset, the application's position and the high watermark, if known.
+    pub(in crate::consumer) fn position_in_log(&self, partition: &TopicPartition) -> Option<[i64; 3]> {
+        self.with_progress(partition, |known| {
+            Some([known.log_start_offset, known.position?.offset, known.high_watermark?])
+        })?
+    }
+
+    pub(in crate::consumer) fn partition_count(&self) -> usize {
+        self.with(|state| state.partitions.len())
+    }
+
     /// Marks the records of the last poll as handled. `of` is the partition, if a partition reader polls.
     pub(in crate::consumer) fn mark_handled(&self, of: Option<&TopicPartition>) {
         self.with(|state| {

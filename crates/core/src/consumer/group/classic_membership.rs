@@ -90,6 +90,9 @@ impl ClassicMembership {
 
     /// Takes the next step of a rebalance. If no step is possible yet, returns when to try again.
     fn advance(&mut self, turn: &mut ConsumerTurn<'_>) -> Option<Instant> {
+        if matches!(self.phase, ClassicPhase::Stable) {
+            self.lifecycle.rebalance.complete(turn);
+        }
         match (&mut self.phase, self.rejoin) {
             (ClassicPhase::Stable, Some(reason)) => self.begin_join(reason, turn),
             (ClassicPhase::BeforeJoin, _) if turn.now >= self.lifecycle.retry.next_at => self.send_join(turn),
@@ -105,6 +108,7 @@ impl ClassicMembership {
 
     /// Joins the group. First revokes all partitions; with a cooperative assignor only those of unsubscribed topics.
     fn begin_join(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
+        self.lifecycle.rebalance.begin(reason, turn);
         let MemberLifecycle { config, topics, owned, .. } = &mut self.lifecycle;
         tracing::info!(group = config.group_id, reason, "joining the group");
         (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
@@ -298,6 +302,8 @@ impl ClassicMembership {
 
     /// Sends JoinGroup again. It replaces a failed SyncGroup, too, because a new coordinator may not know the generation.
     fn repeat_join(&mut self, reason: &'static str, turn: &ConsumerTurn<'_>) {
+        self.lifecycle.rebalance.fail(reason, turn);
+        self.lifecycle.rebalance.begin(reason, turn);
         self.lifecycle.retry.back_off_if_repeated(turn.now);
         (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
     }

@@ -96,6 +96,8 @@ impl ConsumerMembership {
         turn.state.group.member.generation = JOINING;
         (self.reconciliation, self.unsent) = (Reconciliation::default(), UnsentFields::ALL);
         tracing::info!(group = self.lifecycle.config.group_id, "joining the group");
+        self.lifecycle.rebalance.fail("the membership is lost", turn);
+        self.lifecycle.rebalance.begin("a consumer joins", turn);
     }
 
     fn leave(&mut self, turn: &mut ConsumerTurn<'_>) {
@@ -214,13 +216,16 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
                 LifecycleStep::Join => self.join(turn),
                 LifecycleStep::Leave(_) => self.leave(turn),
                 LifecycleStep::Proceed => {
-                    self.unsent.partitions |=
-                        self.reconciliation.complete(self.lifecycle.owned.get(), turn.now);
+                    if self.reconciliation.complete(self.lifecycle.owned.get(), turn.now) {
+                        self.unsent.partitions = true;
+                        self.lifecycle.rebalance.complete(turn);
+                    }
                     let Some((revoked, added)) =
                         self.reconciliation.begin(&mut turn.client.metadata, turn.now)
                     else {
                         break true;
                     };
+                    self.lifecycle.rebalance.begin("the coordinator has sent an assignment", turn);
                     self.lifecycle.owned.change(revoked, added, turn);
                 }
             }

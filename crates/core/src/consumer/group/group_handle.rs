@@ -258,7 +258,7 @@ impl GroupHandle {
         if self.channel.lock().reader_right(partition) != Some(ReaderRight::Read) {
             return Poll::Ready(None);
         }
-        self.consumer.buffer.poll_take(Some(partition), self.driver(), cx)
+        self.consumer.poll_take(Some(partition), cx)
     }
 
     /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last commit.

@@ -6,7 +6,8 @@ use milena_protocol::{ErrorCode, Request};
 
 use super::{
     ConsumerTurn, GroupConfig, GroupMembershipOperation, MembershipError, group_channel::GroupChannel,
-    owned_partitions::OwnedPartitions, retry_schedule::RetrySchedule, subscribed_topics::SubscribedTopics,
+    owned_partitions::OwnedPartitions, rebalance_metrics::RebalanceMetrics, retry_schedule::RetrySchedule,
+    subscribed_topics::SubscribedTopics,
 };
 use crate::{
     client::{Completion, Target, UnsentRequest},
@@ -47,6 +48,7 @@ pub(super) struct MemberLifecycle {
     pub(super) topics: SubscribedTopics,
     pub(super) owned: OwnedPartitions,
     pub(super) retry: RetrySchedule,
+    pub(super) rebalance: RebalanceMetrics,
     presence: MemberPresence,
     /// The request that leaves the group. Its answer has no effect, but closing the client waits for it.
     pub(super) leaving: Option<RequestToken>,
@@ -61,6 +63,7 @@ impl MemberLifecycle {
             topics: SubscribedTopics::new(config, channel),
             owned: OwnedPartitions::new(config, channel),
             retry: RetrySchedule::new(config, seed),
+            rebalance: RebalanceMetrics::default(),
             presence: MemberPresence::Outside,
             leaving: None,
         }
@@ -155,6 +158,7 @@ impl MemberLifecycle {
 
     /// Ends the membership. Partitions that were not released are lost. Only a later poll joins again.
     pub(super) fn end(&mut self, turn: &mut ConsumerTurn<'_>) {
+        self.rebalance.fail("the membership has ended", turn);
         turn.state.group.member.generation = -1;
         self.channel.publish(&turn.state.group.member);
         self.owned.lose(turn);

@@ -38,7 +38,7 @@ impl GroupMetadata {
 /// The state that the managers of a member share. A consumer without a group has the default.
 #[derive(Debug, Default)]
 pub(in crate::consumer) struct MemberState {
-    pub(super) member: GroupMetadata,
+    pub(in crate::consumer) member: GroupMetadata,
     /// Partitions whose committed offsets must be fetched.
     pub(super) unpositioned: BTreeSet<TopicPartition>,
     /// The offsets that the coordinator has. Commits of positions do not send them again.

@@ -16,6 +16,7 @@
 //! | `classic_membership.rs` | `ClassicMembership`: the manager that joins and stays in the group |
 //! | `consumer_membership.rs` | `ConsumerMembership`: the same with the protocol of KIP-848 |
 //! | `reconciliation.rs` | `Reconciliation`: applies the assignments of KIP-848 |
+//! | `rebalance_metrics.rs` | `RebalanceMetrics`: the metrics and the span of a rebalance |
 //! | `heartbeats.rs` | `Heartbeats`: sends the heartbeats of a member |
 //! | `group_leader.rs` | `GroupLeader`: computes the assignment, and watches for new partitions |
 //! | `assignor/` | [`Assignor`]: which member reads which partition |
@@ -46,6 +47,7 @@ mod offset_fetch_manager;
 mod offset_requests;
 mod owned_partitions;
 mod partition_readers;
+mod rebalance_metrics;
 mod reconciliation;
 mod retry_schedule;
 mod subscribed_topics;

@@ -39,7 +39,10 @@ impl NetworkClient {
         let (channel, rival) = (state.channel.take(), state.rival.take());
         let open = channel.iter().map(|channel| channel.id);
         let open = open.chain(rival.and_then(|rival| rival.connection())).chain(state.race.end());
-        open.collect::<Vec<_>>().into_iter().for_each(|connection| self.drop_connection(connection));
+        for connection in open.collect::<Vec<_>>() {
+            self.metrics.note_end(connection, reason);
+            self.drop_connection(connection);
+        }
         if let Some(channel) = channel {
             self.fail_all(node, channel.in_flight, cause, reason, now);
         }

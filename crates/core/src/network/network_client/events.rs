@@ -20,6 +20,7 @@ use crate::{
 impl NetworkClient {
     /// Handles an event of the driver. Events of closed connections are ignored.
     pub fn handle_event(&mut self, event: Event, now: Instant) {
+        self.metrics.note_event(&event, now);
         match event {
             Event::Resolved { node, host, result } => self.handle_resolved(node, &host, &result, now),
             Event::Connected { connection } => self.handle_connected(connection, now),
@@ -142,6 +143,7 @@ impl NetworkClient {
         if request.is_handshake() {
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
+            self.metrics.note_response(node.id, &request, now);
             self.complete(node, &request, Ok(response));
             self.drop_retiring(now);
         }
@@ -185,6 +187,7 @@ impl NetworkClient {
         let Some(state) = self.nodes.get_mut(node) else { return };
         if state.race.is_opening(connection) {
             let others = state.race.lost(connection);
+            self.metrics.note_end(connection, reason);
             self.drop_connection(connection);
             if !others {
                 self.connect_failed(node, reason, now);

@@ -95,6 +95,12 @@ impl NetworkClient {
         let is_main = self.is_main(node, connection);
         let Some(state) = self.nodes.get_mut(node) else { return };
         if let Some(channel) = state.channel_mut(connection) {
+            let can_renew = channel
+                .handshake
+                .versions()
+                .versions(ApiKey::SaslAuthenticate)
+                .is_some_and(|range| range.max > 0);
+            self.metrics.note_login(connection, self.security.mechanism.is_some() && !can_renew, now);
             channel.renew_at = channel.handshake.session_lifetime().map_or(Instant::FAR_FUTURE, |lifetime| {
                 now + lifetime.mul_f64(self.rng.random_range(0.85..0.95)).max(SESSION_USE_MIN)
             });
@@ -114,6 +120,9 @@ impl NetworkClient {
         error: &HandshakeError,
         now: Instant,
     ) {
+        if matches!(error, HandshakeError::Authentication { .. }) {
+            self.metrics.note_failed_login(connection, now);
+        }
         let cause = match *error {
             HandshakeError::Decode(_) => DisconnectCause::ProtocolViolation,
             HandshakeError::Misrouted { .. } => DisconnectCause::Misrouted,
@@ -162,6 +171,7 @@ impl NetworkClient {
         state.setup_deadline = deadline;
         channel.handshake.repeat_login(&self.security);
         let connection = channel.id;
+        self.metrics.note_renewal(connection, now);
         self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 

@@ -21,6 +21,7 @@ use crate::{
         partition_queue::QueueId,
         partition_state::{InFlightBatch, PartitionState},
         producer_batch::ProducerBatch,
+        producer_metrics::record_request,
     },
     time::Instant,
     work,
@@ -213,6 +214,12 @@ impl Sender {
             ..ClientRequest::new(request, self.settings.request_timeout)
         };
         let sent = turn.client.send(node, request, turn.now).ok();
+        if sent.is_some() {
+            record_request(
+                drained.iter().map(|drained| &drained.batch),
+                &mut turn.client.network.metrics().lock(),
+            );
+        }
         let batches = drained.len();
         for Drained { queue, mut batch, .. } in drained {
             let Some(partition) = self.partitions.get_mut(queue) else { continue };

@@ -14,6 +14,7 @@ use crate::{
     cluster::Node,
     config::Acks,
     metadata::{LeaderHint, Metadata, RefreshReason},
+    metrics::SensorId,
     network::{NodeId, RequestFailure, RequestToken, Response},
     producer::{
         ProduceError,
@@ -137,6 +138,12 @@ impl Sender {
             turn.client.network.undecodable(request.node, &error, turn.now);
             Arc::from(format!("the broker's answer cannot be decoded: {error}"))
         })?;
+        turn.client
+            .network
+            .metrics()
+            .lock()
+            .client()
+            .record(SensorId::ThrottleTime, answer.throttle_time_ms.into());
         if response.version >= FIRST_VERSION_TO_THROTTLE {
             let throttle = u64::try_from(answer.throttle_time_ms).unwrap_or(0);
             turn.client.network.throttle(request.node, Duration::from_millis(throttle), turn.now);
@@ -371,7 +378,10 @@ impl Sender {
                 partition.sequence.break_off();
                 partition.requeue(batch);
             }
-            Verdict::Split => self.split(id, batch, now),
+            Verdict::Split => {
+                turn.client.network.metrics().lock().client().record(SensorId::BatchSplits, 1.0);
+                self.split(id, batch, now);
+            }
             Verdict::Fail(outcome) => {
                 partition.sequence.lost(&batch);
                 batch.complete(outcome);

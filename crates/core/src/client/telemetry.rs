@@ -1,0 +1,275 @@
+//! [`TelemetryManager`]: pushes the client's metrics to the brokers (KIP-714). Kafka: `ClientTelemetryReporter`.
+//!
+//! Telemetry must not disturb the client: it opens and closes no connection, and logs nothing above `debug`.
+
+use std::{
+    any::Any,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use milena_metrics::{
+    Metric, MetricKind, MetricLabels,
+    otlp::{self, PayloadHeader},
+};
+use milena_protocol::{
+    ApiKey, ErrorCode, Request, Uuid,
+    messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest},
+    records::{Compression, compression::compress},
+};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
+
+use super::{Completion, RequestManager, Turn};
+use crate::{
+    cluster::NodeId,
+    engine::Job,
+    metrics::ClientMetrics,
+    network::{ClientRequest, Lane, NodeStateChange, Response},
+    time::Instant,
+};
+
+/// The interval until a broker has sent a valid one.
+const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
+/// The longest time by which the last push delays a close.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+enum TelemetryPhase {
+    SubscribeAt(Instant),
+    Subscribing,
+    CollectAt(Instant),
+    Collecting,
+    /// The payload waits for a connection.
+    Collected(PushTelemetryRequest, PushedTotals),
+    Pushing {
+        is_last: bool,
+        totals: PushedTotals,
+    },
+    Ended,
+}
+
+/// The counters at the time of a push. The next deltas start there.
+#[derive(Debug, Default)]
+struct PushedTotals {
+    at: Instant,
+    values: BTreeMap<(String, MetricLabels), f64>,
+}
+
+#[derive(Debug)]
+pub(super) struct TelemetryManager {
+    phase: TelemetryPhase,
+    subscription: Arc<GetTelemetrySubscriptionsResponse>,
+    /// Only an accepted push changes them, so that the next one makes up for a refused one.
+    pushed: Arc<PushedTotals>,
+    /// The connected brokers that take telemetry.
+    nodes: BTreeSet<NodeId>,
+    /// The client stays with one broker, which can then enforce the interval.
+    node: Option<NodeId>,
+    request_timeout: Duration,
+    rng: SmallRng,
+    close_at: Option<Instant>,
+}
+
+impl TelemetryManager {
+    pub(super) fn new(request_timeout: Duration, seed: u64) -> Self {
+        Self {
+            phase: TelemetryPhase::SubscribeAt(Instant::ORIGIN),
+            subscription: Arc::default(),
+            pushed: Arc::default(),
+            nodes: BTreeSet::new(),
+            node: None,
+            request_timeout,
+            rng: SmallRng::seed_from_u64(seed),
+            close_at: None,
+        }
+    }
+
+    fn interval(&self) -> Duration {
+        let millis = u64::try_from(self.subscription.push_interval_ms).ok().filter(|millis| *millis > 0);
+        millis.map_or(DEFAULT_INTERVAL, Duration::from_millis)
+    }
+
+    /// Returns false if no connection takes the request now.
+    fn send<S>(&mut self, request: impl Request, turn: &mut Turn<'_, S>) -> bool {
+        let is_usable = |node: &NodeId| self.nodes.contains(node) && !turn.client.network.is_suspected(*node);
+        self.node = self.node.filter(is_usable).or_else(|| {
+            self.nodes.iter().copied().filter(is_usable).min_by_key(|_| self.rng.random::<u32>())
+        });
+        let request = ClientRequest { may_repeat: true, ..ClientRequest::new(request, self.request_timeout) };
+        self.node.is_some_and(|node| turn.client.send_beyond_limit(node, request, turn.now).is_some())
+    }
+
+    /// Takes the next step. Returns when the one after it is due.
+    fn advance<S>(&mut self, turn: &mut Turn<'_, S>) -> Instant {
+        let is_last = self.close_at.is_some();
+        self.phase = match std::mem::replace(&mut self.phase, TelemetryPhase::Ended) {
+            TelemetryPhase::SubscribeAt(_) | TelemetryPhase::Subscribing if is_last => TelemetryPhase::Ended,
+            TelemetryPhase::SubscribeAt(at) if turn.now >= at => {
+                let client_instance_id = self.subscription.client_instance_id;
+                match self.send(GetTelemetrySubscriptionsRequest { client_instance_id }, turn) {
+                    true => TelemetryPhase::Subscribing,
+                    false => TelemetryPhase::SubscribeAt(at),
+                }
+            }
+            TelemetryPhase::CollectAt(at) if turn.now >= at || is_last => {
+                turn.client.run(Box::new(CollectionJob {
+                    metrics: Arc::clone(turn.client.network.metrics()),
+                    subscription: Arc::clone(&self.subscription),
+                    pushed: Arc::clone(&self.pushed),
+                    totals: PushedTotals { at: turn.now, values: BTreeMap::new() },
+                    request: PushTelemetryRequest { terminating: is_last, ..Default::default() },
+                }));
+                TelemetryPhase::Collecting
+            }
+            TelemetryPhase::Collected(request, totals) if self.send(request.clone(), turn) => {
+                TelemetryPhase::Pushing { is_last: request.terminating, totals }
+            }
+            phase => phase,
+        };
+        match self.phase {
+            TelemetryPhase::SubscribeAt(at) | TelemetryPhase::CollectAt(at) if turn.now < at => at,
+            TelemetryPhase::Ended => Instant::FAR_FUTURE,
+            // A close may begin at the end of this turn, and a throttled connection causes no event.
+            _ => self.close_at.unwrap_or(turn.now + CLOSE_TIMEOUT),
+        }
+    }
+
+    fn handle_subscription(&mut self, response: &Response, now: Instant) -> TelemetryPhase {
+        let Ok(mut subscription) = response.decode::<GetTelemetrySubscriptionsRequest>() else {
+            return TelemetryPhase::Ended;
+        };
+        // Brokers may return no id to a client that has one.
+        if self.subscription.client_instance_id != Uuid::ZERO {
+            subscription.client_instance_id = self.subscription.client_instance_id;
+        }
+        tracing::debug!(?subscription, "received a telemetry subscription");
+        match subscription.error_code {
+            ErrorCode::NONE => self.subscription = Arc::new(subscription),
+            ErrorCode::THROTTLING_QUOTA_EXCEEDED => {
+                return TelemetryPhase::SubscribeAt(now + self.interval());
+            }
+            _ => return TelemetryPhase::Ended,
+        }
+        if self.subscription.requested_metrics.is_empty() {
+            return TelemetryPhase::SubscribeAt(now + self.interval());
+        }
+        // Clients that have started together must not push together.
+        TelemetryPhase::CollectAt(now + self.interval().mul_f64(self.rng.random_range(0.5..1.5)))
+    }
+
+    fn handle_push(&mut self, code: ErrorCode, totals: PushedTotals, now: Instant) -> TelemetryPhase {
+        tracing::debug!(%code, "a telemetry push has ended");
+        match code {
+            ErrorCode::NONE => self.pushed = Arc::new(totals),
+            ErrorCode::TELEMETRY_TOO_LARGE | ErrorCode::THROTTLING_QUOTA_EXCEEDED => {}
+            ErrorCode::UNKNOWN_SUBSCRIPTION_ID | ErrorCode::UNSUPPORTED_COMPRESSION_TYPE => {
+                return TelemetryPhase::SubscribeAt(now);
+            }
+            _ => return TelemetryPhase::Ended,
+        }
+        TelemetryPhase::CollectAt(now + self.interval())
+    }
+}
+
+impl<S> RequestManager<S> for TelemetryManager {
+    fn poll(&mut self, turn: &mut Turn<'_, S>) -> Instant {
+        if self.nodes.is_empty() { Instant::FAR_FUTURE } else { self.advance(turn) }
+    }
+
+    fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, S>) {
+        let now = turn.now;
+        self.phase = match (std::mem::replace(&mut self.phase, TelemetryPhase::Ended), completion.result) {
+            (TelemetryPhase::Subscribing, Ok(response)) => self.handle_subscription(&response, now),
+            (TelemetryPhase::Subscribing, Err(_)) => TelemetryPhase::SubscribeAt(now + self.interval()),
+            (TelemetryPhase::Pushing { is_last: false, totals }, Ok(response)) => {
+                let code = response.decode::<PushTelemetryRequest>().map(|response| response.error_code);
+                self.handle_push(code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR), totals, now)
+            }
+            (TelemetryPhase::Pushing { is_last: false, .. }, Err(_)) => {
+                TelemetryPhase::CollectAt(now + self.interval())
+            }
+            _ => TelemetryPhase::Ended,
+        };
+    }
+
+    fn handle_node(&mut self, change: &NodeStateChange, turn: &mut Turn<'_, S>) {
+        if change.node.lane != Lane::Main {
+            return;
+        }
+        let versions = turn.client.network.api_versions(change.node);
+        if versions.is_some_and(|versions| versions.versions(ApiKey::GetTelemetrySubscriptions).is_some()) {
+            self.nodes.insert(change.node.id);
+        } else {
+            self.nodes.remove(&change.node.id);
+        }
+    }
+
+    fn handle_job(&mut self, job: Box<dyn Job>, _: &mut Turn<'_, S>) {
+        if let Ok(job) = (job as Box<dyn Any>).downcast::<CollectionJob>() {
+            self.phase = TelemetryPhase::Collected(job.request, job.totals);
+        }
+    }
+
+    /// Sends the last push.
+    fn close(&mut self, turn: &mut Turn<'_, S>) -> bool {
+        if self.nodes.is_empty() || turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT) {
+            return true;
+        }
+        self.advance(turn);
+        matches!(self.phase, TelemetryPhase::Ended)
+    }
+}
+
+/// Creates a payload outside of the driver, because that takes long with many partitions.
+#[derive(Debug)]
+struct CollectionJob {
+    metrics: Arc<ClientMetrics>,
+    subscription: Arc<GetTelemetrySubscriptionsResponse>,
+    pushed: Arc<PushedTotals>,
+    totals: PushedTotals,
+    request: PushTelemetryRequest,
+}
+
+impl CollectionJob {
+    /// Returns the metric as it is pushed, if the broker wants it.
+    fn select(&mut self, mut metric: Metric) -> Option<Metric> {
+        let name = otlp::telemetry_name(&metric);
+        self.subscription
+            .requested_metrics
+            .iter()
+            .find(|prefix| *prefix == "*" || name.starts_with(*prefix))?;
+        if self.subscription.delta_temporality && metric.kind == MetricKind::Counter {
+            let (key, total) = ((name, metric.labels.clone()), metric.value);
+            // The counters of a topic start again after a long pause.
+            metric.value -= self.pushed.values.get(&key).filter(|pushed| **pushed <= total).unwrap_or(&0.0);
+            self.totals.values.insert(key, total);
+        }
+        Some(metric)
+    }
+}
+
+impl Job for CollectionJob {
+    fn run(&mut self) {
+        let (is_delta, now) = (self.subscription.delta_temporality, self.totals.at);
+        let metrics =
+            self.metrics.snapshot(now).into_iter().filter_map(|metric| self.select(metric)).collect();
+        let resource = self.metrics.lock().resource.clone();
+        let start_time = self.metrics.unix_nanos(if is_delta { self.pushed.at } else { Instant::ORIGIN });
+        let header = PayloadHeader { resource, is_delta, start_time, time: self.metrics.unix_nanos(now) };
+        let payload = otlp::encode(&metrics, &header);
+        let compressed = self.subscription.accepted_compression_types.iter().find_map(|id| {
+            let mut compressed = Vec::new();
+            compress(Compression::from_id((*id).into()).ok()?, None, &payload, &mut compressed).ok()?;
+            Some((*id, compressed))
+        });
+        let (compression_type, payload) = compressed.unwrap_or((0, payload));
+        self.request = PushTelemetryRequest {
+            client_instance_id: self.subscription.client_instance_id,
+            subscription_id: self.subscription.subscription_id,
+            terminating: self.request.terminating,
+            compression_type,
+            metrics: payload.into(),
+        };
+    }
+}
