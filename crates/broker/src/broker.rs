@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_metrics::Metrics;
 use milena_protocol::HostPort;
 use milena_protocol::host_port::bare_host;
 use milena_storage::fs::SharedFileSystem;
@@ -17,6 +18,7 @@ use crate::control_plane::registry::ClusterRegistry;
 use crate::faults::{BrokerFaults, Host};
 use crate::kafka_apis::KafkaApis;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo};
+use crate::metrics::MetricsWriter;
 use crate::network::{BoundListener, BrokerConnector, ListenerSecurity, RequestHandler, SocketServer};
 use crate::node::{
     Background, BrokerContext, DataDir, DataDirState, Membership, RegistryOwner, RunningBroker,
@@ -211,6 +213,13 @@ impl Broker {
     /// The id of its cluster.
     pub fn cluster_id(&self) -> String {
         self.node.metadata_cache.load().cluster_id().to_owned()
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> impl Future<Output = Metrics> + Send + use<> {
+        let mut metrics = Metrics::default();
+        self.sockets.write_metrics(&mut MetricsWriter::new(&mut metrics, self.node_id()));
+        Arc::clone(&self.node).add_metrics(metrics)
     }
 
     /// The data directory.

@@ -51,6 +51,7 @@ mod error;
 mod faults;
 mod kafka_apis;
 pub mod metadata_cache;
+mod metrics;
 mod network;
 mod node;
 mod principal;
@@ -91,8 +92,11 @@ pub use configs::{
     ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
     SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
 };
+pub use configs::{ClientTelemetry, TelemetryReceiver};
 pub use error::BrokerError;
 pub use faults::{ClientStatus, FaultGuard, Intercept, InterceptAction};
+pub use milena_metrics::otlp::PayloadError;
+pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 pub use milena_protocol as protocol;
 pub use milena_security::ClientProperties;
 pub use milena_security::server::{CertificateAuthority, IssuedCertificate};

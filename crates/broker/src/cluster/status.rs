@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use milena_metrics::Metrics;
 use tokio::time::Instant;
 
 use super::EmbeddedCluster;
@@ -76,5 +77,22 @@ impl EmbeddedCluster {
             faults: self.faults(*id).unwrap_or_default(),
         };
         self.members.iter().map(status).collect()
+    }
+
+    /// Returns the metrics of all brokers that are neither down nor paused. The label `broker` has the id.
+    pub async fn metrics(&self) -> Metrics {
+        let mut metrics = Metrics::default();
+        for id in self.members.keys() {
+            let snapshot = self
+                .brokers
+                .lock()
+                .get(id)
+                .filter(|broker| !broker.node().gate.is_closed())
+                .map(crate::Broker::metrics);
+            if let Some(snapshot) = snapshot {
+                metrics.extend(snapshot.await);
+            }
+        }
+        metrics
     }
 }

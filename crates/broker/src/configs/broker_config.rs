@@ -11,6 +11,7 @@ use milena_storage::{FsyncPolicy, LogConfig};
 use super::authorizer_config::AuthorizerConfig;
 use super::group_configs::GroupConfig;
 use super::security_config::SecurityConfig;
+use super::telemetry_config::TelemetryReceiver;
 use super::transaction_config::TransactionConfig;
 use crate::BrokerError;
 use crate::tasks::open_files;
@@ -108,6 +109,10 @@ pub struct BrokerConfig {
     pub security: SecurityConfig,
     /// Limits of the sockets.
     pub socket: SocketConfig,
+    /// Takes the metrics of clients (KIP-714). Without a receiver, the broker does not announce the APIs for them.
+    pub telemetry_receiver: Option<TelemetryReceiver>,
+    /// `telemetry.max.bytes`.
+    pub telemetry_max_bytes: usize,
 }
 
 impl BrokerConfig {
@@ -151,6 +156,8 @@ impl BrokerConfig {
             fetch_memory: 64 << 20,
             security: SecurityConfig::default(),
             socket: SocketConfig::default(),
+            telemetry_receiver: None,
+            telemetry_max_bytes: 1 << 20,
         }
     }
 

@@ -12,6 +12,7 @@
 //! - `scram_users`: the credentials in that table.
 //! - `snapshot`: what requests read of that table, and of the settings of topics.
 //! - `acl_index`, `quota_index`: the ACLs and the quotas in a snapshot.
+//! - `telemetry_config`: the subscriptions to the metrics of clients, and their receiver.
 //! - `authorizer_config`: the settings of the authorizer.
 
 mod acl_index;
@@ -28,6 +29,7 @@ mod security_config;
 mod settings;
 mod snapshot;
 mod stored_settings;
+mod telemetry_config;
 mod throttled_replicas;
 mod topic_synonyms;
 mod transaction_config;
@@ -50,6 +52,8 @@ pub(crate) use security_config::{is_secret_setting, split_listener_prefix};
 pub(crate) use settings::BrokerSetting;
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
 pub(crate) use stored_settings::SettingScope;
+pub(crate) use telemetry_config::ClientSubscription;
+pub use telemetry_config::{ClientTelemetry, TelemetryReceiver};
 pub(crate) use throttled_replicas::ThrottledReplicas;
 pub(crate) use topic_synonyms::{broker_name, log_key};
 pub use transaction_config::TransactionConfig;

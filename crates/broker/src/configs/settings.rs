@@ -521,6 +521,12 @@ static SETTINGS: &[BrokerSetting] = &[
         "principals such as User:admin, separated by semicolons",
         "The principals that no ACL restricts."
     ),
+    from_one!(
+        "telemetry.max.bytes",
+        Int,
+        telemetry_max_bytes,
+        "Maximum size of the metrics that a client pushes, in bytes."
+    ),
     millis!(
         "transaction.max.timeout.ms",
         transactions.max_timeout,

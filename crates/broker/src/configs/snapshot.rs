@@ -11,6 +11,7 @@ use milena_storage::{ConfigKey, LogConfig};
 use super::acl_index::AclIndex;
 use super::dynamic_settings::{DynamicSettings, NO_SETTINGS, SettingResource, SettingValues};
 use super::quota_index::QuotaIndex;
+use super::telemetry_config::TelemetrySubscriptions;
 use super::topic_synonyms::log_key;
 use crate::cluster_state::ClusterState;
 
@@ -24,6 +25,7 @@ pub(crate) struct ConfigSnapshot {
     pub(crate) settings: DynamicSettings,
     pub(crate) acls: Arc<AclIndex>,
     pub(crate) quotas: Arc<QuotaIndex>,
+    pub(crate) telemetry: Arc<TelemetrySubscriptions>,
     groups: Arc<HashMap<Arc<str>, Arc<SettingValues>>>,
 }
 
@@ -47,6 +49,7 @@ impl ConfigSnapshot {
                 };
                 Arc::make_mut(&mut self.acls).replace(&pattern, values);
             }
+            SettingResource::ClientMetrics(name) => Arc::make_mut(&mut self.telemetry).replace(name, values),
             SettingResource::Quota(entity) => Arc::make_mut(&mut self.quotas).replace(entity, values),
             SettingResource::Group(id) if values.is_empty() => {
                 Arc::make_mut(&mut self.groups).remove(id.as_str());
@@ -54,10 +57,7 @@ impl ConfigSnapshot {
             SettingResource::Group(id) => {
                 Arc::make_mut(&mut self.groups).insert(id.as_str().into(), Arc::new(values.clone()));
             }
-            SettingResource::Broker(_)
-            | SettingResource::ScramUser(_)
-            | SettingResource::ClusterSecrets
-            | SettingResource::ClientMetrics(_) => {}
+            SettingResource::Broker(_) | SettingResource::ScramUser(_) | SettingResource::ClusterSecrets => {}
         }
     }
 

@@ -3,7 +3,9 @@
 use milena_protocol::messages::*;
 use milena_protocol::{ErrorCode, Message};
 
-pub(super) trait ApiResponse: Message {
+use super::error_counts::ErrorCounts;
+
+pub(super) trait ApiResponse: Message + ErrorCounts {
     /// `None` if the API has no such field.
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
         None
@@ -92,6 +94,7 @@ throttled! {
     ExpireDelegationTokenResponse,
     FetchResponse,
     FindCoordinatorResponse,
+    GetTelemetrySubscriptionsResponse,
     HeartbeatResponse,
     IncrementalAlterConfigsResponse,
     InitProducerIdResponse,
@@ -108,6 +111,7 @@ throttled! {
     OffsetFetchResponse,
     OffsetForLeaderEpochResponse,
     ProduceResponse,
+    PushTelemetryResponse,
     RemoveRaftVoterResponse.error_message,
     RenewDelegationTokenResponse,
     SyncGroupResponse,

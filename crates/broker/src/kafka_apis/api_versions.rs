@@ -35,14 +35,24 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
     if !error.is_ok() {
         return ApiVersionsResponse { error_code: error, ..Default::default() };
     }
+    if context.version() >= 3 {
+        let (name, version) = (request.client_software_name, request.client_software_version);
+        context.session.software.get_or_init(|| (format!("{name:.100}"), format!("{version:.100}")));
+    }
     let config = &context.node.config;
     let features = features(config);
-    let api_keys = each(APIS, |row| match row.api {
+    let mut api_keys = each(APIS, |row| match row.api {
         ApiKey::InitProducerId if !config.transactions.two_phase_commit => {
             listed(row.api, init_producer_id::STABLE_VERSIONS)
         }
         _ => listed(row.api, row.versions),
     });
+    if config.telemetry_receiver.is_none() {
+        // Otherwise every Java client would ask for a subscription.
+        api_keys.retain(|api| {
+            ![ApiKey::GetTelemetrySubscriptions as i16, ApiKey::PushTelemetry as i16].contains(&api.api_key)
+        });
+    }
     ApiVersionsResponse {
         api_keys,
         supported_features: each(&features, |&(name, level)| SupportedFeatureKey {

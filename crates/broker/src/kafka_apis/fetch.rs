@@ -109,6 +109,7 @@ async fn answer(
     let responses = session.finish(result.reads);
     let mut response = FetchResponse { session_id, responses, ..Default::default() };
     add_leader_hints(&mut response, &context);
+    fetch.count_bytes(&response);
     let frame = context.reply(response)?;
     if let Some(quota) = context.quota(QuotaType::Fetch) {
         quota.record(frame.len() as f64);
@@ -208,6 +209,23 @@ impl FetchParams {
             listener: context.session.listener.clone(),
             rights,
             replicas: context.node.replica_manager.clone(),
+        }
+    }
+
+    fn count_bytes(&self, response: &FetchResponse) {
+        let metadata = &self.node.metadata_cache;
+        for topic in &response.responses {
+            let bytes: usize = topic.partitions.iter().flat_map(|data| &data.records).map(Bytes::len).sum();
+            let id = if self.by_id {
+                Some(topic.topic_id)
+            } else {
+                metadata.load().topic(&topic.topic).map(|topic| topic.id)
+            };
+            let Some(id) = id.filter(|_| bytes > 0) else { continue };
+            self.node.counters.topics.record(id, metadata, |traffic| match self.follower {
+                Some(_) => traffic.replication_bytes_out += bytes as u64,
+                None => traffic.bytes_out += bytes as u64,
+            });
         }
     }
 

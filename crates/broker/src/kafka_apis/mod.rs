@@ -46,10 +46,12 @@ mod describe_transactions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
 mod end_txn;
+mod error_counts;
 #[cfg(test)]
 mod error_response_tests;
 mod fetch;
 mod find_coordinator;
+mod get_telemetry_subscriptions;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
@@ -72,6 +74,7 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod push_telemetry;
 mod raft_voters;
 #[cfg(test)]
 mod rights_tests;
@@ -99,6 +102,7 @@ use milena_protocol::{
     encode_response,
 };
 use milena_security::acl::AclOperation;
+use tokio::time::Instant;
 
 use self::api_response::ApiResponse;
 use self::api_row::{ApiRow, row};
@@ -220,6 +224,8 @@ static APIS: &[ApiRow] = &[
     row!(AlterPartitionRequest, alter_partition, waits, [brokers], error_code),
     row!(DescribeClusterRequest, describe_cluster, inline, [rights], error_code),
     row!(OffsetDeleteRequest, offset_delete, replies, [Delete on group, rights], error_code),
+    row!(GetTelemetrySubscriptionsRequest, get_telemetry_subscriptions, blocking, [anyone], error_code),
+    row!(PushTelemetryRequest, push_telemetry, blocking, [anyone], error_code),
     row!(SaslHandshakeRequest, sasl_handshake, inline, [anyone], error_code),
     row!(SaslAuthenticateRequest, sasl_authenticate, inline, [anyone], error_code),
     row!(DescribeUserScramCredentialsRequest, describe_user_scram_credentials, blocking, [Describe on cluster], error_code),
@@ -274,7 +280,15 @@ impl KafkaApis {
         let (node, large_requests) = (self.node.clone(), self.large_requests.clone());
         Ok((
             row,
-            RequestContext { node, session, api: row.api, head, request_bytes, large_requests },
+            RequestContext {
+                node,
+                session,
+                api: row.api,
+                head,
+                request_bytes,
+                received_at: Instant::now(),
+                large_requests,
+            },
             decoder,
         ))
     }
@@ -342,6 +356,7 @@ struct RequestContext {
     api: ApiKey,
     head: RequestHead,
     request_bytes: usize,
+    received_at: Instant,
     large_requests: LargeRequests,
 }
 
@@ -361,7 +376,14 @@ impl RequestContext {
             *time = self.throttle_response().max(*time);
         }
         response.fit_to(self.version());
+        self.count(&response);
         self.reply_in(self.version(), &response)
+    }
+
+    /// Adds the request to the metrics.
+    fn count(&self, response: &impl ApiResponse) {
+        let time = self.received_at.elapsed();
+        self.node.counters.requests.record(self.api, self.version(), time, &response.error_counts());
     }
 
     /// Like [`reply`](Self::reply), in another version.

@@ -90,6 +90,7 @@ async fn append(
     };
     let (mut response, waiting) = appender.append_all(&rights).await;
     if acks == NO_ACKS {
+        context.count(&response);
         return reply_without_acks(&response);
     }
     if waiting.is_empty() {
@@ -327,6 +328,13 @@ impl RequestAppender {
         if let Some(client) = &self.client {
             let records = appended.info.last_offset.abs_diff(appended.info.first_offset) + 1;
             client.record_append(topic.name(), index, records, Instant::now());
+        }
+        let info = appended.info;
+        if !info.duplicate {
+            self.node.counters.topics.record(partition.topic_id(), &self.node.metadata_cache, |traffic| {
+                traffic.messages_in += info.last_offset.abs_diff(info.first_offset) + 1;
+                traffic.bytes_in += info.size_in_bytes as u64;
+            });
         }
         Ok((partition, appended))
     }

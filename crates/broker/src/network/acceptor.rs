@@ -17,6 +17,7 @@ use super::{
 use crate::BrokerError;
 use crate::configs::{ListenerConfig, SharedConfigs, SocketConfig};
 use crate::faults::{FaultyListener, FaultyStream, Host};
+use crate::metrics::MetricsWriter;
 use crate::tasks::open_files::max_connections_of;
 use crate::tasks::{ClientMemory, Clock, TaskGate};
 
@@ -44,6 +45,8 @@ impl BoundListener {
 pub(crate) struct SocketServer {
     stop: watch::Sender<bool>,
     acceptors: Vec<AbortOnDrop>,
+    /// By the name of the listener.
+    connections: Vec<(String, Arc<ConnectionQuotas>)>,
 }
 
 impl SocketServer {
@@ -79,6 +82,7 @@ impl SocketServer {
 
         let (stop, stopping) = watch::channel(false);
         let of_clients = ClientMemory::new(config.queued_max_request_bytes);
+        let mut connections = Vec::new();
         let start = |listener: BoundListener| {
             // A low limit for clients must not cut the brokers off from each other.
             let dynamic_limits =
@@ -101,9 +105,20 @@ impl SocketServer {
                 stopping: stopping.clone(),
                 gate: gate.clone(),
             });
+            connections.push((listener.config.name.clone(), Arc::clone(&shared.quotas)));
             AbortOnDrop(gate.spawn(accept(shared, listener)))
         };
-        Self { acceptors: listeners.into_iter().map(start).collect(), stop }
+        Self { acceptors: listeners.into_iter().map(start).collect(), stop, connections }
+    }
+
+    pub(crate) fn write_metrics(&self, out: &mut MetricsWriter<'_>) {
+        for (listener, connections) in &self.connections {
+            let (open, accepted) = connections.counts();
+            out.group("kafka.server:type=socket-server-metrics")
+                .label("listener", listener)
+                .gauge("connection-count", open, "Open connections.")
+                .counter("connection-creation-total", accepted, "Accepted connections.");
+        }
     }
 
     /// Stops accepting connections, waits up to `grace` for the responses to requests that were read, and closes all connections.

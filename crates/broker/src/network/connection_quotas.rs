@@ -87,6 +87,12 @@ impl ConnectionQuotas {
         }
     }
 
+    /// Returns the number of open connections, and that of all connections since the start.
+    pub(super) fn counts(&self) -> (usize, u64) {
+        let connections = self.connections.lock();
+        (connections.by_number.len(), connections.last_number)
+    }
+
     /// Returns the reason to close a new connection, if its address has too many.
     pub(super) fn check_address(&self, address: SocketAddr) -> Result<(), String> {
         let limit =

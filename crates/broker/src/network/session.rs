@@ -23,6 +23,8 @@ pub(crate) struct ConnectionSession {
     /// Whether the client is a broker of this cluster. No user name and no ACL makes a client one.
     pub(crate) is_broker: bool,
     pub(crate) mute: ConnectionMute,
+    /// Name and version of the client's library (KIP-511). Clones share them.
+    pub(crate) software: Arc<OnceLock<(String, String)>>,
 }
 
 impl ConnectionSession {
@@ -35,6 +37,7 @@ impl ConnectionSession {
             principal: Principal::anonymous(),
             is_broker: false,
             mute: ConnectionMute::default(),
+            software: Arc::default(),
         }
     }
 }

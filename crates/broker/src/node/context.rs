@@ -20,6 +20,7 @@ use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::{MarkerFence, ProducerIdManager, TransactionCoordinator};
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
+use crate::metrics::BrokerCounters;
 use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool, SharedListenerSecurity};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
@@ -59,6 +60,7 @@ pub(crate) struct BrokerContext {
     /// Memory for the records of fetch responses, until they are written to the socket.
     pub(crate) fetch_memory: Arc<ClientMemory>,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache>>,
+    pub(crate) counters: BrokerCounters,
     /// Permits for large reads: [`LARGE_READS`] keep a disk busy, and more would take the CPUs from other requests.
     pub(crate) large_reads: Arc<Semaphore>,
     /// Disk space for deletions when the disk is full. Held while partitions are online.

@@ -146,6 +146,7 @@ pub(crate) fn create_context(
         transaction_channels,
         fetch_memory,
         fetch_sessions: Arc::default(),
+        counters: Default::default(),
         listener_security: Default::default(),
         large_reads: Arc::new(Semaphore::new(LARGE_READS)),
         disk_reserve,

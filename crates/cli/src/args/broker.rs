@@ -12,6 +12,7 @@ Examples:
   milena broker --data /tmp/kafka --port 0         at a port that the system chooses
   milena broker --host 0.0.0.0 --advertise build7  for clients on other machines, which connect to the host build7
   milena broker -X num.partitions=6 -X log.retention.ms=3600000
+  milena broker --metrics 9404                     with a page for Prometheus
   milena broker --secured                          with TLS, logins and ACLs; clients use .milena/client.properties
   milena broker --brokers 3                        a cluster, at ports 9092 to 9094; see `milena cluster --help`";
 
@@ -41,6 +42,10 @@ pub(crate) struct BrokerArgs {
     /// The host name that clients connect to [default: the one of --host, or localhost if the broker listens on all addresses]
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub(crate) advertise: Option<String>,
+    /// Serve the metrics for Prometheus at /metrics on this port, without TLS and login. The page also has the metrics that clients
+    /// push (KIP-714). 0 lets the system choose the port
+    #[arg(long, value_name = "PORT")]
+    pub(crate) metrics: Option<u16>,
     /// When to write records to the disk (fsync): `every-batch` before each acknowledgement, `interval=MS` after at most that time, `os`
     /// when the operating system does it. Acknowledged records always survive a killed process. Only `every-batch` also protects them from
     /// a power failure

@@ -1,5 +1,6 @@
 //! `milena broker`: runs a broker until it is stopped. The module `several` runs a cluster.
 
+mod metrics_page;
 mod several;
 
 use std::{
@@ -13,6 +14,7 @@ use milena_broker::{
     Broker, BrokerConfig, BrokerError, DEFAULT_LISTENER, DataDirState, EmbeddedCluster, ListenerConfig,
 };
 
+use self::metrics_page::MetricsPage;
 use crate::{
     Outcome,
     args::{BrokerArgs, Global},
@@ -25,12 +27,14 @@ use crate::{
 
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
+    let page = MetricsPage::bind(args).await?;
     if let Some(brokers) =
         args.brokers.or_else(|| EmbeddedCluster::broker_count_in(&global.data)).or(args.secured.then_some(1))
     {
-        return several::run(global, args, brokers, &stop).await;
+        return several::run(global, args, brokers, &stop, &page).await;
     }
-    let config = config(&global.data, args).await?;
+    let mut config = config(&global.data, args).await?;
+    config.telemetry_receiver = page.receiver();
     try_ports(&global.data, config.listeners.iter().map(|listener| listener.bind))?;
     let broker = tokio::select! {
         started = start(config) => started?,
@@ -46,7 +50,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
         say(&format!("the broker serves {} at {bootstrap}; Ctrl-C ends it", global.data.display()));
     }
     if printed.is_ok() {
-        stop.asked(1).await;
+        page.serve_until(&stop, || broker.metrics()).await;
     }
     tokio::select! {
         closed = broker.shutdown() => closed.context("the broker did not shut down cleanly")?,

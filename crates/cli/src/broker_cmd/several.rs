@@ -10,7 +10,7 @@ use std::{
 use anyhow::Context as _;
 use milena_broker::{BrokerConfig, BrokerError, ClusterError, EmbeddedCluster};
 
-use super::{port_error, resolve, try_ports};
+use super::{MetricsPage, port_error, resolve, try_ports};
 use crate::{
     Outcome,
     args::{BrokerArgs, Global},
@@ -30,10 +30,11 @@ pub(super) async fn run(
     args: &BrokerArgs,
     brokers: i32,
     stop: &Stop,
+    page: &MetricsPage,
 ) -> anyhow::Result<Outcome> {
     let dir = &global.data;
     let cluster = tokio::select! {
-        started = start(global, args, brokers) => Arc::new(started?),
+        started = start(global, args, brokers, page) => Arc::new(started?),
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
     Lent::forget(dir);
@@ -52,7 +53,7 @@ pub(super) async fn run(
         ));
     }
     if printed.is_ok() {
-        stop.asked(1).await;
+        page.serve_until(stop, || cluster.metrics()).await;
     }
     drop(control);
     tokio::select! {
@@ -63,7 +64,12 @@ pub(super) async fn run(
     Ok(Outcome::Done)
 }
 
-async fn start(global: &Global, args: &BrokerArgs, brokers: i32) -> anyhow::Result<EmbeddedCluster> {
+async fn start(
+    global: &Global,
+    args: &BrokerArgs,
+    brokers: i32,
+    page: &MetricsPage,
+) -> anyhow::Result<EmbeddedCluster> {
     let first = resolve(&args.host, args.port).await?;
     let mut builder = EmbeddedCluster::builder().brokers(brokers).data_dir(&global.data).listen(first);
     if let Some(host) = args.advertised_host(first) {
@@ -101,8 +107,10 @@ async fn start(global: &Global, args: &BrokerArgs, brokers: i32) -> anyhow::Resu
         try_ports(&global.data, (0..brokers).map_while(port))?;
     }
     let (fsync, settings) = (args.fsync, args.properties.clone());
+    let receiver = page.receiver();
     let configure = move |config: &mut BrokerConfig| {
         config.fsync = fsync;
+        config.telemetry_receiver.clone_from(&receiver);
         for property in settings.iter().filter(|property| property.key != SESSION_TIMEOUT) {
             // Ignore the result: the setting was already checked above.
             let _ = config.set(&property.key, &property.value);

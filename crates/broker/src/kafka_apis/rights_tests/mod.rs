@@ -7,6 +7,7 @@
 mod acls;
 mod quotas;
 mod table;
+mod telemetry;
 mod visibility;
 
 use std::sync::Arc;

@@ -307,6 +307,8 @@ async fn cluster(table: &mut RightsTable) {
     table
         .needs(.., message!(AlterUserScramCredentialsRequest { deletions: vec![Default::default()] }), &alter)
         .await;
+    table.needs(.., GetTelemetrySubscriptionsRequest::default(), &[]).await;
+    table.needs(.., PushTelemetryRequest::default(), &[]).await;
     table.needs(.., SaslHandshakeRequest::default(), &[]).await;
     table.needs(.., SaslAuthenticateRequest::default(), &[]).await;
     table.needs(.., CreateDelegationTokenRequest::default(), &[]).await;

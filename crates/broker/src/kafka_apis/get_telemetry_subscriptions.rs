@@ -1,0 +1,56 @@
+//! GetTelemetrySubscriptions (key 71), version 0.
+//!
+//! Unlike Kafka, the broker asks for totals instead of deltas: a lost push then loses nothing, and Prometheus needs totals.
+
+use milena_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
+use milena_protocol::records::Compression;
+use milena_protocol::{ErrorCode, Uuid, VersionRange};
+
+use super::RequestContext;
+use crate::configs::ClientSubscription;
+use crate::tasks::random_uuid;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+
+/// In Kafka's order of preference.
+const CODECS: [Compression; 4] =
+    [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy];
+
+pub(super) fn handle(
+    context: &RequestContext,
+    request: GetTelemetrySubscriptionsRequest,
+) -> GetTelemetrySubscriptionsResponse {
+    let node = &context.node;
+    let id = Some(request.client_instance_id).filter(|id| !id.is_zero()).unwrap_or_else(random_uuid);
+    let subscription = subscription_of(context, id);
+    let allowed = match node.config.telemetry_receiver {
+        Some(_) => node.counters.clients.lock().subscribe(id, &subscription, node.replica_manager.now()),
+        None => Err(ErrorCode::UNSUPPORTED_VERSION),
+    };
+    if let Err(error_code) = allowed {
+        return GetTelemetrySubscriptionsResponse { error_code, ..Default::default() };
+    }
+    GetTelemetrySubscriptionsResponse {
+        client_instance_id: id,
+        subscription_id: subscription.id,
+        accepted_compression_types: CODECS.map(|codec| codec.id() as i8).into(),
+        push_interval_ms: i32::try_from(subscription.interval.as_millis()).unwrap_or(i32::MAX),
+        telemetry_max_bytes: i32::try_from(node.config.telemetry_max_bytes).unwrap_or(i32::MAX),
+        requested_metrics: subscription.metrics,
+        ..Default::default()
+    }
+}
+
+pub(super) fn subscription_of(context: &RequestContext, id: Uuid) -> ClientSubscription {
+    let session = &context.session;
+    let (name, version) =
+        session.software.get().map_or(("unknown", "unknown"), |(name, version)| (name, version));
+    context.node.configs.load().telemetry.of_client(&[
+        ("client_instance_id", &id.to_string()),
+        ("client_id", context.head.client_id.as_deref().unwrap_or_default()),
+        ("client_software_name", name),
+        ("client_software_version", version),
+        ("client_source_address", &session.address.ip().to_canonical().to_string()),
+        ("client_source_port", &session.address.port().to_string()),
+    ])
+}

@@ -1,0 +1,46 @@
+//! PushTelemetry (key 72), version 0.
+//!
+//! telemetry.max.bytes limits the payload both before and after its decompression.
+
+use milena_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
+use milena_protocol::records::RecordsError;
+use milena_protocol::records::compression::decompress;
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+use super::get_telemetry_subscriptions::subscription_of;
+use crate::configs::ClientTelemetry;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+
+pub(super) fn handle(context: &RequestContext, request: PushTelemetryRequest) -> PushTelemetryResponse {
+    PushTelemetryResponse {
+        error_code: receive(context, &request).err().unwrap_or_default(),
+        ..Default::default()
+    }
+}
+
+fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(), ErrorCode> {
+    let node = &context.node;
+    let receiver = node.config.telemetry_receiver.as_ref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
+    let subscription = subscription_of(context, request.client_instance_id);
+    let codec = node.counters.clients.lock().push(request, &subscription, node.replica_manager.now())?;
+    let (mut payload, limit) = (Vec::new(), node.config.telemetry_max_bytes);
+    if request.metrics.len() > limit {
+        return Err(ErrorCode::TELEMETRY_TOO_LARGE);
+    }
+    if !request.metrics.is_empty() {
+        decompress(codec, &request.metrics, limit, &mut payload).map_err(|error| match error {
+            RecordsError::InflatesPast { .. } => ErrorCode::TELEMETRY_TOO_LARGE,
+            _ => ErrorCode::INVALID_RECORD,
+        })?;
+    }
+    receiver.0(ClientTelemetry {
+        client_instance_id: request.client_instance_id,
+        client_id: context.head.client_id.clone().unwrap_or_default(),
+        is_terminating: request.terminating,
+        lifetime: subscription.lifetime(),
+        payload,
+    });
+    Ok(())
+}

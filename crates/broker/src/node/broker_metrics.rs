@@ -1,0 +1,142 @@
+//! The snapshot of a broker's metrics. Gauges are computed here, so they cost nothing between two snapshots.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_metrics::Metrics;
+use tokio::time::timeout;
+
+use super::context::BrokerContext;
+use crate::metadata_cache::{MetadataSnapshot, NO_LEADER, PartitionMetadata};
+use crate::metrics::MetricsWriter;
+use crate::tasks::blocking;
+
+/// A coordinator answers only when its last records are replicated. The other metrics must not wait for that.
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The types of groups, each with its metric and its states.
+const GROUP_TYPES: [(&str, &str, [&str; 4]); 2] = [
+    ("classic", "classic-group-count", ["Empty", "PreparingRebalance", "CompletingRebalance", "Stable"]),
+    ("consumer", "consumer-group-count", ["Empty", "Assigning", "Reconciling", "Stable"]),
+];
+
+impl BrokerContext {
+    /// Adds all metrics except those of the sockets.
+    pub(crate) async fn add_metrics(self: Arc<Self>, mut metrics: Metrics) -> Metrics {
+        self.write_groups(&mut MetricsWriter::new(&mut metrics, self.config.node_id)).await;
+        let write = move || {
+            let out = &mut MetricsWriter::new(&mut metrics, self.config.node_id);
+            let metadata = self.metadata_cache.load();
+            self.counters.requests.write(out);
+            self.counters.topics.write(&metadata, out);
+            self.counters.clients.lock().write(self.replica_manager.now(), out);
+            self.write_replicas(&metadata, out);
+            self.write_controller(&metadata, out);
+            self.write_logs(out);
+            metrics
+        };
+        blocking(write).await.unwrap_or_default()
+    }
+
+    async fn write_groups(&self, out: &mut MetricsWriter<'_>) {
+        let Ok(Ok(groups)) = timeout(GROUPS_TIMEOUT, self.groups.list()).await else { return };
+        let mut out = out.group("kafka.server:type=group-coordinator-metrics");
+        for (protocol, name, states) in GROUP_TYPES {
+            let of_type = || groups.iter().filter(|group| group.group_type == protocol);
+            out.label("protocol", protocol).gauge(
+                "group-count",
+                of_type().count(),
+                "Groups that this broker coordinates.",
+            );
+            for state in states {
+                let count = of_type().filter(|group| group.state == state).count();
+                out.label("state", state).gauge(name, count, "Groups of this protocol, by state.");
+            }
+        }
+    }
+
+    fn write_replicas(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
+        let (id, configs) = (self.config.node_id, self.configs.load());
+        let mut by_min_isr = BTreeMap::new();
+        for topic in metadata.topics() {
+            let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
+            for partition in topic.partitions().iter().filter(|partition| partition.leader == id) {
+                *by_min_isr
+                    .entry(partition.isr.len().cmp(&usize::try_from(min_isr).unwrap_or(0)))
+                    .or_insert(0) += 1;
+            }
+        }
+        let with_isr = |order| by_min_isr.get(&order).copied().unwrap_or(0);
+        let replicas = count(metadata, |partition| partition.replicas.contains(&id));
+        let lagging = count(metadata, |partition| {
+            partition.leader == id && partition.isr.len() < partition.replicas.len()
+        });
+        let offline = if self.replica_manager.is_offline() { replicas } else { 0 };
+        out.group("kafka.server:type=ReplicaManager")
+            .gauge("PartitionCount", replicas, "Replicas on this broker.")
+            .gauge(
+                "LeaderCount",
+                count(metadata, |partition| partition.leader == id),
+                "Partitions that this broker leads.",
+            )
+            .gauge("UnderReplicatedPartitions", lagging, "Led partitions with a replica that is not in sync.")
+            .gauge(
+                "UnderMinIsrPartitionCount",
+                with_isr(Ordering::Less),
+                "Led partitions with fewer than min.insync.replicas in sync.",
+            )
+            .gauge(
+                "AtMinIsrPartitionCount",
+                with_isr(Ordering::Equal),
+                "Led partitions with exactly min.insync.replicas in sync.",
+            )
+            .gauge("OfflineReplicaCount", offline, "Replicas on a failed disk.");
+    }
+
+    /// Only the controller reports the cluster, so that the sum over all brokers is right.
+    fn write_controller(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
+        let controller = self.registry.watch().borrow().controller.map(|controller| controller.id);
+        let is_controller = controller == Some(self.config.node_id);
+        let mut out = out.group("kafka.controller:type=KafkaController");
+        out.gauge("ActiveControllerCount", is_controller, "1 on the controller, 0 on the other brokers.");
+        if is_controller {
+            let moved = count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
+            let offline = count(metadata, |partition| partition.leader == NO_LEADER);
+            out.gauge("ActiveBrokerCount", metadata.brokers().count(), "Live brokers.")
+                .gauge("GlobalTopicCount", metadata.topics().count(), "Topics of the cluster.")
+                .gauge("GlobalPartitionCount", count(metadata, |_| true), "Partitions of the cluster.")
+                .gauge("OfflinePartitionsCount", offline, "Partitions without a leader.")
+                .gauge(
+                    "PreferredReplicaImbalanceCount",
+                    moved,
+                    "Partitions whose first replica is not the leader.",
+                );
+        }
+    }
+
+    fn write_logs(&self, out: &mut MetricsWriter<'_>) {
+        let is_offline = self.replica_manager.is_offline();
+        out.group("kafka.log:type=LogManager").gauge(
+            "OfflineLogDirectoryCount",
+            is_offline,
+            "1 if the disk has failed.",
+        );
+        let mut out = out.group("kafka.log:type=Log");
+        for partition in self.replica_manager.partitions() {
+            let (name, log) = (partition.name(), partition.reader());
+            if log.log_end_offset() > 0 {
+                out.label("topic", &name.topic)
+                    .label("partition", name.partition)
+                    .gauge("Size", log.size(), "Bytes of the log.")
+                    .gauge("LogStartOffset", log.log_start_offset(), "The first offset of the log.")
+                    .gauge("LogEndOffset", log.log_end_offset(), "The next offset of the log.");
+            }
+        }
+    }
+}
+
+fn count(metadata: &MetadataSnapshot, counts: impl Fn(&PartitionMetadata) -> bool) -> usize {
+    metadata.topics().flat_map(|topic| topic.partitions()).filter(|partition| counts(partition)).count()
+}
