@@ -21,6 +21,9 @@ struct Args {
     /// Another build of `ml`, for example from before a change
     #[arg(long)]
     against: Option<PathBuf>,
+    /// Also runs Milena with a thread that reads its metrics each second
+    #[arg(long)]
+    metrics: bool,
     /// The number of measured rounds
     #[arg(long, default_value_t = 5)]
     rounds: usize,
@@ -76,6 +79,11 @@ fn main() -> Result<()> {
     if let Some(against) = &args.against {
         let sends = Sends { program: Program::new(against.clone()), extra: args.milena.clone() };
         contestants.push(Contestant::new("milena, other build".to_owned(), sends));
+    }
+    if args.metrics {
+        let program = Client::Milena.program(ProgramKind::Produce, &args.peers)?;
+        let extra = [args.milena.clone(), vec!["--metrics".to_owned()]].concat();
+        contestants.push(Contestant::new("milena, metrics read".to_owned(), Sends { program, extra }));
     }
     let kafka = match args.bootstrap {
         Some(_) => None,

@@ -61,6 +61,9 @@ struct Args {
     /// key. Costs CPU time.
     #[arg(long)]
     any_order: bool,
+    /// Reads all metrics each second, and writes them as the text for Prometheus.
+    #[arg(long)]
+    metrics: bool,
     /// A property of the producer, key=value.
     #[arg(long = "set", short = 'X', value_parser = property)]
     set: Vec<(String, String)>,
@@ -82,6 +85,15 @@ async fn run(args: &Args) -> Result<()> {
         builder = builder.set(key, value);
     }
     let producer = builder.build().context("building the producer")?;
+    if args.metrics {
+        let producer = producer.clone();
+        std::thread::spawn(move || {
+            loop {
+                std::hint::black_box(producer.metrics().to_prometheus());
+                std::thread::sleep(Duration::from_secs(1));
+            }
+        });
+    }
     let mut payload = vec![b'x'; args.size];
     let sick = args.sick.iter().filter_map(|partition| partition.parse().ok()).collect();
     let (start, before) = (Instant::now(), Usage::now());
