@@ -48,11 +48,11 @@ mod tests {
                 *key,
                 Key::from_parts("kafka_producer_topic_byte_total", vec![Label::new("topic", "a")])
             );
-            Counter::from_arc(Arc::clone(&self.counter))
+            Counter::from_arc(Arc::<AtomicU64>::clone(&self.counter))
         }
 
         fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
-            Gauge::from_arc(Arc::clone(&self.gauge))
+            Gauge::from_arc(Arc::<AtomicU64>::clone(&self.gauge))
         }
 
         fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {

@@ -157,3 +157,23 @@ fn truncation_during_recovery_is_logged() {
         "{found:?}"
     );
 }
+
+#[test]
+fn metrics_09_page_has_the_metrics_of_all_brokers() {
+    for (more, last_broker) in [(&[][..], 1), (&["--brokers", "2"], 2)] {
+        let sandbox = Sandbox::new();
+        let mut broker = sandbox.start(&[&["broker", "--port", "0", "--metrics", "0"], more].concat());
+        let (announcement, bootstrap) = (broker.first_error(), broker.first_line());
+        sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\nb\n").ok();
+        let mut stream = std::net::TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+        let page = std::io::read_to_string(stream).unwrap();
+        let records =
+            page.lines().find(|line| line.starts_with("kafka_server_brokertopicmetrics_messagesin_total"));
+        assert!(records.is_some_and(|line| line.ends_with("topic=\"t\"} 2")), "{page}");
+        assert!(
+            page.contains(&format!("kafka_server_replicamanager_leadercount{{broker=\"{last_broker}\"}}")),
+            "{page}"
+        );
+    }
+}

@@ -202,8 +202,9 @@ impl Running {
     /// The lines of the output as they arrive. Reads all of them, so that the command is not blocked.
     pub(crate) fn lines(&mut self) -> impl Iterator<Item = String> + use<> {
         let stdout = self.child().stdout.take().expect("its output was not taken before");
-        let mut stderr = self.child().stderr.take().expect("its errors were not taken before");
-        thread::spawn(move || std::io::copy(&mut stderr, &mut std::io::sink()));
+        if let Some(mut stderr) = self.child().stderr.take() {
+            thread::spawn(move || std::io::copy(&mut stderr, &mut std::io::sink()));
+        }
         lines_of(stdout)
     }
 
