@@ -205,4 +205,5 @@ fn transactions_12_abort_works_if_no_partition_was_added() {
     let (mut test, _) = run(1, AddPartitionsToTxn, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     test.inject(EndTxn, Refuse(ErrorCode::INVALID_TXN_STATE));
     test.abort().unwrap();
+    assert_eq!(test.transact(0), (4, 1, 0));
 }
