@@ -85,7 +85,7 @@ impl Processor {
         note!(self.sim.trace, "c{} ends: {error}", self.client);
         match &error {
             TransactionError::Fatal(cause) if cause.code.is_some_and(|code| FENCED.contains(&code)) => {
-                self.cover("a producer was fenced")
+                self.cover("a producer was fenced");
             }
             _ => self.note_error(&error.to_string()),
         }
