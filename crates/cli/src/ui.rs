@@ -139,15 +139,23 @@ async fn serve(
     args: &UiArgs,
     stop: &Stop,
 ) -> anyhow::Result<Outcome> {
-    let link = server.link();
+    let mut link = server.link();
     let _running = server.start(config, incident::play_for_page).await.map_err(usage_error)?;
     let mut out = Sink::stdout();
     out.print(|out| writeln!(out, "{link}"))?;
     out.flush()?;
+    // Other users can see the arguments of the browser, so a token goes through a private file.
+    let private_dir = (args.open && link.contains("?token=")).then(short_dir).transpose()?;
+    if let Some(dir) = &private_dir {
+        let file = dir.join("open.html");
+        fs::write(&file, format!(r#"<!doctype html><meta http-equiv="refresh" content="0;url={link}">"#))?;
+        link = file.display().to_string();
+    }
     if args.open {
         tokio::task::spawn_blocking(move || open_browser(&link));
     }
     stop.asked(1).await;
+    let _ = private_dir.map(fs::remove_dir_all);
     Ok(Outcome::Done)
 }
 
