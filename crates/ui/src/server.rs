@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::DefaultBodyLimit;
 use axum::routing::{get, post};
 use axum::{Router, middleware};
 use hyper::server::conn::http1;
@@ -29,8 +30,12 @@ const DEFAULT_PORTS: Range<u16> = 8092..8192;
 const MAX_CONNECTIONS: usize = 256;
 const BACKLOG: u32 = 16_384;
 const MAX_HEADER_BYTES: usize = 32 << 10;
+/// A record of 1 MiB fits, even if JSON escapes each byte.
+const MAX_BODY_BYTES: usize = 8 << 20;
 /// A connection without a complete request is closed after this time.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same while many connections are open and a token is needed. Strangers must not keep the user out with silent ones.
+const CROWDED_HEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A server that has its port, but does not answer yet.
 pub struct UiServer {
@@ -104,8 +109,8 @@ impl UiServer {
             .nest(&format!("{}/api", self.access.base_path()), api(app))
             .fallback(get(serve_asset))
             .layer(middleware::from_fn_with_state(Arc::clone(&self.access), guard))
-            .with_state(self.access);
-        tasks.spawn(accept(self.listener, router));
+            .with_state(Arc::clone(&self.access));
+        tasks.spawn(accept(self.listener, router, self.access.needs_token()));
         Ok(RunningUi { _tasks: tasks })
     }
 }
@@ -133,6 +138,7 @@ fn api(app: Arc<App>) -> Router<Arc<Access>> {
         .route("/probe", post(faults::pin_probe))
         .route("/incident", post(incident::start))
         .route("/incident.svg", get(incident::plot))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(app)
 }
 
@@ -144,7 +150,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-async fn accept(listener: TcpListener, router: Router) {
+async fn accept(listener: TcpListener, router: Router, needs_token: bool) {
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -159,12 +165,17 @@ async fn accept(listener: TcpListener, router: Router) {
             continue;
         };
         let _ = socket.set_nodelay(true);
+        let is_crowded = connections.len() >= MAX_CONNECTIONS / 2;
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_TIMEOUT)
+            .header_read_timeout(if is_crowded && needs_token {
+                CROWDED_HEADER_TIMEOUT
+            } else {
+                HEADER_TIMEOUT
+            })
             .max_buf_size(MAX_HEADER_BYTES)
             // Idle connections must not take all places.
-            .keep_alive(connections.len() < MAX_CONNECTIONS / 2)
+            .keep_alive(!is_crowded)
             .serve_connection(TokioIo::new(socket), TowerToHyperService::new(router.clone()));
         connections.spawn(connection);
     }

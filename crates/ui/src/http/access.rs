@@ -63,6 +63,10 @@ impl Access {
         self.config.allows_writes
     }
 
+    pub(crate) fn needs_token(&self) -> bool {
+        self.config.token.is_some()
+    }
+
     pub(crate) fn link(&self) -> String {
         let host = match self.address {
             any if any.ip().is_unspecified() => format!("localhost:{}", any.port()),
