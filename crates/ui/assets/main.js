@@ -18,7 +18,7 @@ import { OutageNotice, TopBar } from './parts/frame.js';
 /** Returns the component of a path, and the live channel that it needs besides `cluster`. @param {string[]} segments */
 function pageOf([page, name, tab]) {
   if (page === 'topics') return { Page: name ? TopicPage : TopicsPage, channel: tab === 'groups' && 'groups' };
-  if (page === 'groups') return { Page: GroupsPage, channel: 'groups' };
+  if (page === 'groups') return { Page: GroupsPage, channel: name ? `groups,group:${name}` : 'groups' };
   if (page === 'faults') return { Page: FaultsPage, channel: 'faults', needsNoBroker: true };
   if (page === 'incident') return { Page: IncidentPage, channel: 'incident', needsNoBroker: true };
   return { Page: name ? BrokerPage : ClusterPage, channel: 'usage' };

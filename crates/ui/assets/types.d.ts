@@ -31,13 +31,13 @@ interface Header { key: string; value: string | null; value_encoding?: string }
 interface Draft { key: string | null; key_encoding?: string; payload: string | null; payload_encoding?: string; headers: Header[]; partition?: number }
 interface KafkaRecord extends Draft { topic: string; partition: number; offset: number; ts: number; payload_len: number | null; cut?: true; cols?: (string | null)[] }
 interface Progress {
-  read: number; total: number; remaining: number; found: number; reached: number | null; elapsed_ms: number; leaderless: number; next: string | null;
+  read: number; total: number; remaining: number; found: number; reached: number | null; elapsed_ms: number; unavailable: number; first_unavailable: number[]; next: string | null;
   reason?: string; start?: string | null; sampled?: boolean;
 }
 interface Histogram { from: number; step_ms: number; counts: number[] }
 
 interface Group { name: string; state: string; members: number; lag: number | null; behind_ms: number | null; lags: number[]; growing_since: number | null }
-interface GroupList extends List<Group> { omitted: number; incomplete: string | null }
+interface GroupList extends List<Group> { omitted: number; omitted_matches: string[]; incomplete: string | null }
 interface GroupDetail extends Group {
   topics: string[]; history: Point[]; member_list: { id: string; client_id: string; host: string; partitions: number }[];
   partitions: List<{ topic: string; partition: number; committed: number; end?: number; lag?: number; client_id?: string; host?: string }>;

@@ -89,6 +89,16 @@ test('ui_14_each_fault_of_the_command_is_on_the_page', async (t) => {
   await ui.control('heal');
 });
 
+test('silent_leader_hides_only_its_partitions', async () => {
+  const ui = await breakable();
+  await ui.control('partition-clients', 3);
+  await eventually(async () => {
+    const { end } = await api(ui, 'topics/milena-probe/records');
+    assert.ok(end.found === 50 && end.unavailable > 0, JSON.stringify(end));
+  });
+  await ui.control('heal');
+});
+
 test('ui_15_fault_ends_without_the_page', async () => {
   const ui = await breakable();
   const page = await open(ui, 'faults?for=500');
@@ -97,6 +107,7 @@ test('ui_15_fault_ends_without_the_page', async () => {
   await page.goto('about:blank');
   await ui.control('delay', 1, 1, '--for', '100ms');
   await eventually(async () => assert.doesNotMatch(await ui.control('status'), /down|delayed/));
+  await expectText(rowsOf(await open(ui, 'faults'), 'What happened'), /Broker 3: “killed” has ended/);
 });
 
 test('incident_plays_to_its_table_and_plot', async () => {

@@ -65,7 +65,8 @@ export function GroupTable({ groups, selected, children }) {
     <${Card}>
       <${LoadState} of=${groups} />
       ${list?.incomplete && html`<p class="pad warn">Groups may be missing or old: ${list.incomplete}</p>`}
-      ${list?.total ? html`<${Table} label="Groups" columns=${['Group', 'State', '#Members', '#Lag', '#Behind', 'Last hour']}>${list.rows.map(row)}<//>` : list && !list.incomplete && children}
+      ${list?.total ? html`<${Table} label="Groups" columns=${['Group', 'State', '#Members', '#Lag', '#Behind', 'Last hour']}>${list.rows.map(row)}<//>` : list && !list.incomplete && !list.omitted_matches.length && children}
+      ${list?.omitted_matches.map((name) => html`<p class="pad ruled muted">Not watched: <a data-row href=${path(['groups', name], { filter })}>${name}</a></p>`)}
       <${Pager} list=${list} />
       <${Command} line=${milena(['groups', 'list'])} />
     <//>`;

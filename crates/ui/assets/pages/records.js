@@ -51,7 +51,7 @@ function useReading(url, isFollowing) {
     controller.current.abort();
     setReading((old) => ({ ...old, isRunning: false }));
   };
-  return { ...reading, stop, restart: () => setRestarts(restarts + 1) };
+  return { ...reading, stop, restarts, restart: () => setRestarts(restarts + 1) };
 }
 
 /** @param {{ topic: Topic, onChange(): void }} props */
@@ -71,7 +71,7 @@ export function RecordsTab({ topic, onChange }) {
   return html`
     <${Card}>
       <${SeekBar} topic=${topic} onRepeat=${reading.restart} />
-      <${Histogram} topic=${topic} rows=${rows}>${isFollowing ? followStatus(reading) : scanStatus(reading)}<//>
+      <${Histogram} topic=${topic} rows=${rows} version=${reading.restarts}>${isFollowing ? followStatus(reading) : scanStatus(reading)}<//>
       ${q && !isFollowing && !['end', 'limit'].includes(progress?.reason ?? '') && html`<progress aria-label="Searched" max=${progress?.total || 1} value=${progress?.read ?? 0} />`}
     <//>
     <div class="pair with-aside">
@@ -105,6 +105,12 @@ function moreLink(progress) {
   return progress?.next && html`<button class="link" onClick=${more}>${texts[Number(isBackward())]}</button>`;
 }
 
+/** @param {Progress} progress */
+function leftOut({ unavailable, first_unavailable: named }) {
+  const more = unavailable > named.length ? ` and ${int(unavailable - named.length)} more` : '';
+  return `no leader answers for partition ${named.join(', ')}${more}`;
+}
+
 /** @param {ReturnType<typeof useReading>} reading */
 function scanStatus({ progress, isRunning, error, stop }) {
   const button = isRunning ? html`<button class="link" onClick=${stop}>Stop</button>` : moreLink(progress);
@@ -117,7 +123,7 @@ function scanStatus({ progress, isRunning, error, stop }) {
   const facts = [isSearch && `${int(progress.found)} found`, wait(progress.elapsed_ms), !isRunning && reason].filter(Boolean).join(' · ');
   return html`
     ${isSearch ? 'Searched' : 'Read'} <b>${int(count)}</b> of ${counted(progress.total, 'record')}${reached} · ${facts}
-    ${progress.leaderless > 0 && html` <span class="tag bad">${counted(progress.leaderless, 'partition')} without leader left out</span>`} ${button}`;
+    ${progress.unavailable > 0 && html` <span class="tag bad">${leftOut(progress)}</span>`} ${button}`;
 }
 
 /** @param {ReturnType<typeof useReading>} reading */
@@ -134,7 +140,7 @@ function noRows({ progress, isRunning }) {
   const { from = 'newest', q, partition } = route.value.query;
   if (from === 'follow') return html`<${Empty} title="Waiting for new records" />`;
   if (isRunning) return html`<${Skeleton} />`;
-  if (progress?.reason !== 'end' || progress.leaderless) return html`<${Empty} title="Nothing found so far">${moreLink(progress)}<//>`;
+  if (progress?.reason !== 'end' || progress.unavailable) return html`<${Empty} title="Nothing found so far">${moreLink(progress)}<//>`;
   if (q && progress.read) return html`<${Empty} title="No record matches"><p>All terms must match. Upper and lower case differ.</p><//>`;
   return html`<${Empty} title=${from.includes(':') ? 'No records from here on' : `This ${partition ? 'partition' : 'topic'} is empty`} />`;
 }

@@ -61,12 +61,12 @@ export function SeekBar({ topic, onRepeat }) {
     </form>`;
 }
 
-/** The records over time, above a line of status. The bars of `rows` have the accent. @param {{ topic: Topic, rows: KafkaRecord[], children: unknown }} props */
-export function Histogram({ topic, rows, children }) {
+/** The records over time, above a line of status. The bars of `rows` have the accent. @param {{ topic: Topic, rows: KafkaRecord[], version: number, children: unknown }} props */
+export function Histogram({ topic, rows, version, children }) {
   const [force, setForce] = useState(false);
   const isWanted = force || topic.partitions <= MAX_LISTED_PARTITIONS;
   /** @type {Loaded<Histogram>} */
-  const { data, error } = useApi(isWanted ? api(['topics', topic.name, 'histogram'], { force }) : null, { version: topic.records === 0 });
+  const { data, error } = useApi(isWanted ? api(['topics', topic.name, 'histogram'], { force }) : null, { version: `${topic.records === 0} ${version}` });
   const { from = 0, step_ms = 1, counts = [] } = data ?? {};
   const timeOf = (index) => from + index * step_ms;
   const [peak, times] = [Math.max(1, ...counts), rows.map((row) => row.ts)];

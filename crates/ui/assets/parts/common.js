@@ -93,8 +93,8 @@ export function Pager({ list, parameter = 'after' }) {
   if (!list || (!list.after && !list.next)) return null;
   return html`
     <div class="row pad ruled">
-      <span class="muted grow">${int(list.after + 1)} to ${int(list.after + list.rows.length)} of ${int(list.total)}</span>
-      ${list.after > 0 && html`<a class="button" href=${view({ [parameter]: Math.max(0, list.after - 50) || null })}>Previous</a>`}
+      <span class="muted grow">${list.rows.length ? `${int(list.after + 1)} to ${int(list.after + list.rows.length)}` : 'None'} of ${int(list.total)}</span>
+      ${list.after > 0 && html`<a class="button" href=${view({ [parameter]: Math.max(0, Math.min(list.after, list.total) - 50) || null })}>Previous</a>`}
       ${list.next && html`<a class="button" href=${view({ [parameter]: list.next })}>Next</a>`}
     </div>`;
 }

@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 pub(super) struct Health {
     pub(super) brokers: usize,
     pub(super) away: Vec<i32>,
+    /// Brokers that are in the cluster, but do not answer this command.
+    pub(super) silent: Vec<i32>,
     pub(super) partitions: usize,
     pub(super) leaderless: usize,
     /// Partitions with a leader, and with a replica that is not in sync.
@@ -21,6 +23,8 @@ pub(super) struct Health {
 impl Health {
     pub(super) fn to_json(&self) -> Value {
         let alert = match &self.away[..] {
+            [] if self.silent.len() == 1 => format!("Broker {} does not answer.", self.silent[0]),
+            [] if !self.silent.is_empty() => format!("{} brokers do not answer.", self.silent.len()),
             [] if self.leaderless > 0 => "Leaders are missing.".to_owned(),
             [] if self.under_replicated > 0 => "Replicas are behind.".to_owned(),
             [] if self.has_faults => "A fault is active.".to_owned(),
@@ -37,6 +41,9 @@ impl Health {
             }
             (_, Some(below @ 1..)) => {
                 ("bad", format!("{} cannot be written with acks=all.", counted(below, "partition")))
+            }
+            _ if !self.silent.is_empty() => {
+                ("bad", "Some partitions may be out of reach from here.".to_owned())
             }
             _ if self.has_faults && self.away.is_empty() => ("warn", "Clients may feel it.".to_owned()),
             (_, None) => ("warn", "Everything can be read.".to_owned()),

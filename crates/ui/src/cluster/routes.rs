@@ -74,7 +74,7 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
     }
 }
 
-/// Adds what the metadata lacks: faults, and min.insync.replicas of the topics with missing replicas.
+/// Adds what the metadata lacks: faults, silent brokers, and min.insync.replicas of the topics with missing replicas.
 async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
     for state in broker_states(&app.config).await.unwrap_or_default() {
         let words = state["faults"]
@@ -87,6 +87,12 @@ async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
         snapshot.health.has_faults |= !faults.is_empty();
         if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state["broker"] == broker.id) {
             broker.faults = faults;
+        }
+    }
+    for id in &app.groups.latest().silent_brokers {
+        if let Some(broker) = snapshot.brokers.get_mut(id).filter(|broker| broker.away_since.is_none()) {
+            broker.faults.push("no answer".to_owned());
+            snapshot.health.silent.push(*id);
         }
     }
     let behind: Vec<_> = snapshot

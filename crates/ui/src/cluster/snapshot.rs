@@ -49,7 +49,7 @@ pub(crate) struct BrokerRow {
     leads: usize,
     replicas: usize,
     in_sync: usize,
-    /// Only in an embedded cluster.
+    /// The faults of an embedded cluster, and `no answer`.
     pub(super) faults: Vec<String>,
 }
 

@@ -59,7 +59,11 @@ fn publish(app: &App, snapshot: &GroupsSnapshot) {
 /// Updates the groups whose brokers answer. The others keep their old figures, and the first error is returned.
 async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> {
     let (mut names, mut outcome) = (Vec::new(), Ok(()));
-    for (_, listed) in app.admin.list_groups().timeout(POLL_TIMEOUT).await? {
+    snapshot.silent_brokers.clear();
+    for (broker, listed) in app.admin.list_groups().timeout(POLL_TIMEOUT).await? {
+        if listed.as_ref().is_err_and(|error| error.code().is_none()) {
+            snapshot.silent_brokers.push(broker);
+        }
         outcome = outcome.and(listed.map(|groups| {
             let consumers = groups
                 .into_iter()
@@ -67,9 +71,10 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
             names.extend(consumers.map(|group| (group.state == "Empty", group.group_id)));
         }));
     }
-    // Groups with members come first.
+    // Groups whose pages are open come first, then those with members.
     names.sort_unstable();
-    snapshot.omitted = names.len().saturating_sub(MAX_GROUPS);
+    names.sort_by_cached_key(|(_, name)| !app.live.is_wanted(&format!("group:{name}")));
+    snapshot.omitted = names.iter().skip(MAX_GROUPS).map(|(_, name)| name.clone()).collect();
     let names: BTreeSet<String> = names.into_iter().take(MAX_GROUPS).map(|(_, name)| name).collect();
     if outcome.is_ok() || snapshot.groups.len() > MAX_GROUPS {
         snapshot.groups.retain(|name, _| names.contains(name));

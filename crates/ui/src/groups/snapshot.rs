@@ -21,8 +21,10 @@ const MAX_ROWS: usize = 50;
 #[derive(Default, Clone)]
 pub(crate) struct GroupsSnapshot {
     pub(super) groups: BTreeMap<String, GroupLag>,
-    /// The number of groups beyond [`MAX_GROUPS`].
-    pub(super) omitted: usize,
+    /// The groups beyond [`MAX_GROUPS`].
+    pub(super) omitted: Arc<[String]>,
+    /// The brokers that are in the metadata, but have not answered ListGroups.
+    pub(crate) silent_brokers: Vec<i32>,
     /// Why some groups are missing or old.
     pub(super) error: Option<String>,
     /// For each topic, the lag of its slowest group.
@@ -152,7 +154,14 @@ impl GroupsSnapshot {
             .sort_by_cached_key(|group| (group.history.growing_since().is_none(), Reverse(group.lag(topic))));
         let mut list = paging
             .to_json(groups.len(), paging.select(&groups, MAX_ROWS).iter().map(|group| group.row(topic)));
-        list["omitted"] = self.omitted.into();
+        list["omitted"] = self.omitted.len().into();
+        list["omitted_matches"] = self
+            .omitted
+            .iter()
+            .filter(|name| !filter.is_empty() && is_named(name))
+            .take(MAX_ROWS)
+            .cloned()
+            .collect();
         list["incomplete"] = json!(self.error);
         list
     }
@@ -172,6 +181,11 @@ pub(crate) async fn get(
     Query(paging): Query<Paging>,
 ) -> ApiResult {
     let mut snapshot = app.groups.current().await;
+    if snapshot.omitted.contains(&name) {
+        return Err(ApiError::unavailable(format!(
+            "only {MAX_GROUPS} groups are watched. While its page is open, group {name} joins them within 10 s"
+        )));
+    }
     let is_incomplete = snapshot
         .groups
         .get(&name)

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use milena::{Consumer, Producer, StartAt, TopicPartition};
+use milena::{Consumer, OffsetSpec, PartitionInfo, Producer, StartAt, TopicPartition};
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::HistogramCache;
 use super::place::SavedPlaces;
+use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};
 
 /// fetch.max.wait.ms of a consumer that seeks. Its next fetch waits for the one in flight.
@@ -16,6 +18,8 @@ pub(crate) const SHORT_POLL_MS: u32 = 10;
 const MAX_READERS: usize = 4;
 const MAX_WAITING_READERS: usize = 32;
 const MAX_FOLLOWERS: usize = 10;
+/// The time that leaders get for an answer, while a broker is known to be silent.
+const SILENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) struct RecordAccess {
     readers: Arc<Semaphore>,
@@ -46,6 +50,34 @@ impl RecordAccess {
     pub(super) fn admit_follower(&self) -> ApiResult<OwnedSemaphorePermit> {
         Arc::clone(&self.followers).try_acquire_owned().map_err(|_| ApiError::busy("followed topics"))
     }
+}
+
+/// Returns the partitions whose leaders answer, and the others. One silent broker must not hide a topic, or keep a reader waiting.
+pub(super) async fn split_by_availability(
+    app: &App,
+    partitions: &[PartitionInfo],
+) -> ApiResult<[Vec<TopicPartition>; 2]> {
+    let _waiting = app.records.waiting_readers.try_acquire().map_err(|_| ApiError::busy("reads"))?;
+    let samples: BTreeMap<i32, TopicPartition> =
+        partitions.iter().filter_map(|info| Some((info.leader?, id_of(info)))).collect();
+    let timeout = if app.groups.latest().silent_brokers.is_empty() { POLL_TIMEOUT } else { SILENT_TIMEOUT };
+    let specs: Vec<_> = samples.values().map(|id| (id.clone(), OffsetSpec::Latest)).collect();
+    let answers = app.admin.list_offsets(specs).timeout(timeout).await?;
+    let mut answering = Vec::new();
+    for (leader, (_, answer)) in samples.into_keys().zip(answers) {
+        match answer {
+            Ok(_) => answering.push(Some(leader)),
+            Err(error) if error.is_retriable() => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok([true, false].map(|answers| {
+        partitions.iter().filter(|info| answering.contains(&info.leader) == answers).map(id_of).collect()
+    }))
+}
+
+fn id_of(info: &PartitionInfo) -> TopicPartition {
+    TopicPartition::new(Arc::clone(&info.topic), info.partition)
 }
 
 /// Returns the offset of each partition by its id.

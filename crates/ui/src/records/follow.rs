@@ -20,7 +20,7 @@ const MAX_BYTES: usize = 4 << 20;
 
 pub(super) async fn follow(app: &App, selection: &Selection, out: &BodySender) -> ApiResult<()> {
     let mut consumer = app.config.consumer(LONG_POLL_MS)?;
-    let all = [&selection.partitions[..], &selection.leaderless].concat();
+    let all = [&selection.partitions[..], &selection.unavailable].concat();
     // The first line promises all later records, so the offsets must be known before it.
     let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
     read_from(

@@ -9,10 +9,10 @@ use milena::{OffsetSpec, StartAt, TopicPartition, Uuid};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::access::{SHORT_POLL_MS, offsets_at};
+use super::access::{SHORT_POLL_MS, offsets_at, split_by_availability};
 use crate::app::{App, AppState, POLL_TIMEOUT, now_ms};
 use crate::http::{ApiError, ApiResult};
-use crate::topics::{find_topic, led_partitions};
+use crate::topics::find_topic;
 
 const MAX_BUCKETS: i64 = 48;
 /// A larger topic needs `force=true`.
@@ -33,7 +33,8 @@ pub(crate) struct HistogramParams {
 pub(super) type HistogramCache = VecDeque<KeptHistogram>;
 
 pub(super) struct KeptHistogram {
-    key: (Arc<str>, Uuid, HistogramParams),
+    /// With the number of available partitions.
+    key: (Arc<str>, Uuid, usize, HistogramParams),
     expires_at: i64,
     json: Value,
 }
@@ -49,14 +50,15 @@ pub(crate) async fn histogram(
             "the histogram of more than {MAX_PARTITIONS} partitions is expensive: add force=true"
         )));
     }
-    let key = (Arc::clone(&topic.name), topic.id, params);
+    let [partitions, _] = split_by_availability(&app, &topic.partitions).await?;
+    let key = (Arc::clone(&topic.name), topic.id, partitions.len(), params);
     // The lock is the queue: seeking by time has stalled brokers, so only one such request is in flight.
     let mut cache = app.records.histograms.lock().await;
     cache.retain(|kept| kept.expires_at > now_ms());
     if let Some(kept) = cache.iter().find(|kept| kept.key == key) {
         return Ok(Json(kept.json.clone()));
     }
-    let Some(json) = measure(&app, &led_partitions(&topic.partitions), params).await? else {
+    let Some(json) = measure(&app, &partitions, params).await? else {
         return Ok(Json(json!({ "counts": [] })));
     };
     if cache.len() == MAX_KEPT {
@@ -64,6 +66,13 @@ pub(crate) async fn histogram(
     }
     cache.push_back(KeptHistogram { key, expires_at: now_ms() + KEPT_MS, json: json.clone() });
     Ok(Json(json))
+}
+
+/// Forgets the histograms of a topic, unless that would have to wait for a measurement.
+pub(super) fn expire_histograms(app: &App, topic: &str) {
+    if let Ok(mut cache) = app.records.histograms.try_lock() {
+        cache.retain(|kept| *kept.key.0 != *topic);
+    }
 }
 
 /// Returns `None` if the topic has no record with a timestamp.

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::access::{SHORT_POLL_MS, offsets_at, read_from};
+use super::access::{SHORT_POLL_MS, offsets_at, read_from, split_by_availability};
 use super::follow::follow;
 use super::json::row_line;
 use super::merge::{Block, FoundRow, Merge, ROUND_BYTES, ReadDirection};
@@ -30,6 +30,7 @@ const SEARCH_BYTES: usize = 256 << 20;
 /// The limit for rows that wait for their turn. Only thousands of partitions reach it.
 const MAX_HELD_BYTES: usize = 4 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+const MAX_NAMED_PARTITIONS: usize = 5;
 const MAX_PROGRESS_PARTITIONS: usize = 200;
 /// About the bytes of a record without key, value and headers.
 const RECORD_OVERHEAD: usize = 8;
@@ -48,7 +49,8 @@ pub(crate) struct ListParams {
 pub(super) struct Selection {
     topic: Arc<str>,
     pub(super) partitions: Vec<TopicPartition>,
-    pub(super) leaderless: Vec<TopicPartition>,
+    /// They have no leader, or it does not answer.
+    pub(super) unavailable: Vec<TopicPartition>,
     pub(super) search: Search,
     pub(super) columns: String,
 }
@@ -63,17 +65,17 @@ pub(crate) async fn list(
     if app.cluster.latest().outage.is_some() {
         return Err(ApiError::unavailable("no broker answers"));
     }
-    if let Some(id) = params.partition.filter(|id| topic.partition(*id).is_none()) {
-        return Err(ApiError::not_found(&format!("partition {id} in topic {}", topic.name)));
-    }
-    let [partitions, leaderless] = [true, false].map(|has_leader| {
-        let chosen =
-            topic.partitions.iter().filter(|info| params.partition.is_none_or(|id| id == info.partition));
-        let chosen = chosen.filter(|info| info.leader.is_some() == has_leader);
-        chosen.map(|info| TopicPartition::new(Arc::clone(&info.topic), info.partition)).collect::<Vec<_>>()
-    });
+    let chosen = match params.partition {
+        Some(id) => std::slice::from_ref(
+            topic
+                .partition(id)
+                .ok_or_else(|| ApiError::not_found(&format!("partition {id} in topic {}", topic.name)))?,
+        ),
+        None => &topic.partitions[..],
+    };
+    let [partitions, unavailable] = split_by_availability(&app, chosen).await?;
     let selection =
-        Selection { topic: Arc::clone(&topic.name), partitions, leaderless, search, columns: params.cols };
+        Selection { topic: Arc::clone(&topic.name), partitions, unavailable, search, columns: params.cols };
     if params.from == "follow" {
         let permit = app.records.admit_follower()?;
         return Ok(stream(JSON_LINES, move |out| async move {
@@ -97,7 +99,7 @@ struct Scan {
     selection: Selection,
     direction: ReadDirection,
     merge: Merge,
-    /// The offsets of partitions without a leader. The next page tries them again.
+    /// The offsets of unavailable partitions. The next page tries them again.
     postponed: BTreeMap<i32, i64>,
     started_at: Instant,
     totals: ScanTotals,
@@ -142,7 +144,7 @@ impl Scan {
         };
         let merge = Merge::new(direction, limit, unread);
         let postponed = selection
-            .leaderless
+            .unavailable
             .iter()
             .filter_map(|id| Some((id.partition, *offsets.get(&id.partition)?)))
             .collect();
@@ -267,7 +269,8 @@ impl Scan {
             "found": self.totals.found,
             "reached": if self.merge.is_at_end() { self.totals.furthest } else { self.merge.reached_timestamp() },
             "elapsed_ms": millis(self.started_at.elapsed()),
-            "leaderless": self.selection.leaderless.len(),
+            "first_unavailable": self.selection.unavailable.iter().take(MAX_NAMED_PARTITIONS).map(|id| id.partition).collect::<Value>(),
+            "unavailable": self.selection.unavailable.len(),
             // Saving a long place with each line would push the useful ones out.
             "next": if self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS { self.place() } else { None },
         })

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use axum::Json;
+use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
@@ -10,14 +11,17 @@ use base64::engine::general_purpose::STANDARD;
 use milena::{Consumer, ConsumerRecord, Header, Record, StartAt, TopicPartition};
 use serde::Deserialize;
 use serde_json::json;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::access::{SHORT_POLL_MS, offsets_at, read_from};
+use super::histogram::expire_histograms;
 use super::json::record_json;
 use crate::app::{App, AppState, millis};
-use crate::http::{ApiError, ApiResult};
+use crate::http::{ApiError, ApiResult, stream};
 use crate::topics::find_topic;
 
+const PART_BYTES: usize = 16 << 10;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 type RecordPath = Path<(String, i32, i64)>;
@@ -29,8 +33,14 @@ pub(crate) struct ByteRange {
     length: Option<usize>,
 }
 
-pub(crate) async fn get(State(app): AppState, path: RecordPath, Query(range): Query<ByteRange>) -> ApiResult {
-    Ok(Json(record_json(&read(&app, path).await?, range.length.unwrap_or(usize::MAX))))
+pub(crate) async fn get(
+    State(app): AppState,
+    path: RecordPath,
+    Query(range): Query<ByteRange>,
+) -> ApiResult<Response> {
+    let permit = app.records.admit_reader().await?;
+    let json = record_json(&read(&app, path).await?, range.length.unwrap_or(usize::MAX));
+    Ok(send_in_parts("application/json", json.to_string().into(), permit))
 }
 
 pub(crate) async fn value(
@@ -38,12 +48,29 @@ pub(crate) async fn value(
     path: RecordPath,
     Query(range): Query<ByteRange>,
 ) -> ApiResult<Response> {
+    let permit = app.records.admit_reader().await?;
     let value = read(&app, path).await?.value.unwrap_or_default();
     let mut part = value.slice(range.offset.min(value.len())..);
     part.truncate(range.length.unwrap_or(usize::MAX));
     // A browser must never show these bytes as a page (ui_29).
-    Ok(([("content-type", "application/octet-stream"), ("content-disposition", "attachment")], part)
+    Ok(([("content-disposition", "attachment")], send_in_parts("application/octet-stream", part, permit))
         .into_response())
+}
+
+/// Holds the permit as long as the bytes, so that clients which do not read cannot fill the memory.
+fn send_in_parts(content_type: &'static str, body: Bytes, permit: OwnedSemaphorePermit) -> Response {
+    let length = [("content-length", body.len().to_string())];
+    let response = stream(content_type, move |out| async move {
+        let _permit = permit;
+        for part in body.chunks(PART_BYTES) {
+            // A slice would keep the whole body in memory. After a timeout, the client sees from the length that bytes are missing.
+            if out.send(Bytes::copy_from_slice(part)).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    });
+    (length, response).into_response()
 }
 
 async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<ConsumerRecord> {
@@ -53,7 +80,6 @@ async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<Con
         ))
     };
     find_topic(app, &topic).await?.partition(id).ok_or_else(missing)?;
-    let _permit = app.records.admit_reader().await?;
     let mut consumer = app.config.consumer(SHORT_POLL_MS)?;
     let partition = [TopicPartition::new(topic.as_str(), id)];
     let start = offsets_at(&consumer, &partition, StartAt::Beginning).await?.remove(&id);
@@ -142,6 +168,7 @@ pub(crate) async fn produce(
     let delivery = producer.send(record).await?;
     let sent_at = Instant::now();
     let placed = delivery.await?;
+    expire_histograms(&app, &topic);
     app.topic_stats.expire(&topic);
     Ok(Json(
         json!({ "partition": placed.partition, "offset": placed.offset, "wait_ms": millis(sent_at.elapsed()) }),

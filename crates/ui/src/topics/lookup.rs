@@ -13,7 +13,7 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
     let mut cluster = app.cluster.current().await;
     // The first poll may have been in flight before this request came.
     for _ in 0..2 {
-        if cluster.topic(name).is_none() && cluster.outage.is_none() {
+        if cluster.topic(name).is_none() && cluster.outage.is_none() && may_exist(app, name).await {
             cluster = app.cluster.refresh().await;
         }
     }
@@ -21,6 +21,12 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
         Some(_) => ApiError::unavailable("no broker answers"),
         None => ApiError::not_found(&format!("topic {name}, or this user may not see it")),
     })
+}
+
+/// Asks for one topic, because a poll asks for all of them.
+async fn may_exist(app: &App, name: &str) -> bool {
+    let request = app.admin.describe_topics([name.to_owned()]).timeout(POLL_TIMEOUT);
+    request.await.ok().is_none_or(|described| described.all().is_ok())
 }
 
 /// Returns the partitions with a leader. A request for another one would wait for its timeout.
