@@ -1,6 +1,6 @@
 //! The payload of client telemetry (KIP-714): OpenTelemetry's `MetricsData`, with gauges and sums.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 
@@ -18,6 +18,7 @@ const CUMULATIVE: i32 = 2;
 /// Each data point repeats the name and the labels, so a small payload could otherwise decode to gigabytes.
 const DECODED_BYTES_MAX: usize = 16 << 20;
 const ATTRIBUTES_MAX: usize = 32;
+const NAME_BYTES_MAX: usize = 256;
 
 /// What all values of a payload have in common.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +41,11 @@ pub struct PayloadError(String);
 /// Returns the name under which a client pushes a metric, such as `org.apache.kafka.producer.record.send.total`.
 pub fn telemetry_name(metric: &Metric) -> String {
     format!("{NAME_PREFIX}{}.{}", metric.group.replace("-metrics", ""), metric.name).replace('-', ".")
+}
+
+/// Whether a subscription with these entries asks for the metric with this telemetry name.
+pub fn is_requested(name: &str, requested: &[String]) -> bool {
+    requested.iter().any(|prefix| prefix == "*" || name.starts_with(prefix))
 }
 
 /// Encodes the metrics of a client. The label `client_id` is left out, because the request has it.
@@ -70,18 +76,25 @@ pub fn encode(metrics: &Metrics, header: &PayloadHeader) -> Vec<u8> {
 
 /// Decodes the gauges and sums of a payload. Each gets its attributes, those of its resource, and `labels`.
 ///
-/// A sum of deltas is not a total since the start, so it becomes a gauge.
+/// A sum of deltas is not a total since the start, so it becomes a gauge. Of repeated series, only the first is kept.
 ///
 /// # Errors
 /// The payload is malformed, or its metrics would take too much memory.
 pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadError> {
     let data = MetricsData::decode(payload).map_err(|error| PayloadError(error.to_string()))?;
-    let (mut metrics, mut bytes) = (Metrics::default(), 0);
+    let (mut metrics, mut series, mut bytes) = (Metrics::default(), BTreeSet::new(), 0);
     for ResourceMetrics { resource, scopes } in data.resources {
         let of_resource = add_attributes(labels, &resource.unwrap_or_default().attributes);
         for OtlpMetric { name, gauge, sum } in scopes.into_iter().flat_map(|scope| scope.metrics) {
-            let Some(DataPoints { points, temporality, is_monotonic }) = gauge.or(sum) else { continue };
+            let Some(DataPoints { points, temporality, is_monotonic }) =
+                gauge.or(sum).filter(|_| name.len() <= NAME_BYTES_MAX)
+            else {
+                continue;
+            };
             for point in points {
+                let Some(value) = point.as_double.or(point.as_int.map(|value| value as f64)) else {
+                    continue;
+                };
                 let metric = Metric {
                     group: PUSHED_GROUP,
                     name: name.clone().into(),
@@ -92,7 +105,7 @@ pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadE
                         MetricKind::Gauge
                     },
                     labels: add_attributes(&of_resource, &point.attributes),
-                    value: point.as_double.or(point.as_int.map(|value| value as f64)).unwrap_or(f64::NAN),
+                    value,
                 };
                 bytes += metric.estimated_size();
                 if bytes > DECODED_BYTES_MAX {
@@ -100,7 +113,9 @@ pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadE
                         "its metrics take more than {DECODED_BYTES_MAX} bytes"
                     )));
                 }
-                metrics.push(metric);
+                if series.insert((metric.prometheus_name(), metric.labels.clone())) {
+                    metrics.push(metric);
+                }
             }
         }
     }
@@ -225,6 +240,15 @@ mod tests {
         let resource = MetricLabels::default().with("group_id", "g");
         let payload = encode(&metrics, &PayloadHeader { resource, is_delta: true, start_time: 1, time: 2 });
         assert_eq!(payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), OF_JAVA);
+    }
+
+    #[test]
+    fn series_that_prometheus_cannot_tell_apart_is_decoded_once() {
+        let metrics = Metrics::from_iter(
+            ["byte-rate", "byte-rate", "Byte_Rate"].map(|name| of_topic(name, MetricKind::Gauge, "a", 1.0)),
+        );
+        let decoded = decode(&encode(&metrics, &PayloadHeader::default()), &MetricLabels::default()).unwrap();
+        assert_eq!(decoded.iter().len(), 1);
     }
 
     #[test]

@@ -45,16 +45,20 @@ pub struct ClientTelemetry {
     pub lifetime: Duration,
     /// OTLP's `MetricsData`, decompressed. An OpenTelemetry collector takes it as `ExportMetricsServiceRequest`.
     pub payload: Vec<u8>,
+    pub(crate) requested: Vec<String>,
 }
 
 impl ClientTelemetry {
-    /// Decodes the payload. The metrics have names such as `org.apache.kafka.producer.record.send.total`.
+    /// Decodes the metrics that the subscription asks for. They have names such as `org.apache.kafka.producer.record.send.total`.
+    ///
+    /// While a hostile payload is decoded, it can take 100 times its size. Decode one at a time if clients are not trusted.
     ///
     /// # Errors
     /// The payload is malformed, or its metrics would take too much memory.
     pub fn metrics(&self) -> Result<Metrics, PayloadError> {
         let labels = MetricLabels::default().with("client_id", &self.client_id);
-        otlp::decode(&self.payload, &labels.with("client_instance_id", self.client_instance_id))
+        let all = otlp::decode(&self.payload, &labels.with("client_instance_id", self.client_instance_id))?;
+        Ok(all.into_iter().filter(|metric| otlp::is_requested(&metric.name, &self.requested)).collect())
     }
 }
 

@@ -35,12 +35,17 @@ fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(
             _ => ErrorCode::INVALID_RECORD,
         })?;
     }
+    // This API needs no ACL, so only a subscription lets a client reach the receiver.
+    if subscription.metrics.is_empty() {
+        return Ok(());
+    }
     receiver.0(ClientTelemetry {
         client_instance_id: request.client_instance_id,
         client_id: context.head.client_id.clone().unwrap_or_default(),
         is_terminating: request.terminating,
         lifetime: subscription.lifetime(),
         payload,
+        requested: subscription.metrics,
     });
     Ok(())
 }

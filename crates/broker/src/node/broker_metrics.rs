@@ -14,7 +14,7 @@ use crate::metrics::MetricsWriter;
 use crate::tasks::blocking;
 
 /// A coordinator answers only when its last records are replicated. The other metrics must not wait for that.
-const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The types of groups, each with its metric and its states.
 const GROUP_TYPES: [(&str, &str, [&str; 4]); 2] = [

@@ -1,46 +1,45 @@
 //! `milena broker --metrics PORT`: the page for Prometheus, with the metrics of the brokers and those that clients have pushed.
 
 use std::{
-    collections::BTreeMap,
+    collections::VecDeque,
+    net::IpAddr,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::Context as _;
 use hyper::{
-    Request, Response, StatusCode, body::Incoming, header::CONTENT_TYPE, server::conn::http1,
+    Request, Response, StatusCode,
+    body::Incoming,
+    header::{CONTENT_TYPE, HOST},
+    server::conn::http1,
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
-use milena::{Metric, Metrics, Uuid};
-use milena_broker::{ClientTelemetry, TelemetryReceiver};
+use milena::Metrics;
+use milena_broker::TelemetryReceiver;
 use parking_lot::Mutex;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::{mpsc, oneshot},
-    task::{JoinSet, spawn_blocking},
+    task::{AbortHandle, JoinSet, spawn_blocking},
     time::{sleep, timeout},
 };
 
+use super::pushed_metrics::PushedMetrics;
 use crate::{args::BrokerArgs, say, signals::Stop};
 
-const CONNECTIONS_MAX: usize = 32;
+/// Each connection may hold a page. A further one closes the oldest, so that idle sockets cannot stop the scrapes.
+const CONNECTIONS_MAX: usize = 4;
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// The memory for the metrics of all clients. Further clients are left out.
-const PUSHED_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct MetricsPage {
     /// `None` without --metrics.
     listener: Option<TcpListener>,
-    pushes: Arc<Mutex<BTreeMap<Uuid, LastPush>>>,
-}
-
-struct LastPush {
-    metrics: Metrics,
-    bytes: usize,
-    expires_at: Instant,
+    /// Payloads are decoded under this lock, so that only one at a time takes memory.
+    pushes: Arc<Mutex<PushedMetrics>>,
 }
 
 impl MetricsPage {
@@ -58,37 +57,39 @@ impl MetricsPage {
 
     pub(super) fn receiver(&self) -> Option<TelemetryReceiver> {
         let pushes = Arc::clone(&self.pushes);
-        self.listener.is_some().then(|| TelemetryReceiver::new(move |push| store(&mut pushes.lock(), &push)))
+        self.listener
+            .is_some()
+            .then(|| TelemetryReceiver::new(move |push| pushes.lock().receive(&push, Instant::now())))
     }
 
     /// Answers scrapes until the first signal. One snapshot is made at a time.
     pub(super) async fn serve_until(&self, stop: &Stop, snapshot: impl AsyncFn() -> Metrics) {
         let Some(listener) = &self.listener else { return stop.asked(1).await };
         let (ask, mut asked) = mpsc::channel(1);
-        let mut connections = JoinSet::new();
+        let (mut connections, mut oldest_first) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
+        let is_private = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
         loop {
             tokio::select! {
                 () = stop.asked(1) => return,
-                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((stream, _)) => drop(connections.spawn(timeout(SCRAPE_TIMEOUT, answer(stream, ask.clone())))),
+                accepted = listener.accept() => match accepted {
+                    Ok((stream, _)) => {
+                        let scrape = timeout(SCRAPE_TIMEOUT, answer(stream, is_private, ask.clone()));
+                        oldest_first.push_back(connections.spawn(scrape));
+                        let surplus = oldest_first.len().saturating_sub(CONNECTIONS_MAX);
+                        oldest_first.drain(..surplus).for_each(|connection| connection.abort());
+                    }
                     Err(_) => sleep(ACCEPT_BACKOFF).await,
                 },
-                Some(_) = connections.join_next() => {}
+                Some(_) = connections.join_next() => oldest_first.retain(|connection| !connection.is_finished()),
                 Some(scrape) = asked.recv() => self.render(snapshot().await, scrape).await,
             }
         }
     }
 
     async fn render(&self, mut metrics: Metrics, scrape: oneshot::Sender<String>) {
-        let (pushes, now) = (Arc::clone(&self.pushes), Instant::now());
+        let pushes = Arc::clone(&self.pushes);
         let render = move || {
-            metrics.extend(
-                pushes
-                    .lock()
-                    .values()
-                    .filter(|push| now < push.expires_at)
-                    .flat_map(|push| push.metrics.clone()),
-            );
+            metrics.extend(pushes.lock().snapshot(Instant::now()));
             scrape.send(metrics.to_prometheus())
         };
         // Ignore the error: the scrape may have timed out.
@@ -96,34 +97,36 @@ impl MetricsPage {
     }
 }
 
-/// Decodes under the lock, so that only one payload at a time takes memory.
-fn store(pushes: &mut BTreeMap<Uuid, LastPush>, push: &ClientTelemetry) {
-    let now = Instant::now();
-    pushes.retain(|id, last| *id != push.client_instance_id && now < last.expires_at);
-    let Ok(metrics) = push.metrics() else {
-        return tracing::debug!(client_id = push.client_id, "cannot decode the telemetry of a client");
-    };
-    let bytes: usize = metrics.iter().map(Metric::estimated_size).sum();
-    if bytes > 0 && bytes + pushes.values().map(|last| last.bytes).sum::<usize>() <= PUSHED_BYTES_MAX {
-        pushes.insert(push.client_instance_id, LastPush { metrics, bytes, expires_at: now + push.lifetime });
-    }
-}
-
-async fn answer(stream: TcpStream, ask: mpsc::Sender<oneshot::Sender<String>>) -> hyper::Result<()> {
-    let service = service_fn(move |request: Request<Incoming>| {
-        respond(request.uri().path() == "/metrics", ask.clone())
-    });
+async fn answer(
+    stream: TcpStream,
+    is_private: bool,
+    ask: mpsc::Sender<oneshot::Sender<String>>,
+) -> hyper::Result<()> {
+    let service =
+        service_fn(move |request: Request<Incoming>| respond(refusal(&request, is_private), ask.clone()));
     http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await
 }
 
+fn refusal(request: &Request<Incoming>, is_private: bool) -> Option<(StatusCode, &'static str)> {
+    let host = request
+        .headers()
+        .get(HOST)
+        .and_then(|host| host.to_str().ok()?.split(':').next())
+        .unwrap_or_default();
+    // A web site can point its own name to the loopback address (DNS rebinding). Containers use names below `.internal`.
+    if is_private && host.contains('.') && !host.ends_with(".internal") && host.parse::<IpAddr>().is_err() {
+        return Some((StatusCode::MISDIRECTED_REQUEST, "use localhost or an IP address as the host\n"));
+    }
+    let is_scrape = request.method().is_safe() && request.uri().path() == "/metrics";
+    (!is_scrape).then_some((StatusCode::NOT_FOUND, "use GET /metrics\n"))
+}
+
 async fn respond(
-    is_scrape: bool,
+    refusal: Option<(StatusCode, &'static str)>,
     ask: mpsc::Sender<oneshot::Sender<String>>,
 ) -> anyhow::Result<Response<String>> {
-    if !is_scrape {
-        return Ok(Response::builder()
-            .status(StatusCode::NOT_FOUND)
-            .body("the metrics are at /metrics\n".to_owned())?);
+    if let Some((status, text)) = refusal {
+        return Ok(Response::builder().status(status).body(text.to_owned())?);
     }
     let (scrape, page) = oneshot::channel();
     ask.send(scrape).await?;

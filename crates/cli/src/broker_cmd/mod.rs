@@ -1,6 +1,7 @@
 //! `milena broker`: runs a broker until it is stopped. The module `several` runs a cluster.
 
 mod metrics_page;
+mod pushed_metrics;
 mod several;
 
 use std::{

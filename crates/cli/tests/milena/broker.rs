@@ -165,9 +165,14 @@ fn metrics_09_page_has_the_metrics_of_all_brokers() {
         let mut broker = sandbox.start(&[&["broker", "--port", "0", "--metrics", "0"], more].concat());
         let (announcement, bootstrap) = (broker.first_error(), broker.first_line());
         sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\nb\n").ok();
-        let mut stream = std::net::TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();
-        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-        let page = std::io::read_to_string(stream).unwrap();
+        let connect = || std::net::TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();
+        let _idle_sockets: Vec<_> = std::iter::repeat_with(connect).take(40).collect();
+        let [page, refusal] = ["localhost", "example.com"].map(|host| {
+            let mut stream = connect();
+            write!(stream, "GET /metrics HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+            std::io::read_to_string(stream).unwrap()
+        });
+        assert!(refusal.starts_with("HTTP/1.1 421"), "{refusal}");
         let records =
             page.lines().find(|line| line.starts_with("kafka_server_brokertopicmetrics_messagesin_total"));
         assert!(records.is_some_and(|line| line.ends_with("topic=\"t\"} 2")), "{page}");

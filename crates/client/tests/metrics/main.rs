@@ -37,7 +37,10 @@ impl Service {
         let deliveries = producer.send_all(vec![Record::to("t").value("value"); RECORDS]).await?;
         producer.flush().await?;
         deliveries.all().await?;
-        let member = Consumer::builder(cluster.bootstrap()).group("g").set("group.protocol", protocol);
+        let member = Consumer::builder(cluster.bootstrap())
+            .group("g")
+            .auto_commit(false)
+            .set("group.protocol", protocol);
         let mut member = member.set("auto.offset.reset", "earliest").set("max.poll.records", "7").build()?;
         member.subscribe(["t"])?;
         let mut read = 0;

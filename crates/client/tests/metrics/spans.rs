@@ -50,3 +50,23 @@ async fn metrics_08_connections_refreshes_and_rebalances_have_spans() -> TestRes
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn metrics_08_transactions_have_spans_and_times() -> TestResult {
+    let Service { cluster, member, .. } = Service::start("classic").await?;
+    let mut producer = Producer::builder(cluster.bootstrap()).transactional("x").build().await?;
+    for outcome in ["committed", "aborted"] {
+        let mut transaction = producer.begin().await?;
+        transaction.send(Record::to("t").value("value")).await?;
+        transaction.send_offsets(&member).await?;
+        if outcome == "committed" { transaction.commit().await } else { transaction.abort().await }?;
+        drop(transaction);
+        let span = format!("transaction{{transactional_id=\"x\" outcome=\"{outcome}\"}}");
+        let log = LOG.lock().expect("no panic").clone();
+        assert!(log.contains(&span), "{span} is not in {log}");
+    }
+    for call in ["init", "begin", "send-offsets", "commit", "abort"] {
+        assert_positive(&producer.metrics(), &format!("txn-{call}-time-ns-total"));
+    }
+    Ok(())
+}

@@ -31,6 +31,8 @@ use crate::{
 
 /// The interval until a broker has sent a valid one.
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
+/// The pause after a subscription without a response. It is long, in case the request itself makes a proxy close the connection.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The longest time by which the last push delays a close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -181,7 +183,7 @@ impl<S> RequestManager<S> for TelemetryManager {
         let now = turn.now;
         self.phase = match (std::mem::replace(&mut self.phase, TelemetryPhase::Ended), completion.result) {
             (TelemetryPhase::Subscribing, Ok(response)) => self.handle_subscription(&response, now),
-            (TelemetryPhase::Subscribing, Err(_)) => TelemetryPhase::SubscribeAt(now + self.interval()),
+            (TelemetryPhase::Subscribing, Err(_)) => TelemetryPhase::SubscribeAt(now + RETRY_INTERVAL),
             (TelemetryPhase::Pushing { is_last: false, totals }, Ok(response)) => {
                 let code = response.decode::<PushTelemetryRequest>().map(|response| response.error_code);
                 self.handle_push(code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR), totals, now)
@@ -235,10 +237,9 @@ impl CollectionJob {
     /// Returns the metric as it is pushed, if the broker wants it.
     fn select(&mut self, mut metric: Metric) -> Option<Metric> {
         let name = otlp::telemetry_name(&metric);
-        self.subscription
-            .requested_metrics
-            .iter()
-            .find(|prefix| *prefix == "*" || name.starts_with(*prefix))?;
+        if !otlp::is_requested(&name, &self.subscription.requested_metrics) {
+            return None;
+        }
         if self.subscription.delta_temporality && metric.kind == MetricKind::Counter {
             let (key, total) = ((name, metric.labels.clone()), metric.value);
             // The counters of a topic start again after a long pause.

@@ -16,7 +16,8 @@ async fn admin_22_telemetry_is_announced_only_with_a_receiver() {
 
 #[tokio::test]
 async fn admin_24_payload_is_limited_before_and_after_inflating() {
-    let mut config = BrokerConfig { telemetry_receiver: Some(TelemetryReceiver::new(drop)), ..in_memory() };
+    let receiver = TelemetryReceiver::new(|_| panic!("no subscription asks for metrics"));
+    let mut config = BrokerConfig { telemetry_receiver: Some(receiver), ..in_memory() };
     config.set("telemetry.max.bytes", "1000").unwrap();
     let broker = Broker::start(config).await.unwrap();
     let too_large = ErrorCode::TELEMETRY_TOO_LARGE;
