@@ -202,8 +202,19 @@ fn transactions_09_abandoned_commit_reports_its_failure() {
     assert_fails(test.commit(), "COORDINATOR_LOAD_IN_PROGRESS");
     test.handle.abandon();
     test.harness.advance(secs(1));
+    assert!(!last::<EndTxnRequest>(&test).committed, "the driver has aborted it");
     assert_fails(test.call(TransactionHandle::finish_abandoned), "TRANSACTION_ABORTABLE");
     test.call(TransactionHandle::finish_abandoned).unwrap();
+    assert_eq!(test.transact(0), (4, 1, 0));
+}
+
+#[test]
+fn transactions_09_repeated_commit_waits_for_its_abort() {
+    let mut test = TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
+    test.inject(EndTxn, Refuse(ErrorCode::TRANSACTION_ABORTABLE));
+    test.inject(EndTxn, Slow(ms(1_500)));
+    assert_fails(test.call(TransactionHandle::commit_or_abort), "max.block.ms");
+    assert_fails(test.call(TransactionHandle::commit_or_abort), "TRANSACTION_ABORTABLE");
     assert_eq!(test.transact(0), (4, 1, 0));
 }
 

@@ -36,7 +36,7 @@ impl TransactLoop {
     /// The result is not known yet, or the producer has failed. The application must not poll.
     pub async fn finish_previous(&self) -> Result<(), TransactionError> {
         match self.transactions.finish_abandoned().await {
-            Err(TransactionError::Abortable(_)) => self.transactions.abort().await?,
+            Err(TransactionError::Abortable(_)) => {}
             result => result?,
         }
         self.group.rewind();
@@ -76,9 +76,9 @@ impl TransactLoop {
             Ok(offsets) => drop(self.transactions.add_offsets(offsets)),
             Err(failure) => self.transactions.fail(failure),
         }
-        match self.transactions.commit().await {
+        match self.transactions.commit_or_abort().await {
             Err(TransactionError::Abortable(failure)) => {
-                self.finish_previous().await?;
+                self.group.rewind();
                 if failure.is_temporary {
                     Ok(Some(failure))
                 } else {

@@ -98,6 +98,14 @@ impl TransactionHandle {
         self.call(TransactionCall::Commit).await
     }
 
+    /// Like [`commit`](Self::commit), but returns an abortable error only after the abort.
+    pub async fn commit_or_abort(&self) -> Result<(), TransactionError> {
+        self.update(
+            |calls| if calls.unreported.is_some() { Ok(()) } else { calls.start(TransactionCall::Commit) },
+        )?;
+        self.finish_abandoned().await
+    }
+
     /// Fails the records that were not sent, and aborts.
     pub async fn abort(&self) -> Result<(), TransactionError> {
         self.call(TransactionCall::Abort).await
@@ -124,12 +132,7 @@ impl TransactionHandle {
 
     /// Aborts the open transaction in the background. A commit in progress continues, and a prepared transaction stays.
     pub fn abandon(&self) {
-        use TransactionPhase::{AbortableError, InTransaction, Preparing};
-        let is_aborting = self.update(|calls| {
-            let is_open = matches!(calls.phase, InTransaction | Preparing | AbortableError(_));
-            is_open && calls.start(TransactionCall::Abort).is_ok()
-        });
-        if is_aborting {
+        if self.update(TransactionCalls::abandon) {
             self.driver.notify();
         }
     }
@@ -137,9 +140,7 @@ impl TransactionHandle {
     /// Waits for the end of an [abandoned](Self::abandon) transaction. If its commit has failed, returns that error once.
     pub async fn finish_abandoned(&self) -> Result<(), TransactionError> {
         self.abandon();
-        let call = self.lock().unfinished.as_ref().map(|unfinished| unfinished.call);
-        let Some(call) = call else { return Ok(()) };
-        self.call(call).await.inspect_err(|_| self.abandon())
+        if self.update(TransactionCalls::resume) { self.wait_for_result().await } else { Ok(()) }
     }
 
     async fn call(&self, call: TransactionCall) -> Result<(), TransactionError> {

@@ -93,12 +93,16 @@ pub(super) struct TransactionCalls {
     pub(super) unfinished: Option<UnfinishedCall>,
     /// The offsets that the group's coordinator has not accepted yet, in order.
     pub(super) offsets: VecDeque<Arc<TransactionOffsets>>,
+    /// Whether the driver aborts the transaction by itself if the commit in progress fails.
+    is_abandoned: bool,
+    /// Why that commit has failed. The application gets it after the abort.
+    pub(super) unreported: Option<TransactionFailure>,
 }
 
 impl TransactionCalls {
     /// Refuses other calls while the application does not know the result of a commit or an abort (transactions_09).
     fn check_no_end_is_unfinished(&self, call: &'static str) -> Result<(), TransactionError> {
-        match self.unfinished.as_ref().map(|unfinished| unfinished.call) {
+        match self.unfinished_call() {
             Some(TransactionCall::Commit) => Err(TransactionPhase::Committing.refusal(call)),
             Some(TransactionCall::Abort) => Err(TransactionPhase::Aborting.refusal(call)),
             _ => Ok(()),
@@ -118,10 +122,8 @@ impl TransactionCalls {
     /// Starts a call, or continues the same call after a timeout.
     pub(super) fn start(&mut self, call: TransactionCall) -> Result<(), TransactionError> {
         use {TransactionCall as Call, TransactionPhase as Phase};
-        let is_repeated =
-            |unfinished: &&mut UnfinishedCall| unfinished.call == call && call != Call::SendOffsets;
-        if let Some(unfinished) = self.unfinished.as_mut().filter(is_repeated) {
-            (unfinished.deadline, unfinished.interruption) = (None, None);
+        if self.unfinished_call() == Some(call) && call != Call::SendOffsets {
+            self.resume();
             return Ok(());
         }
         self.check_no_end_is_unfinished(call.name())?;
@@ -137,15 +139,47 @@ impl TransactionCalls {
             ) => Phase::Aborting,
             (_, phase) => return Err(phase.refusal(call.name())),
         };
+        self.is_abandoned = false;
         self.unfinished = Some(UnfinishedCall { call, deadline: None, interruption: None, result: None });
         Ok(())
+    }
+
+    pub(super) fn unfinished_call(&self) -> Option<TransactionCall> {
+        self.unfinished.as_ref().map(|unfinished| unfinished.call)
+    }
+
+    /// Gives the unfinished call another max.block.ms. Returns false if there is none.
+    pub(super) fn resume(&mut self) -> bool {
+        let Some(unfinished) = &mut self.unfinished else { return false };
+        (unfinished.deadline, unfinished.interruption) = (None, None);
+        true
+    }
+
+    /// Aborts the transaction, now or when its commit has failed. Returns whether the abort has begun.
+    pub(super) fn abandon(&mut self) -> bool {
+        match &self.phase {
+            TransactionPhase::AbortableError(failure)
+                if self.unfinished_call() == Some(TransactionCall::Commit) =>
+            {
+                (self.unreported, self.unfinished) = (Some(failure.clone()), None);
+            }
+            TransactionPhase::InTransaction
+            | TransactionPhase::Preparing
+            | TransactionPhase::AbortableError(_) => {}
+            phase => {
+                self.is_abandoned = *phase == TransactionPhase::Committing;
+                return false;
+            }
+        }
+        self.start(TransactionCall::Abort).is_ok()
     }
 
     /// Takes the result of the call, if the application's wait is over.
     pub(super) fn take_result(&mut self) -> Option<Result<(), TransactionError>> {
         let Some(unfinished) = &mut self.unfinished else { return Some(Ok(())) };
         if unfinished.result.is_some() {
-            return self.unfinished.take()?.result;
+            let of_commit = self.unreported.take().map(TransactionError::Abortable);
+            return Some(self.unfinished.take()?.result?.and(of_commit.map_or(Ok(()), Err)));
         }
         unfinished.interruption.take().map(Err)
     }
@@ -173,7 +207,12 @@ impl TransactionCalls {
         match self.phase {
             InTransaction | Preparing => self.finish(AbortableError(failure)),
             // A commit returns only when all its records have their results (transactions_05).
-            Committing => self.phase = AbortableError(failure),
+            Committing => {
+                self.phase = AbortableError(failure);
+                if self.is_abandoned {
+                    self.abandon();
+                }
+            }
             _ => {}
         }
     }
