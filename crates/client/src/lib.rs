@@ -221,8 +221,8 @@ pub use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 pub use producer::{
-    BoxError, Deliveries, Delivery, HeaderSink, Partitioner, PreparedTransaction, Producer, ProducerBuilder,
-    ProducerInterceptor, RecordInfo, Serializer, Transaction, TransactionalProducer,
+    BoxError, Deliveries, Delivery, HeaderSink, Partitioner, PreparedOutcome, PreparedTransaction, Producer,
+    ProducerBuilder, ProducerInterceptor, RecordInfo, Serializer, Transaction, TransactionalProducer,
     TransactionalProducerBuilder, TypedProducer,
 };
 pub use security::{AwsCredentials, AwsCredentialsProvider, Sasl, Tls, Token, TokenProvider};

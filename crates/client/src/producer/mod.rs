@@ -32,7 +32,7 @@ use milena_core::{
 };
 pub use partitioner::Partitioner;
 pub use transactional::{
-    PreparedTransaction, Transaction, TransactionalProducer, TransactionalProducerBuilder,
+    PreparedOutcome, PreparedTransaction, Transaction, TransactionalProducer, TransactionalProducerBuilder,
 };
 pub use typed::{BoxError, Serializer, TypedProducer};
 

@@ -73,7 +73,7 @@ impl TransactionalProducerBuilder {
         let timer = producer.meter().time(SensorId::TxnInitTime);
         handle.init(self.keeps_prepared).await?;
         drop(timer);
-        Ok(TransactionalProducer { producer, handle })
+        Ok(TransactionalProducer { producer, handle, keeps_prepared: self.keeps_prepared })
     }
 }
 
@@ -98,6 +98,7 @@ impl TransactionalProducerBuilder {
 pub struct TransactionalProducer {
     producer: Producer,
     pub(crate) handle: Arc<TransactionHandle>,
+    keeps_prepared: bool,
 }
 
 impl TransactionalProducer {
@@ -138,11 +139,19 @@ impl TransactionalProducer {
     /// [`Transaction::prepare`] that the application has stored. Aborts any other. If this future is dropped, the same call continues.
     ///
     /// # Errors
-    /// Like [`Transaction::commit`].
-    pub async fn complete(&mut self, decided: Option<PreparedTransaction>) -> Result<()> {
+    /// No transaction is prepared, and the producer was built without `keep_prepared`. Otherwise like [`Transaction::commit`].
+    pub async fn complete(&mut self, decided: Option<PreparedTransaction>) -> Result<PreparedOutcome> {
         let decided =
             decided.map(|decided| ProducerIdentity { id: decided.producer_id, epoch: decided.epoch });
-        Ok(self.handle.complete(decided).await?)
+        match self.handle.complete(decided).await? {
+            Some(true) => Ok(PreparedOutcome::Committed),
+            Some(false) => Ok(PreparedOutcome::Aborted),
+            None if self.keeps_prepared => Ok(PreparedOutcome::NothingPrepared),
+            None => {
+                let text = "no transaction is prepared: without `keep_prepared`, `build` aborts that of an earlier producer";
+                Err(Error::new(ErrorKind::Config, Fault::Caller, text))
+            }
+        }
     }
 
     /// Like [`Producer::partitions_for`].
@@ -179,6 +188,18 @@ impl TransactionalProducer {
     }
 }
 
+/// What [`TransactionalProducer::complete`] has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PreparedOutcome {
+    /// The prepared transaction was the decided one, and is committed.
+    Committed,
+    /// It was another one, and is aborted.
+    Aborted,
+    /// The last transaction had ended before.
+    NothingPrepared,
+}
+
 /// Identifies a prepared transaction. The application stores it in the other system of the two-phase commit. Kafka: `PreparedTxnState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -209,7 +230,7 @@ pub struct Transaction<'a> {
 
 impl<'a> Transaction<'a> {
     /// Wraps the transaction that the caller has begun.
-    pub(crate) fn new(TransactionalProducer { producer, handle }: &'a TransactionalProducer) -> Self {
+    pub(crate) fn new(TransactionalProducer { producer, handle, .. }: &'a TransactionalProducer) -> Self {
         let transactional_id = producer.shared.config().transactional_id.as_deref();
         Self {
             producer,

@@ -1,8 +1,8 @@
 //! Transactions, and the loop that consumes, transforms and produces.
 
 use milena::{
-    ErrorClass, GroupConsumerBuilder, IsolationLevel, TransactBatch, TransactSession, TransactionOutcome,
-    TransactionalProducer,
+    ErrorClass, GroupConsumerBuilder, IsolationLevel, PreparedOutcome, TransactBatch, TransactSession,
+    TransactionOutcome, TransactionalProducer,
 };
 use tokio::time::timeout;
 
@@ -186,14 +186,17 @@ async fn transactions_29_next_instance_completes_a_prepared_one() -> TestResult 
     let broker = Broker::start(config).await?;
     let builder = Producer::builder(broker.bootstrap()).transactional("a").keep_prepared();
     let mut stored = None;
-    for value in ["stored", "not stored"] {
+    for (value, earlier) in
+        [("stored", PreparedOutcome::NothingPrepared), ("not stored", PreparedOutcome::Committed)]
+    {
         let mut producer = builder.clone().build().await?;
-        producer.complete(stored).await?;
+        assert_eq!(producer.complete(stored).await?, earlier);
         let mut transaction = producer.begin().await?;
         transaction.send(result(value)).await?;
         stored.get_or_insert(transaction.prepare().await?);
     }
-    builder.build().await?.complete(stored).await?;
+    assert_eq!(builder.build().await?.complete(stored).await?, PreparedOutcome::Aborted);
+    assert!(producer(&broker, "a").await?.complete(stored).await.is_err());
     assert_eq!(results(&broker).await?, ["stored"]);
     Ok(())
 }

@@ -121,12 +121,26 @@ impl TransactionHandle {
     }
 
     /// Ends the prepared transaction, if there is one: commits it if it is `decided`, and aborts any other.
-    pub async fn complete(&self, decided: Option<ProducerIdentity>) -> Result<(), TransactionError> {
-        let phase = self.lock().phase.clone();
-        match phase {
-            TransactionPhase::Prepared(prepared) if Some(prepared) == decided => self.commit().await,
-            TransactionPhase::Prepared(_) => self.abort().await,
-            _ => self.finish_abandoned().await,
+    /// Returns whether it is committed.
+    pub async fn complete(
+        &self,
+        decided: Option<ProducerIdentity>,
+    ) -> Result<Option<bool>, TransactionError> {
+        let call = self.update(|calls| match calls.phase {
+            TransactionPhase::Prepared(prepared) if Some(prepared) == decided => {
+                Some(TransactionCall::Commit)
+            }
+            TransactionPhase::Prepared(_) => Some(TransactionCall::Abort),
+            _ => calls
+                .unfinished_call()
+                .filter(|call| matches!(call, TransactionCall::Commit | TransactionCall::Abort)),
+        });
+        match call {
+            Some(call) => self.call(call).await.map(|()| Some(call == TransactionCall::Commit)),
+            None => match &self.lock().phase {
+                TransactionPhase::Ready => Ok(None),
+                phase => Err(phase.refusal("complete a transaction")),
+            },
         }
     }
 
