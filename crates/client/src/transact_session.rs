@@ -89,6 +89,8 @@ impl TransactSession {
     }
 
     /// Returns a handle that can pause partitions or end the session from other tasks.
+    ///
+    /// A seek in a partition of the current batch is part of its transaction: it takes effect with the commit, and an abort discards it.
     pub fn control(&self) -> GroupControl {
         self.consumer.control()
     }

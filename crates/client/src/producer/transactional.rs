@@ -262,7 +262,8 @@ impl<'a> Transaction<'a> {
     /// Adds the positions of a [`GroupConsumer`](crate::GroupConsumer) to the transaction. The commit then covers all records that its
     /// polls have returned. If this future is dropped, the offsets are still sent.
     ///
-    /// After an abort, call [`GroupControl::rewind`] to get these records again.
+    /// After an abort, call [`GroupControl::rewind`] to get these records again. A seek forgets the old position, so seek only between
+    /// transactions.
     ///
     /// # Errors
     /// [`ErrorKind::Aborted`] if the consumer uses auto-commit, or has lost partitions whose records are not committed. Otherwise like

@@ -134,6 +134,24 @@ async fn transactions_16_dropped_batch_comes_again() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transactions_16_seek_is_part_of_the_transaction() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..3).await?;
+    let consumer = subscribed(member(&broker).set("max.poll.records", "1"))?;
+    let (control, mut session) =
+        (consumer.control(), TransactSession::new(consumer, producer(&broker, "a").await?)?);
+    for expected in [None, Some(1)] {
+        let batch = copy(&mut session).await?;
+        control.seek(&first(), StartAt::Offset(2))?;
+        assert!(expected.is_none() || is_committed(batch).await?);
+        assert_eq!(committed_offset(&control).await?, expected);
+    }
+    assert!(is_committed(copy(&mut session).await?).await?);
+    assert_eq!(results(&broker).await?, ["0", "2"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn transactions_16_auto_commit_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     let (consumer, mut producer) = (member(&broker).build()?, producer(&broker, "a").await?);

@@ -87,7 +87,26 @@ impl FetchBuffer {
 
     /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is not assigned.
     pub(in crate::consumer) fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
-        self.with(|state| state.seek(partition, FetchStart::At(start)))
+        self.with(|state| match state.partitions.get_mut(partition) {
+            Some(buffered) if state.defers_seeks && buffered.progress.uncommitted().is_some() => {
+                buffered.progress.deferred_seek = Some(start);
+                true
+            }
+            _ => state.seek(partition, FetchStart::At(start)),
+        })
+    }
+
+    /// From now on, a seek waits for the commit of the partition's records. It would erase the offsets to commit or to go back to.
+    pub(in crate::consumer) fn defer_seeks(&self) {
+        self.with(|state| state.defers_seeks = true);
+    }
+
+    /// Runs the seek that has waited for a commit. Returns whether there was one.
+    pub(in crate::consumer) fn run_deferred_seek(&self, partition: &TopicPartition) -> bool {
+        self.with(|state| {
+            let start = state.partitions.get(partition).and_then(|buffered| buffered.progress.deferred_seek);
+            start.is_some_and(|start| state.seek(partition, FetchStart::At(start)))
+        })
     }
 
     /// Goes back to the last commit, for a new reader. With auto-commit, the handled records count as committed.

@@ -74,6 +74,8 @@ pub(super) struct PartitionProgress {
     /// The topic that the positions belong to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
     pub(super) high_watermark: Option<i64>,
+    /// A seek that takes effect if the open transaction commits.
+    pub(super) deferred_seek: Option<StartAt>,
     pub(super) log_start_offset: i64,
 }
 
@@ -159,6 +161,7 @@ impl PartitionProgress {
             committed: position,
             topic_id,
             high_watermark: None,
+            deferred_seek: None,
             log_start_offset: 0,
         }
     }

@@ -59,6 +59,8 @@ struct BufferState {
     last_id: FetchId,
     /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
     lost: Option<TopicPartition>,
+    /// Whether a seek waits for the transaction that has records of its partition.
+    defers_seeks: bool,
     reader: SharedReader,
     /// Whether each partition has its own reader, instead of `reader`.
     is_split: bool,

@@ -113,9 +113,16 @@ impl FetchBuffer {
         self.with(|state| state.lost.take())
     }
 
-    /// Forgets the lost partitions, unless this one is among them.
+    /// Forgets the lost partitions, unless the uncommitted records of this one were lost too.
     pub(in crate::consumer) fn forget_loss_if_owned(&self, partition: &TopicPartition) {
-        self.with(|state| state.lost.take_if(|_| state.partitions.contains_key(partition)));
+        self.with(|state| {
+            state.lost.take_if(|_| {
+                state
+                    .partitions
+                    .get(partition)
+                    .is_some_and(|buffered| buffered.progress.uncommitted().is_some())
+            })
+        });
     }
 
     fn collect(

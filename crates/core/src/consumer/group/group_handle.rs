@@ -387,12 +387,16 @@ impl GroupHandle {
             offset: position.offset,
             leader_epoch: position.offset_epoch,
         });
+        let driver = Arc::clone(self.consumer.client().signal());
         let on_commit = move |offsets: &[ConsumedOffset]| {
             for consumed in
                 offsets.iter().filter(|consumed| buffer.is_owned_since(&consumed.partition, owned_since))
             {
                 let position = FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
                 buffer.mark_committed(&consumed.partition, position);
+                if buffer.run_deferred_seek(&consumed.partition) {
+                    driver.notify();
+                }
             }
         };
         Ok(TransactionOffsets {

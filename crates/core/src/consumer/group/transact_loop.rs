@@ -27,6 +27,7 @@ pub struct TransactLoop {
 impl TransactLoop {
     /// Connects a consumer without auto-commit to an initialized producer.
     pub fn new(group: GroupHandle, transactions: Arc<TransactionHandle>) -> Self {
+        group.consumer().buffer.defer_seeks();
         Self { group, transactions }
     }
 
