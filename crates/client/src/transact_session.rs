@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use milena_core::{
-    consumer::group::TransactLoop, metrics::SensorId, producer::TransactionError, record::Record,
+    consumer::{IsolationLevel, group::TransactLoop},
+    metrics::SensorId,
+    producer::TransactionError,
+    record::Record,
 };
 use tracing::Instrument;
 
@@ -52,11 +55,14 @@ impl TransactSession {
     /// Creates a session. The consumer must have its subscription or its partitions.
     ///
     /// # Errors
-    /// The consumer uses auto-commit, which would commit the offsets of aborted transactions.
+    /// The consumer uses auto-commit, which would commit the offsets of aborted transactions. Or it lacks
+    /// `isolation.level=read_committed`, and would process the aborted records of an earlier stage.
     pub fn new(consumer: GroupConsumer, producer: TransactionalProducer) -> Result<Self> {
         let group = consumer.control().handle;
-        if group.config().auto_commit {
-            let text = "a TransactSession needs a consumer with `enable.auto.commit=false`";
+        if group.config().auto_commit
+            || group.config().consumer.isolation_level != IsolationLevel::ReadCommitted
+        {
+            let text = "a TransactSession needs a consumer with `enable.auto.commit=false` and `isolation.level=read_committed`";
             return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
         }
         let rounds = TransactLoop::new(group, Arc::clone(&producer.handle));

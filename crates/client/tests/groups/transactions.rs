@@ -15,7 +15,7 @@ async fn producer(broker: &Broker, id: &str) -> milena::Result<TransactionalProd
 }
 
 fn subscribed(builder: GroupConsumerBuilder) -> milena::Result<GroupConsumer> {
-    let mut consumer = builder.auto_commit(false).build()?;
+    let mut consumer = builder.auto_commit(false).set("isolation.level", "read_committed").build()?;
     consumer.subscribe(["t"])?;
     Ok(consumer)
 }
@@ -152,9 +152,14 @@ async fn transactions_16_seek_is_part_of_the_transaction() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_16_auto_commit_is_refused() -> TestResult {
+async fn transactions_16_unsafe_consumer_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    let (consumer, mut producer) = (member(&broker).build()?, producer(&broker, "a").await?);
+    assert!(
+        TransactSession::new(member(&broker).auto_commit(false).build()?, producer(&broker, "b").await?)
+            .is_err()
+    );
+    let (consumer, mut producer) =
+        (member(&broker).set("isolation.level", "read_committed").build()?, producer(&broker, "a").await?);
     let of_offsets = producer.begin().await?.send_offsets(&consumer).await.unwrap_err();
     for error in [of_offsets, TransactSession::new(consumer, producer).unwrap_err()] {
         assert!(error.to_string().contains("enable.auto.commit=false"), "{error}");
