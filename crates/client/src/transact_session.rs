@@ -149,7 +149,7 @@ impl TransactBatch<'_> {
     /// [`commit`](Self::commit) reports the abort. If this future is dropped, the record is not queued.
     ///
     /// # Errors
-    /// The record cannot be queued, an earlier one has failed for a reason that would repeat, or the producer has failed.
+    /// This record or an earlier one has failed for a reason that would repeat, or the producer has failed.
     pub async fn send(&self, record: Record<'_>) -> Result<()> {
         self.transaction.send(record).await.or_else(|error| match self.transaction.handle.check_open() {
             Err(TransactionError::Abortable(failure)) if failure.is_temporary => Ok(()),

@@ -50,7 +50,7 @@ impl Error {
             text: self.to_string().into(),
             code: self.code(),
             partition,
-            is_temporary: false,
+            is_temporary: self.is_retriable() && self.kind() != ErrorKind::UnknownTopic,
         }
     }
 
