@@ -18,9 +18,7 @@ pub enum TransactionError {
         state: &'static str,
     },
     /// max.block.ms has passed. The driver continues, and the same call waits for it again.
-    #[error(
-        "cannot {call} within `max.block.ms` ({timeout:?}): {cause}. It may still succeed: repeat the call"
-    )]
+    #[error("cannot {call} within `max.block.ms` ({timeout:?}): {cause}. It may succeed if you try again")]
     TimedOut {
         /// The call.
         call: &'static str,

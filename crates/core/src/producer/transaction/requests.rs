@@ -242,6 +242,9 @@ impl TxnRequest {
             ErrorCode::INVALID_TXN_STATE if matches!(self, Self::End { commits: true }) => {
                 "the transaction has timed out (`transaction.timeout.ms`), or the coordinator has aborted it for a newer producer"
             }
+            ErrorCode::CONCURRENT_TRANSACTIONS => {
+                "the previous transaction has not ended; `milena transactions describe` shows its partitions"
+            }
             ErrorCode::INVALID_TRANSACTION_TIMEOUT => {
                 "`transaction.timeout.ms` must be from 1 to the brokers' `transaction.max.timeout.ms`"
             }
