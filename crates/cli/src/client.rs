@@ -18,7 +18,7 @@ use crate::{
 
 /// The setting for the timeout of a call of a consumer or an admin client.
 const API_TIMEOUT: &str = "default.api.timeout.ms";
-/// The default of max.block.ms and default.api.timeout.ms.
+/// The default of max.block.ms, transaction.timeout.ms and default.api.timeout.ms.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_BLOCK: &str = "max.block.ms";
 /// The refresh interval of watched metadata. Short, to show leader changes soon.
@@ -69,6 +69,10 @@ pub(crate) fn producer(
     let producer = Producer::from_properties(settings.pairs()).build().map_err(usage)?;
     silence::report_silence(cluster, producer.metadata(), Some(settings.limit(MAX_BLOCK)));
     Ok(producer)
+}
+
+pub(crate) fn transaction_timeout(cluster: &Cluster, overrides: &[Property]) -> Duration {
+    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).limit("transaction.timeout.ms").time
 }
 
 /// Returns the transactional.id in the producer's settings.

@@ -78,7 +78,8 @@ pub(crate) struct ProduceArgs {
     /// it. A transaction must end within transaction.timeout.ms (60 s). A running producer with the same id is fenced
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
-    /// Commit a transaction after every N records, and at the end of the input
+    /// Commit a transaction after every N records, and at the end of the input. If the input is slow, commit earlier: after half of
+    /// transaction.timeout.ms
     #[arg(long, value_name = "N", requires = "transactional_id", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) transaction_size: Option<u64>,
     #[command(flatten)]

@@ -10,7 +10,7 @@ mod transactions;
 use std::time::Instant;
 
 use self::{
-    pipeline::{LineInput, Pipeline},
+    pipeline::{LineInput, LineLimits, Pipeline},
     progress::Progress,
     totals::Totals,
     transactions::CommitTotals,
@@ -73,9 +73,9 @@ async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop)
         producer = client::transactional_producer(cluster, &settings) => producer?,
         () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::Halt::Interrupted))),
     };
-    let end = pipeline
-        .run_transactions(producer, LineInput::new(source)?, args.transaction_size.unwrap_or(u64::MAX))
-        .await;
+    let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);
+    let limits = LineLimits { lines: args.transaction_size, time };
+    let end = pipeline.run_transactions(producer, LineInput::new(source)?, limits).await;
     tokio::select! {
         _ = tokio::time::timeout(pipeline::FLUSH_LIMIT, transactions::wait_for_markers(&admin, id)) => {}
         () = stop.asked(2) => {}

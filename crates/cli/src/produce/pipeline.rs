@@ -65,6 +65,14 @@ impl Destination<'_> {
     }
 }
 
+/// When a transaction ends before the end of the input.
+#[derive(Clone, Copy, Default)]
+pub(super) struct LineLimits {
+    pub(super) lines: Option<u64>,
+    /// The time after its first line.
+    pub(super) time: Option<Duration>,
+}
+
 /// The lines that were not sent yet.
 pub(super) struct LineInput {
     name: String,
@@ -115,7 +123,8 @@ impl<'a> Pipeline<'a> {
 
     /// Sends all input, until its end or an error, and then waits for the records in flight.
     pub(super) async fn run(mut self, producer: Producer, mut input: LineInput) -> End {
-        let halt = self.send_lines(Destination::Producer(&producer), &mut input, u64::MAX).await.err();
+        let halt =
+            self.send_lines(Destination::Producer(&producer), &mut input, LineLimits::default()).await.err();
         let finished = self.finish(&producer, matches!(halt, Some(Halt::Interrupted))).await;
         self.end(halt.or((!finished).then_some(Halt::Interrupted)))
     }
@@ -131,20 +140,16 @@ impl<'a> Pipeline<'a> {
         End { totals: self.totals, commits: None, interrupted, error }
     }
 
-    /// Sends `limit` lines, or fewer at the end of the input. Returns their number.
+    /// Sends lines until a limit or the end of the input. Returns their number.
     pub(super) async fn send_lines(
         &mut self,
         to: Destination<'_>,
         input: &mut LineInput,
-        limit: u64,
+        limits: LineLimits,
     ) -> Result<u64, Halt> {
-        let mut sent = 0;
-        while sent < limit
-            && let Some((chunk, mut done)) = self.next_chunk(input).await?
-        {
-            for (number, line) in
-                chunk.lines().skip(done).take(usize::try_from(limit - sent).unwrap_or(usize::MAX))
-            {
+        let (mut sent, mut due) = (0, None);
+        while let Some((chunk, skipped)) = self.next_chunk(input, due).await? {
+            for (index, (number, line)) in chunk.lines().enumerate().skip(skipped) {
                 if self.pace.is_some() {
                     self.wait_for_pace().await?;
                 }
@@ -152,29 +157,35 @@ impl<'a> Pipeline<'a> {
                     self.wait_for_room().await?;
                 }
                 self.send_line(to, number, line, &input.name).await?;
-                (sent, done) = (sent + 1, done + 1);
+                sent += 1;
                 self.bytes_read += line.len() as u64 + 1;
                 self.since_harvest += 1;
                 if self.since_harvest >= HARVEST_EVERY {
                     self.harvest();
                 }
+                due = due.or_else(|| Instant::now().checked_add(limits.time?));
+                if Some(sent) == limits.lines || due.is_some_and(|due| Instant::now() >= due) {
+                    input.rest = Some((chunk, index + 1));
+                    return Ok(sent);
+                }
             }
-            if sent == limit {
-                input.rest = Some((chunk, done));
-            } else {
-                input.chunks.give_back(chunk);
-            }
+            input.chunks.give_back(chunk);
         }
         Ok(sent)
     }
 
-    /// Waits for input, and collects results meanwhile.
-    async fn next_chunk(&mut self, input: &mut LineInput) -> Result<Option<(Chunk, usize)>, Halt> {
+    /// Waits for input until `due`, and collects results meanwhile.
+    async fn next_chunk(
+        &mut self,
+        input: &mut LineInput,
+        due: Option<Instant>,
+    ) -> Result<Option<(Chunk, usize)>, Halt> {
         loop {
             tokio::select! {
                 biased;
                 () = self.stop.asked(1) => return Err(Halt::Interrupted),
                 chunk = input.next() => return chunk,
+                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => return Ok(None),
                 settled = self.outstanding.next() => settle(&mut self.totals, settled),
                 () = tokio::time::sleep(INTERVAL) => {}
             }

@@ -10,7 +10,7 @@ use milena::{
 
 use super::{
     End,
-    pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, Pipeline},
+    pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, LineLimits, Pipeline},
     totals::records,
 };
 use crate::{
@@ -26,7 +26,7 @@ const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Debug, Default)]
 pub(super) struct CommitTotals {
     transactions: u64,
-    records: u64,
+    pub(super) records: u64,
     /// The number of records in a commit whose result is not known.
     in_doubt: u64,
 }
@@ -50,15 +50,15 @@ impl CommitTotals {
 }
 
 impl Pipeline<'_> {
-    /// Sends all input in transactions of `size` records.
+    /// Sends all input in transactions.
     pub(super) async fn run_transactions(
         mut self,
         mut producer: TransactionalProducer,
         mut input: LineInput,
-        size: u64,
+        limits: LineLimits,
     ) -> End {
         let mut commits = CommitTotals::default();
-        let halt = self.commit_all(&mut producer, &mut input, size, &mut commits).await.err();
+        let halt = self.commit_all(&mut producer, &mut input, limits, &mut commits).await.err();
         tokio::select! {
             // Ignore the error: the coordinator ends an open transaction after its timeout.
             _ = producer.close(FLUSH_LIMIT) => {}
@@ -71,13 +71,13 @@ impl Pipeline<'_> {
         &mut self,
         producer: &mut TransactionalProducer,
         input: &mut LineInput,
-        size: u64,
+        limits: LineLimits,
         commits: &mut CommitTotals,
     ) -> Result<(), Halt> {
         let failed = |error: milena::Error| Halt::Failed(anyhow!(error));
         loop {
             let mut transaction = producer.begin().await.map_err(failed)?;
-            let lines = self.send_lines(Destination::Transaction(&transaction), input, size).await?;
+            let lines = self.send_lines(Destination::Transaction(&transaction), input, limits).await?;
             if lines == 0 {
                 return Ok(());
             }
