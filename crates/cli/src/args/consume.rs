@@ -13,6 +13,7 @@ const EXAMPLES: &str = r"Examples:
   milena consume -t quakes -o @1517363399650 -c 100       100 records from this time on (milliseconds since 1970, UTC)
   milena consume -t quakes -e -f '%p/%o %k: %s\n'         partition, offset, key and payload
   milena consume -t quakes -e --json | jq -r .key         with jq
+  milena consume -t orders -X isolation.level=read_committed     without the records of open and aborted transactions
   milena consume -t old -e --json | milena produce -t new --json     copies a topic, with keys, headers and timestamps
 
 Format tokens, the same as in kcat:

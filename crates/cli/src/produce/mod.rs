@@ -42,19 +42,27 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     // If nothing was sent, the error is enough.
     if end.error.is_none() || end.totals.records() > 0 {
         let mut out = Sink::stdout();
-        let commits = end.commits.map(|commits| commits.report(end.error.is_none() && !end.interrupted));
-        let report = commits.unwrap_or_default() + &end.totals.report(&to, took);
+        let report = match &end.commits {
+            // The totals would include the aborted records.
+            Some(commits) if end.error.is_some() || end.interrupted => commits.report(false),
+            Some(commits) => commits.report(true) + &end.totals.report(&to, took),
+            None => end.totals.report(&to, took),
+        };
         out.print(|out| std::io::Write::write_all(out, report.as_bytes()))?;
         out.flush()?;
     }
-    for line in end.totals.failures() {
-        say(&line);
+    // In a transaction, one error fails all records.
+    if end.commits.is_none() {
+        for line in end.totals.failures() {
+            say(&line);
+        }
     }
     if let Some(error) = end.error {
         return Err(error);
     }
     closed?;
     Ok(match (end.totals.records_failed(), end.interrupted) {
+        (_, true) if end.commits.is_some() => Outcome::Interrupted,
         (0, false) => Outcome::Done,
         (0, true) => Outcome::Interrupted,
         _ => Outcome::Failed,
@@ -76,6 +84,9 @@ async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop)
     let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);
     let limits = LineLimits { lines: args.transaction_size, time };
     let end = pipeline.run_transactions(producer, LineInput::new(source)?, limits).await;
+    if end.commits.as_ref().is_none_or(|commits| commits.records == 0) {
+        return Ok(end);
+    }
     tokio::select! {
         _ = tokio::time::timeout(pipeline::FLUSH_LIMIT, transactions::wait_for_markers(&admin, id)) => {}
         () = stop.asked(2) => {}
