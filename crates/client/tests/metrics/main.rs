@@ -10,10 +10,7 @@ use milena::{
     TopicPartition,
 };
 use milena_broker::{EmbeddedCluster, TelemetryReceiver};
-use tokio::{
-    sync::mpsc,
-    time::{sleep, timeout},
-};
+use tokio::{sync::mpsc, time::timeout};
 
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
@@ -111,7 +108,6 @@ async fn cancelled_poll_counts_as_ended() -> TestResult {
     consumer.assign([(TopicPartition::new("t", 0), StartAt::End)])?;
     assert_eq!(consumer.metrics().get("last-poll-seconds-ago"), Some(-1.0));
     timeout(Duration::ZERO, consumer.poll()).await.expect_err("there are no records");
-    sleep(Duration::from_millis(1)).await;
     assert_positive(&consumer.metrics(), "last-poll-seconds-ago");
     Ok(())
 }
@@ -141,7 +137,6 @@ async fn metrics_07_stopped_broker_shows_in_the_partition_counts() -> TestResult
         if names.map(sum) == expected {
             return;
         }
-        sleep(Duration::from_millis(10)).await;
     };
     assert!(timeout(LIMIT, wait_for([1.0, 3.0, 0.0, 0.0])).await.is_ok());
     cluster.stop(2).await?;
