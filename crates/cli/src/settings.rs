@@ -1,15 +1,18 @@
 //! The settings of the command's clients: a properties file (`-F`), and references to secrets in values.
 
-use std::{env, fs, path::Path};
+use std::path::Path;
 
-use anyhow::{Context as _, anyhow, bail};
-use milena::properties::{self, ClientKind};
+use anyhow::{Context as _, bail};
+use milena::properties::{self, ClientKind, ConfigProviders};
 use zeroize::Zeroizing;
 
 use crate::{args::Property, say};
 
 /// Ignoring a setting with such a prefix could make a connection less secure than the file asks for.
 const SECURITY_PREFIXES: [&str; 3] = ["security.", "ssl.", "sasl."];
+
+/// The plugins of a Java program. A command can use the rest of its file without them.
+const PLUGINS: [&str; 2] = ["interceptor.classes", "metric.reporters"];
 
 /// The properties file of a Java client. It may have settings of several kinds of clients.
 #[derive(Clone, Debug, Default)]
@@ -31,15 +34,22 @@ impl SettingsFile {
 
     fn new(pairs: Vec<(String, String)>, mut warn: impl FnMut(String)) -> anyhow::Result<Self> {
         let mut file = Self::default();
+        let mut providers = ConfigProviders::standard();
+        for (key, value) in &pairs {
+            providers.set(key, value)?;
+        }
         for (number, (key, value)) in (1..).zip(pairs) {
             let value = Zeroizing::new(value);
-            // The command reads and writes bytes, and its config providers need no declaration.
+            // The command reads and writes bytes.
             if key.ends_with("serializer") || key.starts_with("config.providers") {
                 continue;
             }
             match properties::clients_of(&key) {
+                Ok(_) if PLUGINS.contains(&key.as_str()) => {
+                    warn(format!("ignored: `{key}` names Java classes"));
+                }
                 Ok(clients) => {
-                    let value = resolve(value.trim()).with_context(|| format!("`{key}`"))?;
+                    let value = providers.resolve(value.trim()).with_context(|| format!("`{key}`"))?;
                     if key == "bootstrap.servers" {
                         file.bootstrap = Some(value);
                     } else {
@@ -69,48 +79,18 @@ fn is_setting_name(key: &str) -> bool {
     key.contains('.') && key.bytes().all(|byte| byte.is_ascii_lowercase() || b"._-".contains(&byte))
 }
 
-/// Replaces `${env:NAME}`, `${file:PATH}`, `${file:PATH:KEY}` and `${directory:DIR:FILE}` with the text that they refer to. Other text
-/// stays as it is. Kafka: `ConfigTransformer` (KIP-297), which lacks `${file:PATH}`.
+/// Replaces the references to secrets in a value of the command line.
 ///
 /// # Errors
-/// The variable, the file or the key does not exist. The error has the reference, but no other part of the value.
+/// Like [`ConfigProviders::resolve`].
 pub(crate) fn resolve(value: &str) -> anyhow::Result<String> {
-    let (mut resolved, mut rest) = (String::new(), value);
-    while let Some((before, start)) = rest.split_once("${")
-        && let Some((reference, after)) = start.split_once('}')
-    {
-        resolved.push_str(before);
-        match look_up(reference).with_context(|| format!("cannot resolve ${{{reference}}}"))? {
-            Some(text) => resolved.push_str(&Zeroizing::new(text)),
-            None => resolved.extend(["${", reference, "}"]),
-        }
-        rest = after;
-    }
-    resolved.push_str(rest);
-    Ok(resolved)
-}
-
-/// Returns `None` if the reference names no provider.
-fn look_up(reference: &str) -> anyhow::Result<Option<String>> {
-    let content = |path: &Path| {
-        fs::read_to_string(path).map(|text| Zeroizing::new(text).trim_end_matches(['\r', '\n']).to_owned())
-    };
-    let Some((provider, name)) = reference.split_once(':') else { return Ok(None) };
-    Ok(Some(match (provider, name.rsplit_once(':')) {
-        // The error of `env::var` can contain the value.
-        ("env", _) => env::var(name).map_err(|_| anyhow!("the variable is not set, or not UTF-8"))?,
-        ("file", Some((path, key))) => {
-            let entry = properties::read(path)?.into_iter().rfind(|(name, _)| name == key);
-            entry.context("the file has no such key")?.1
-        }
-        ("file", None) => content(Path::new(name))?,
-        ("directory", Some((dir, file))) => content(&Path::new(dir).join(file))?,
-        _ => return Ok(None),
-    }))
+    Ok(ConfigProviders::standard().resolve(value)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{env, fs};
+
     use super::*;
 
     fn parse(text: &str) -> (anyhow::Result<SettingsFile>, Vec<String>) {

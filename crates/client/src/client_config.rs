@@ -7,10 +7,12 @@ use milena_core::{
     config::{self, ConfigError, ProducerConfig},
     consumer::{ConsumerConfig, group::GroupConfig},
 };
+use milena_security::Secret;
 
 use crate::{
     admin::Admin,
     error::{Error, Result},
+    properties::ConfigProviders,
     security::{Sasl, SecuritySettings, Tls},
     transport::{ChannelBuilder, TcpConnector},
 };
@@ -125,21 +127,37 @@ impl From<&Self> for ClientConfig {
 pub(crate) struct Settings<C> {
     pub(crate) config: C,
     security: Box<SecuritySettings>,
-    error: Option<ConfigError>,
+    providers: ConfigProviders,
+    /// The settings of `config` that were set by name.
+    names: Vec<String>,
+    error: Option<Error>,
 }
 
 impl<C> Settings<C> {
     /// Converts the settings into those of another kind of client.
     pub(crate) fn map<D>(self, of: impl FnOnce(C) -> D) -> Settings<D> {
-        Settings { config: of(self.config), security: self.security, error: self.error }
+        let Self { config, security, providers, names, error } = self;
+        Settings { config: of(config), security, providers, names, error }
     }
 }
 
 impl<C: SetByName> Settings<C> {
     pub(crate) fn set(&mut self, key: &str, value: &str) {
-        if self.error.is_none() && !self.security.set(key, value) {
-            self.error = self.config.set_by_name(key, value).err();
+        if self.error.is_none() {
+            self.error = self.try_set(key, value).err();
         }
+    }
+
+    fn try_set(&mut self, key: &str, value: &str) -> Result<()> {
+        if self.providers.set(key, value)? {
+            return Ok(());
+        }
+        let value = Secret::new(self.providers.resolve(value)?);
+        if !self.security.set(key, value.expose()) {
+            self.config.set_by_name(key, value.expose())?;
+            self.names.push(key.to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the settings for the core and for the driver. Reads the certificates.
@@ -149,41 +167,50 @@ impl<C: SetByName> Settings<C> {
         for (key, value) in security.core_settings() {
             self.config.set_by_name(key, value)?;
         }
-        Ok((self.config, ChannelBuilder { connector: TcpConnector, security }))
+        self.config.derive_defaults(&self.names);
+        let connector = TcpConnector::new(self.config.client());
+        Ok((self.config, ChannelBuilder { connector, security }))
     }
 }
 
 /// Settings that can be set by their Kafka names.
 pub(crate) trait SetByName {
     fn set_by_name(&mut self, key: &str, value: &str) -> Result<(), ConfigError>;
-}
 
-/// Completes the error of a setting that another client of this crate has.
-fn name_other_clients(error: ConfigError) -> ConfigError {
-    let ConfigError::Unsupported { key } = error else { return error };
-    let is_known = |set: Result<(), ConfigError>| !matches!(set, Err(ConfigError::Unsupported { .. }));
-    let clients = if is_known(ProducerConfig::default().set(&key, "")) {
-        "producers"
-    } else if is_known(ConsumerConfig::default().set(&key, "")) {
-        "consumers"
-    } else if is_known(GroupConfig::default().set(&key, "")) {
-        "consumers in a group: set it after `.group(id)`, or use `GroupConsumer::from_properties`"
-    } else {
-        return ConfigError::Unsupported { key };
-    };
-    ConfigError::OfOtherClients { key, clients }
+    /// Returns the settings that all clients have.
+    fn client(&self) -> &config::ClientConfig;
+
+    /// Changes the defaults that depend on other settings. `names` are the settings that the user has set.
+    fn derive_defaults(&mut self, _names: &[String]) {}
 }
 
 macro_rules! set_by_name {
-    ($($config:ty),*) => {$(
+    ($config:ty, |$this:ident| $client:expr $(, $method:item)?) => {
         impl SetByName for $config {
             fn set_by_name(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-                self.set(key, value).map_err(name_other_clients)
+                self.set(key, value)
             }
+
+            fn client(&self) -> &config::ClientConfig {
+                let $this = self;
+                $client
+            }
+
+            $($method)?
         }
-    )*};
+    };
 }
-set_by_name!(config::ClientConfig, ProducerConfig, ConsumerConfig, GroupConfig, AdminConfig);
+set_by_name!(config::ClientConfig, |config| config);
+set_by_name!(ConsumerConfig, |config| &config.client);
+set_by_name!(GroupConfig, |config| &config.consumer.client);
+set_by_name!(AdminConfig, |config| &config.client);
+set_by_name!(
+    ProducerConfig,
+    |config| &config.client,
+    fn derive_defaults(&mut self, names: &[String]) {
+        self.adapt_defaults(|key| names.iter().any(|name| name == key));
+    }
+);
 
 #[cfg(test)]
 mod tests {

@@ -477,7 +477,7 @@ mod tests {
             engine,
             Arc::default(),
             clock,
-            ChannelBuilder::plaintext(TcpConnector),
+            ChannelBuilder::plaintext(TcpConnector::default()),
             1 << 20,
         )?;
         let (mut peer, _) = listener.accept()?;
@@ -498,7 +498,7 @@ mod tests {
             engine,
             Arc::default(),
             Arc::new(Clock::new()),
-            ChannelBuilder::plaintext(TcpConnector),
+            ChannelBuilder::plaintext(TcpConnector::default()),
             1 << 20,
         )?;
         let (mut peer, _) = listener.accept().await?;

@@ -1,5 +1,7 @@
 //! Reads settings from Java properties files, as Kafka's tools do.
 
+mod config_providers;
+
 use std::{fs, path::Path};
 
 use milena_core::{
@@ -8,6 +10,7 @@ use milena_core::{
     consumer::{ConsumerConfig, group::GroupConfig},
 };
 
+pub use self::config_providers::ConfigProviders;
 use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// A kind of client. Each kind has its own settings.
@@ -36,7 +39,7 @@ pub enum ClientKind {
 /// # Errors
 /// No client has the setting. The text suggests a similar one, if there is one.
 pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
-    let (mut clients, mut errors) = (Vec::new(), Vec::new());
+    let mut clients = Vec::new();
     for (kind, outcome) in [
         (ClientKind::Producer, ProducerConfig::default().set(key, "")),
         (ClientKind::Consumer, ConsumerConfig::default().set(key, "")),
@@ -44,21 +47,30 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
         (ClientKind::Admin, AdminConfig::default().set(key, "")),
     ] {
         match outcome {
+            _ if key.starts_with(config_providers::PREFIX) || is_security_setting(key) => clients.push(kind),
             Err(
                 error @ (ConfigError::Unknown { .. }
-                | ConfigError::Unsupported { .. }
                 | ConfigError::Renamed { .. }
                 | ConfigError::OnlyLibrdkafka { .. }),
-            ) if !is_security_setting(key) => errors.push(error),
+            ) => {
+                return Err(error.into());
+            }
+            Err(ConfigError::OfOtherClients { .. }) => {}
             _ => clients.push(kind),
         }
     }
-    let has_suggestion =
-        |error: &ConfigError| matches!(error, ConfigError::Unknown { suggestion: Some(_), .. });
-    match errors.into_iter().max_by_key(has_suggestion) {
-        Some(error) if clients.is_empty() => Err(error.into()),
-        _ => Ok(clients),
-    }
+    Ok(clients)
+}
+
+/// Passes all settings to a builder. The providers come first, because any other value can refer to them.
+pub(crate) fn set_all<B, K: AsRef<str>, V: AsRef<str>>(
+    builder: B,
+    properties: impl IntoIterator<Item = (K, V)>,
+    set: impl Fn(B, &str, &str) -> B,
+) -> B {
+    let mut properties: Vec<_> = properties.into_iter().collect();
+    properties.sort_by_key(|(key, _)| !key.as_ref().starts_with(config_providers::PREFIX));
+    properties.iter().fold(builder, |builder, (key, value)| set(builder, key.as_ref(), value.as_ref()))
 }
 
 /// Reads a file such as `producer.properties`: the names and values of settings, in order.

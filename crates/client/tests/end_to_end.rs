@@ -1,5 +1,7 @@
 //! Tests of the client with an embedded broker and real sockets.
 
+mod settings;
+
 use std::{collections::BTreeMap, time::Duration};
 
 use milena::{Admin, Consumer, ErrorKind, Header, NewTopic, Producer, Record, StartAt, TopicPartition};

@@ -38,6 +38,41 @@ fn record_is_written_and_acknowledged() {
     test.settle();
 }
 
+/// Sends a record 60 times and returns its partitions. Three brokers, in the racks r1 to r3, lead two partitions each.
+fn partitions_with(settings: &[(&str, &str)], record: &Record<'_>) -> Vec<i32> {
+    let mut config = config();
+    settings.iter().for_each(|(key, value)| config.set(key, value).expect("valid"));
+    let mut test = Test::new(config, 3, &[1, 2, 3, 1, 2, 3]);
+    test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
+        let mut response = cluster.metadata(&request.decode());
+        response.brokers.iter_mut().for_each(|broker| broker.rack = Some(format!("r{}", broker.node_id)));
+        request.answer(&response)
+    });
+    let topic = test.topic();
+    let send = |_| match test.append(&topic, record, 0) {
+        Ok(Append::Appended(delivery)) => test.outcome(delivery).expect("written").partition,
+        other => panic!("{other:?}"),
+    };
+    (0..60).map(send).collect()
+}
+
+#[test]
+fn settings_07_round_robin_skips_no_partition() {
+    let class = ("partitioner.class", "org.apache.kafka.clients.producer.RoundRobinPartitioner");
+    assert_eq!(partitions_with(&[class], &Record::to("t").key("k")), [0, 1, 2, 3, 4, 5].repeat(10));
+}
+
+#[test]
+fn settings_08_records_without_a_key_stay_in_the_rack() {
+    for (rack, expected) in [("r2", &[1, 4][..]), ("elsewhere", &[0, 1, 2, 3, 4, 5])] {
+        let settings = [("partitioner.rack.aware", "true"), ("client.rack", rack), ("batch.size", "1")];
+        let mut partitions = partitions_with(&settings, &Record::to("t").value("v"));
+        partitions.sort_unstable();
+        partitions.dedup();
+        assert_eq!(partitions, expected);
+    }
+}
+
 #[test]
 fn first_record_needs_only_its_round_trips() {
     let mut test = Test::new(config(), 3, &[2]);

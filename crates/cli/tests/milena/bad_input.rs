@@ -25,7 +25,8 @@ fn separators_properties_and_formats() {
     assert_eq!(error, "milena: unknown setting `linger.mss`; did you mean `linger.ms`?");
     let error = sandbox.run(&["produce", "-t", "t", "-X", "linger.ms"]).error(2);
     assert!(error.contains("expected key=value"), "{error}");
-    let error = sandbox.run(&["produce", "-t", "t", "-X", "acks=1"]).error(2);
+    let error =
+        sandbox.run(&["produce", "-t", "t", "-X", "acks=1", "-X", "enable.idempotence=true"]).error(2);
     assert!(error.contains("enable.idempotence"), "{error}");
     let error = sandbox.run(&["consume", "-t", "t", "-f", "%z"]).error(2);
     assert!(error.contains("`%z` is not a valid token"), "{error}");

@@ -170,9 +170,7 @@ impl Admin {
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> AdminBuilder {
         let builder = Self::builder(ClientConfig::default());
-        properties
-            .into_iter()
-            .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
+        crate::properties::set_all(builder, properties, AdminBuilder::set)
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.

@@ -81,9 +81,7 @@ impl Consumer {
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> ConsumerBuilder {
         let builder = ConsumerBuilder::new(ClientConfig::default());
-        properties
-            .into_iter()
-            .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
+        crate::properties::set_all(builder, properties, ConsumerBuilder::set)
     }
 
     /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, its pause and its fetched

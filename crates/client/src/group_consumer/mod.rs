@@ -117,9 +117,7 @@ impl GroupConsumer {
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> GroupConsumerBuilder {
         let builder = GroupConsumerBuilder::<Self>::new(Settings::default());
-        properties
-            .into_iter()
-            .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
+        crate::properties::set_all(builder, properties, GroupConsumerBuilder::set)
     }
 
     /// Replaces the subscription with these topics. The next [`poll`](Self::poll) joins the group.

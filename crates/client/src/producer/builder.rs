@@ -40,7 +40,7 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
-    /// How many replicas must have a record before it is acknowledged (acks; all in-sync replicas).
+    /// How many replicas must have a record before it is acknowledged (acks; all in-sync replicas). Fewer turn idempotence off.
     #[must_use]
     pub fn acks(mut self, acks: Acks) -> Self {
         self.settings.config.acks = acks;

@@ -119,9 +119,7 @@ impl Producer {
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> ProducerBuilder {
         let builder = ProducerBuilder::new(ClientConfig::default());
-        properties
-            .into_iter()
-            .fold(builder, |builder, (key, value)| builder.set(key.as_ref(), value.as_ref()))
+        crate::properties::set_all(builder, properties, ProducerBuilder::set)
     }
 
     /// Queues a record, and returns a future of its delivery. Copies the record's bytes.
@@ -454,7 +452,7 @@ mod tests {
             engine,
             signal,
             Arc::clone(&clock),
-            ChannelBuilder::plaintext(TcpConnector),
+            ChannelBuilder::plaintext(TcpConnector::default()),
             1 << 20,
         )?;
         let producer = Producer::new(shared, clock, driver);

@@ -69,7 +69,7 @@ mod tests {
 
         async fn connect(&self, host: &str, address: SocketAddr) -> io::Result<Self::Stream> {
             self.hosts.lock().unwrap_or_else(PoisonError::into_inner).push(host.to_owned());
-            let mut socket = TcpConnector.connect(host, address).await?;
+            let mut socket = TcpConnector::default().connect(host, address).await?;
             let (near, mut far) = duplex(Self::PIPE_BYTES);
             tokio::spawn(async move { copy_bidirectional(&mut far, &mut socket).await });
             Ok(BufWriter::new(near))

@@ -2,23 +2,43 @@
 
 use std::{io, net::SocketAddr};
 
+use milena_core::config::ClientConfig;
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::Connector;
 
 /// Opens plain TCP connections.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TcpConnector;
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TcpConnector {
+    send_buffer: Option<u32>,
+    receive_buffer: Option<u32>,
+}
+
+impl TcpConnector {
+    pub(crate) fn new(config: &ClientConfig) -> Self {
+        Self { send_buffer: config.send_buffer, receive_buffer: config.receive_buffer }
+    }
+
+    fn socket_for(&self, address: SocketAddr) -> io::Result<TcpSocket> {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        // Nagle's algorithm would delay small requests (field_18).
+        socket.set_nodelay(true)?;
+        socket.set_keepalive(true)?;
+        if let Some(bytes) = self.send_buffer {
+            socket.set_send_buffer_size(bytes)?;
+        }
+        if let Some(bytes) = self.receive_buffer {
+            socket.set_recv_buffer_size(bytes)?;
+        }
+        Ok(socket)
+    }
+}
 
 impl Connector for TcpConnector {
     type Stream = TcpStream;
 
     async fn connect(&self, _host: &str, address: SocketAddr) -> io::Result<TcpStream> {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        // Nagle's algorithm would delay small requests (field_18).
-        socket.set_nodelay(true)?;
-        socket.set_keepalive(true)?;
-        socket.connect(address).await
+        self.socket_for(address)?.connect(address).await
     }
 }
 
@@ -26,11 +46,22 @@ impl Connector for TcpConnector {
 mod tests {
     use super::*;
 
+    #[test]
+    fn settings_04_socket_buffers_have_the_configured_size() {
+        let mut config = ClientConfig::default();
+        config.set("send.buffer.bytes", "21000").unwrap();
+        config.set("receive.buffer.bytes", "33000").unwrap();
+        let socket = TcpConnector::new(&config).socket_for(([127, 0, 0, 1], 1).into()).unwrap();
+        let sizes = (socket.send_buffer_size().unwrap(), socket.recv_buffer_size().unwrap());
+        // Linux doubles the sizes.
+        assert!(matches!(sizes, (21_000, 33_000) | (42_000, 66_000)), "{sizes:?}");
+    }
+
     #[tokio::test]
     async fn field_18_small_requests_are_sent_immediately() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let stream = TcpConnector.connect("localhost", address).await.expect("connected");
+        let stream = TcpConnector::default().connect("localhost", address).await.expect("connected");
         assert!(stream.nodelay().expect("a socket option"));
     }
 }

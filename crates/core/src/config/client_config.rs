@@ -5,7 +5,10 @@ use std::time::Duration;
 use super::{
     ConfigError,
     setting::settings,
-    value::{INT_MAX, between, boolean, bootstrap, millis, recovery_strategy, security_protocol, text},
+    value::{
+        INT_MAX, between, boolean, bootstrap, millis, millis_or_never, recovery_strategy, security_protocol,
+        text,
+    },
 };
 
 settings! {
@@ -16,31 +19,35 @@ settings! {
     "bootstrap.servers" bootstrap: Vec<(String, u16)> = Vec::new(), bootstrap;
     /// The name of the client in the logs, metrics and quotas of brokers.
     "client.id" client_id: String = "milena".to_owned(), text;
-    /// Whether connections have TLS and a login. The driver has the other settings of TLS and SASL.
+    /// Whether connections have TLS and a login: `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT` or `SASL_SSL`.
     "security.protocol" security_protocol: &'static str = "PLAINTEXT", security_protocol;
-    /// The mechanism of the login.
+    /// The mechanism of the login: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, `AWS_MSK_IAM` or `GSSAPI`.
     "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), text;
     /// If a request has no answer after this time, the client closes the connection.
     "request.timeout.ms" request_timeout: Duration = Duration::from_secs(30), millis;
     /// The first pause before a request is retried.
     "retry.backoff.ms" retry_backoff: Duration = Duration::from_millis(100), millis;
-    /// The maximum of this pause, which grows with each failure.
+    /// The maximum pause before a retry. The pause grows with each failure.
     "retry.backoff.max.ms" retry_backoff_max: Duration = Duration::from_secs(1), millis;
     /// The first pause before the client connects to a broker again.
     "reconnect.backoff.ms" reconnect_backoff: Duration = Duration::from_millis(50), millis;
-    /// The maximum of this pause, which grows with each failure.
+    /// The maximum pause before a new connection. The pause grows with each failure.
     "reconnect.backoff.max.ms" reconnect_backoff_max: Duration = Duration::from_secs(1), millis;
     /// The timeout for opening a connection.
     "socket.connection.setup.timeout.ms" connection_setup_timeout: Duration = Duration::from_secs(10), millis;
-    /// The maximum of this timeout, which grows with each failure.
+    /// The maximum timeout for opening a connection. The timeout grows with each failure.
     "socket.connection.setup.timeout.max.ms" connection_setup_timeout_max: Duration = Duration::from_secs(30), millis;
-    /// The client closes a connection without requests after this time.
-    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_secs(540), millis;
+    /// The client closes a connection without requests after this time. -1 keeps it open.
+    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_secs(540), millis_or_never;
+    /// The size of a socket's send buffer. With -1 the system adapts it to the connection.
+    "send.buffer.bytes" send_buffer: Option<u32> = None, socket_buffer;
+    /// The size of a socket's receive buffer. With -1 the system adapts it to the connection.
+    "receive.buffer.bytes" receive_buffer: Option<u32> = None, socket_buffer;
     /// The metadata is refreshed at least this often.
     "metadata.max.age.ms" metadata_max_age: Duration = Duration::from_secs(300), millis;
     /// The metadata drops topics that were not used for this time.
     "metadata.max.idle.ms" metadata_max_idle: Duration = Duration::from_secs(300), millis;
-    /// Whether the value is `rebootstrap`.
+    /// Whether the client starts again with bootstrap.servers if no known broker answers: `rebootstrap` or `none`.
     "metadata.recovery.strategy" rebootstrap: bool = true, recovery_strategy;
     /// If the metadata could not be refreshed for this time, the client starts again with bootstrap.servers.
     "metadata.recovery.rebootstrap.trigger.ms" rebootstrap_trigger: Duration = Duration::from_secs(300), millis;
@@ -63,6 +70,11 @@ settings! {
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis;
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, between::<1, INT_MAX, _>;
+}
+
+/// librdkafka uses 0 for the size that the system chooses.
+fn socket_buffer(key: &str, value: &str) -> Result<Option<u32>, ConfigError> {
+    if matches!(value, "-1" | "0") { Ok(None) } else { between::<1, INT_MAX, _>(key, value).map(Some) }
 }
 
 impl ClientConfig {

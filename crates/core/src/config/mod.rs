@@ -1,24 +1,27 @@
 //! The settings of the clients, with Kafka's names.
 //!
 //! Each setting is a row of [`ClientConfig`], [`ProducerConfig`] or another configuration, with its name, field, default and valid values.
-//! Unknown and unsupported settings are errors. No setting is ignored.
+//! `catalog.tsv` lists them all, with the settings of Java's clients that are accepted without effect or refused. Other names are errors.
 //!
 //! | file | content |
 //! |---|---|
 //! | `setting.rs` | the macro that makes a config of its rows, and sets its fields by name |
-//! | `foreign_names.rs` | the names of settings in other clients, for error messages |
+//! | `catalog.rs` | reads `catalog.tsv`, and `librdkafka.tsv` with the names of librdkafka |
+//! | `catalog_tests.rs` | compares the catalog with the rows, and generates docs/configuration.md |
 //! | `value.rs` | parses and checks values |
 //! | `client_config.rs` | settings that every client has |
 //! | `producer_config.rs` | settings of the producer |
 
+mod catalog;
+#[cfg(test)]
+mod catalog_tests;
 mod client_config;
-mod foreign_names;
 mod producer_config;
 pub(crate) mod setting;
 pub(crate) mod value;
 
+pub use catalog::{CatalogEntry, Support, is_security_setting};
 pub use client_config::ClientConfig;
-pub use foreign_names::is_security_setting;
 pub use producer_config::{Acks, KeyPartitioner, ProducerConfig};
 pub use value::parse_bootstrap;
 
@@ -34,24 +37,32 @@ pub enum ConfigError {
         suggestion: Option<&'static str>,
     },
     /// The name is librdkafka's. Kafka has another one.
-    #[error("`{key}` is librdkafka's name of `{name}`")]
+    #[error("`{key}` is librdkafka's name of `{name}`{}{advice}", separator_before(.advice))]
     Renamed {
         /// The name in the configuration.
         key: String,
         /// Kafka's name.
         name: &'static str,
+        /// What else differs. Often empty.
+        advice: &'static str,
     },
     /// librdkafka has this setting, and Kafka's clients do not.
-    #[error("`{key}` is a setting of librdkafka only: leave it out")]
+    #[error("`{key}` is a setting of librdkafka only. {advice}")]
     OnlyLibrdkafka {
         /// The key as given.
         key: String,
+        /// What to do instead.
+        advice: &'static str,
     },
-    /// Kafka's clients have this setting, but this client does not support it.
-    #[error("`{key}` is a setting of Kafka's clients that this client does not support")]
+    /// Kafka's clients support this value, but this client does not.
+    #[error("`{key}={value}` is not supported. {advice}")]
     Unsupported {
         /// The name in the configuration.
         key: String,
+        /// The value.
+        value: String,
+        /// The reason, and what to do instead.
+        advice: &'static str,
     },
     /// The setting belongs to another kind of client.
     #[error("`{key}` is a setting of {clients}")]
@@ -59,7 +70,7 @@ pub enum ConfigError {
         /// The key as given.
         key: String,
         /// Which clients have it.
-        clients: &'static str,
+        clients: String,
     },
     /// The value is not valid for this setting.
     #[error("`{key}={value}`: expected {expected}")]
@@ -76,6 +87,10 @@ pub enum ConfigError {
     Conflict(String),
 }
 
+fn separator_before(sentence: &str) -> &'static str {
+    if sentence.is_empty() { "" } else { ". " }
+}
+
 fn did_you_mean(suggestion: &Option<&'static str>) -> String {
     suggestion.map(|name| format!("; did you mean `{name}`?")).unwrap_or_default()
 }
@@ -86,18 +101,7 @@ mod tests {
 
     use milena_protocol::records::Compression;
 
-    use super::{setting::names_of, *};
-
-    #[test]
-    fn all_listed_settings_can_be_set() {
-        for key in names_of::<ProducerConfig>() {
-            let mut config = ProducerConfig::default();
-            let tried = ["1", "true", "none", "localhost:9092", "random", "ssl", "INFO"]
-                .map(|value| config.set(key, value));
-            assert!(tried.iter().any(Result::is_ok), "{key}: {tried:?}");
-            assert!(!tried.iter().any(|t| matches!(t, Err(ConfigError::Unknown { .. }))), "{key}: {tried:?}");
-        }
-    }
+    use super::*;
 
     #[test]
     fn unknown_setting_error_suggests_a_similar_one() {

@@ -8,7 +8,8 @@ use super::{
     ClientConfig, ConfigError,
     setting::settings,
     value::{
-        INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, some_text, zstd_level,
+        INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, some_text, text,
+        zstd_level,
     },
 };
 
@@ -111,9 +112,9 @@ settings! {
         client: ClientConfig
     )
 
-    /// Which replicas must have a batch before it is acknowledged.
+    /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.
     "acks" acks: Acks = Acks::All, acks;
-    /// Whether brokers write a record only once, even if it is sent again.
+    /// Whether brokers write a record only once, even if it is sent again. The default is `false` with acks=0, acks=1 or retries=0.
     "enable.idempotence" idempotence: bool = true, boolean;
     /// Identifies a transactional producer across restarts. A new producer fences the earlier ones with the same id.
     "transactional.id" transactional_id: Option<String> = None, some_text;
@@ -135,18 +136,25 @@ settings! {
     /// The time from `send` until a record is acknowledged or fails, including retries.
     "delivery.timeout.ms" delivery_timeout: Duration = Duration::from_secs(120), millis;
     /// The maximum number of retries. Unlimited by default, because delivery.timeout.ms limits them.
-    "retries" retries: u32 = u32::MAX, between::<0, INT_MAX, _>;
-    /// The compression of batches.
+    "retries" retries: u32 = INT_MAX as u32, between::<0, INT_MAX, _>;
+    /// The compression of batches: `none`, `gzip`, `snappy`, `lz4` or `zstd`.
     "compression.type" compression: Compression = Compression::None, compression;
-    /// None for the default level of the codec.
+    /// The level of gzip: 1 to 9, or -1 for its default.
     "compression.gzip.level" compression_gzip_level: Option<i32> = None, gzip_level;
-    /// None for the default level of the codec.
+    /// The level of lz4: 1 to 17.
     "compression.lz4.level" compression_lz4_level: Option<i32> = None, lz4_level;
-    /// None for the default level of the codec.
+    /// The level of zstd, up to 22. Without it, the level is 3.
     "compression.zstd.level" compression_zstd_level: Option<i32> = None, zstd_level;
     /// How the partition is computed from the key: `murmur2_random` like Kafka, or another partitioner of
     /// librdkafka.
     "partitioner" key_partitioner: KeyPartitioner = KeyPartitioner::Murmur2Random, key_partitioner;
+    /// With Kafka's `RoundRobinPartitioner`, each record goes to the next partition, whatever its key is. Instead of other
+    /// classes, use `ProducerBuilder::partitioner`.
+    "partitioner.class" partitioner_round_robin: bool = false, is_round_robin;
+    /// Whether records without a key go to leaders in client.rack, if one is available (KIP-1123).
+    "partitioner.rack.aware" partitioner_rack_aware: bool = false, boolean;
+    /// The rack of the producer, for partitioner.rack.aware.
+    "client.rack" rack: String = String::new(), text;
     /// Whether the partitioner ignores keys.
     "partitioner.ignore.keys" partitioner_ignore_keys: bool = false, boolean;
     /// Whether faster brokers get more of the records without a key.
@@ -164,6 +172,18 @@ settings! {
 
 fn key_partitioner(key: &str, value: &str) -> Result<KeyPartitioner, ConfigError> {
     value.parse().map_err(|expected: &str| invalid(key, value, expected))
+}
+
+fn is_round_robin(key: &str, class: &str) -> Result<bool, ConfigError> {
+    match class {
+        "" => Ok(false),
+        "org.apache.kafka.clients.producer.RoundRobinPartitioner" => Ok(true),
+        _ => Err(ConfigError::Unsupported {
+            key: key.to_owned(),
+            value: class.to_owned(),
+            advice: "The client cannot load Java classes. Leave it out for Kafka's default, or use `ProducerBuilder::partitioner`.",
+        }),
+    }
 }
 
 fn acks(key: &str, value: &str) -> Result<Acks, ConfigError> {
@@ -185,6 +205,19 @@ impl ProducerConfig {
             Compression::Gzip => self.compression_gzip_level,
             Compression::Lz4 => self.compression_lz4_level,
             Compression::Zstd => self.compression_zstd_level,
+        }
+    }
+
+    /// Changes defaults that contradict the user's settings, like Kafka's producer. `is_set` returns whether the user has set a name.
+    pub fn adapt_defaults(&mut self, is_set: impl Fn(&str) -> bool) {
+        let is_required = is_set("enable.idempotence") || self.transactional_id.is_some();
+        if !is_required && (self.acks != Acks::All || self.retries == 0) {
+            tracing::info!("idempotence is disabled, because it needs acks=all and retries greater than 0");
+            self.idempotence = false;
+        }
+        if !is_set("delivery.timeout.ms") && self.delivery_timeout == Self::default().delivery_timeout {
+            let needed = self.linger.saturating_add(self.client.request_timeout);
+            self.delivery_timeout = self.delivery_timeout.max(needed);
         }
     }
 
@@ -225,6 +258,9 @@ impl ProducerConfig {
                 self.delivery_timeout.as_millis(),
                 needed.as_millis()
             ));
+        }
+        if self.partitioner_rack_aware && self.rack.is_empty() {
+            return conflict("`partitioner.rack.aware=true` needs `client.rack`".to_owned());
         }
         if self.buffer_memory < self.batch_size {
             return conflict(format!(

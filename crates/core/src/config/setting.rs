@@ -1,14 +1,18 @@
 //! Defines a configuration from a table of settings, and sets its fields by their Kafka names.
 
-use std::any::TypeId;
-
-use super::{ConfigError, foreign_names, value::invalid};
+use super::{
+    ConfigError,
+    catalog::{self, CatalogEntry, Support},
+};
 
 /// A setting of a configuration.
 #[derive(Debug)]
 pub(crate) struct Setting<C: 'static> {
     /// The Kafka name.
     pub(crate) name: &'static str,
+    /// The doc comment of the row, for docs/configuration.md.
+    #[cfg(test)]
+    pub(crate) doc: &'static str,
     /// Sets the field, or returns an error if the value is invalid.
     pub(crate) set: fn(&mut C, &str) -> Result<(), ConfigError>,
 }
@@ -25,43 +29,44 @@ pub(crate) trait Settings: Sized + 'static {
     fn shared(&mut self) -> Option<&mut Self::Shared>;
 }
 
-/// The names of all settings of a client.
-pub(crate) fn names_of<C: Settings>() -> Vec<&'static str> {
-    let mut names = Vec::new();
-    if TypeId::of::<C::Shared>() != TypeId::of::<C>() {
-        names = names_of::<C::Shared>();
-    }
-    let own = C::ROWS.iter().map(|setting| setting.name).filter(|name| !names.contains(name));
-    let own: Vec<_> = own.collect();
-    names.extend(own);
-    names
+pub(crate) fn set<C: Settings>(config: &mut C, name: &str, value: &str) -> Result<(), ConfigError> {
+    // Kafka's `ConfigDef.parseType` trims all values too.
+    let value = value.trim();
+    set_known(config, name, value).unwrap_or_else(|| match CatalogEntry::find(name) {
+        Some(entry) => check_without_row(entry, value),
+        None => Err(unknown(name)),
+    })
 }
 
-pub(crate) fn set<C: Settings>(config: &mut C, name: &str, value: &str) -> Result<(), ConfigError> {
-    set_known(config, name, value).unwrap_or_else(|| {
-        if is_serializer(name) {
-            return check_serializer(name, value);
-        }
-        if let Some(kafkas) = foreign_names::of_librdkafka(name) {
-            return Err(ConfigError::Renamed { key: name.to_owned(), name: kafkas });
-        }
-        if foreign_names::is_in_kafka(name) {
-            return Err(ConfigError::Unsupported { key: name.to_owned() });
-        }
-        if foreign_names::is_only_in_librdkafka(name) {
-            return Err(ConfigError::OnlyLibrdkafka { key: name.to_owned() });
-        }
+/// Checks a setting for which this kind of client has no field.
+fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError> {
+    let key = entry.name.to_owned();
+    let is_accepted = match entry.support {
+        Support::Works => return Err(ConfigError::OfOtherClients { key, clients: entry.describe_clients() }),
+        Support::Accepted => !key.ends_with("serializer") || is_bytes_serializer(value),
+        Support::Refused => value.eq_ignore_ascii_case(entry.default),
+    };
+    if is_accepted || value.is_empty() {
+        return Ok(());
+    }
+    Err(ConfigError::Unsupported { key, value: value.to_owned(), advice: entry.note })
+}
+
+fn unknown(name: &str) -> ConfigError {
+    let key = name.to_owned();
+    match catalog::librdkafka_settings().find(|[theirs, ..]| *theirs == name) {
+        Some([_, "", advice]) => ConfigError::OnlyLibrdkafka { key, advice },
+        Some([_, name, advice]) => ConfigError::Renamed { key, name, advice },
         // In a properties file without `\` at the line ends, the lines of a private key are read as names.
-        if name.len() > 32 && !name.contains(['.', '_', '-']) {
-            return Err(ConfigError::Unknown { key: "[hidden]".to_owned(), suggestion: None });
+        None if name.len() > 32 && !name.contains(['.', '_', '-']) => {
+            ConfigError::Unknown { key: "[hidden]".to_owned(), suggestion: None }
         }
-        let near = names_of::<C>()
-            .into_iter()
-            .chain(foreign_names::of_security())
-            .map(|known| (distance(name, known), known));
-        let nearest = near.min().filter(|(distance, _)| *distance <= 3);
-        Err(ConfigError::Unknown { key: name.to_owned(), suggestion: nearest.map(|(_, known)| known) })
-    })
+        None => {
+            let nearest = CatalogEntry::all().map(|entry| (distance(name, entry.name), entry.name)).min();
+            let suggestion = nearest.filter(|(distance, _)| *distance <= 3).map(|(_, name)| name);
+            ConfigError::Unknown { key, suggestion }
+        }
+    }
 }
 
 /// Sets the field of this name, the client's own before a shared one; none if there is no such setting.
@@ -72,22 +77,11 @@ fn set_known<C: Settings>(config: &mut C, name: &str, value: &str) -> Option<Res
     config.shared().and_then(|shared| set_known(shared, name, value))
 }
 
-fn is_serializer(name: &str) -> bool {
-    ["key.serializer", "value.serializer", "key.deserializer", "value.deserializer"].contains(&name)
-}
-
-/// Java's clients need serializer classes for keys and values. Here keys and values are bytes or text.
-fn check_serializer(name: &str, class: &str) -> Result<(), ConfigError> {
-    let kind = class.trim().strip_prefix("org.apache.kafka.common.serialization.").unwrap_or_default();
+/// Whether this Java class passes bytes or text on unchanged.
+fn is_bytes_serializer(class: &str) -> bool {
+    let kind = class.strip_prefix("org.apache.kafka.common.serialization.").unwrap_or_default();
     let kind = kind.strip_suffix("Serializer").or_else(|| kind.strip_suffix("Deserializer"));
-    if kind.is_some_and(|kind| ["ByteArray", "ByteBuffer", "Bytes", "String"].contains(&kind)) {
-        return Ok(());
-    }
-    Err(invalid(
-        name,
-        class,
-        "Kafka's class for byte arrays or strings: other types are serialized by the program",
-    ))
+    kind.is_some_and(|kind| ["ByteArray", "ByteBuffer", "Bytes", "String"].contains(&kind))
 }
 
 /// The Levenshtein distance between two strings.
@@ -114,7 +108,7 @@ macro_rules! settings {
     (
         $(#[$doc:meta])*
         $config:ident $(($(#[$shared_doc:meta])* $shared:ident: $shared_type:ty))?
-        $($(#[$field_doc:meta])* $name:literal $field:ident: $type:ty = $default:expr, $parse:expr;)*
+        $($(#[doc = $field_doc:literal])* $name:literal $field:ident: $type:ty = $default:expr, $parse:expr;)*
     ) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
@@ -123,7 +117,7 @@ macro_rules! settings {
             $(
                 #[doc = concat!("`", $name, "`; by default `", stringify!($default), "`.")]
                 ///
-                $(#[$field_doc])*
+                $(#[doc = $field_doc])*
                 pub $field: $type,
             )*
         }
@@ -140,6 +134,8 @@ macro_rules! settings {
             const ROWS: &'static [$crate::config::setting::Setting<Self>] = &[$(
                 $crate::config::setting::Setting {
                     name: $name,
+                    #[cfg(test)]
+                    doc: concat!($($field_doc),*),
                     set: |config, value| {
                         config.$field = $parse($name, value)?;
                         Ok(())

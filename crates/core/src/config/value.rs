@@ -26,8 +26,6 @@ pub(crate) fn invalid(key: &str, value: &str, expected: impl Into<String>) -> Co
     ConfigError::Invalid { key: key.to_owned(), value: value.to_owned(), expected: expected.into() }
 }
 
-// Like Kafka's `ConfigDef.parseType`, ignores spaces around numbers and booleans, and the case of booleans.
-
 pub(crate) fn text(_: &str, value: &str) -> Result<String, ConfigError> {
     Ok(value.to_owned())
 }
@@ -42,11 +40,16 @@ pub(super) fn bootstrap(_: &str, value: &str) -> Result<Vec<(String, u16)>, Conf
 
 pub(crate) fn millis(key: &str, value: &str) -> Result<Duration, ConfigError> {
     let expected = "a whole number of milliseconds, 0 or more";
-    value.trim().parse().map(Duration::from_millis).map_err(|_| invalid(key, value, expected))
+    value.parse().map(Duration::from_millis).map_err(|_| invalid(key, value, expected))
+}
+
+/// −1 means no limit.
+pub(super) fn millis_or_never(key: &str, value: &str) -> Result<Duration, ConfigError> {
+    if value == "-1" { Ok(Duration::MAX) } else { millis(key, value) }
 }
 
 pub(crate) fn boolean(key: &str, value: &str) -> Result<bool, ConfigError> {
-    value.trim().to_ascii_lowercase().parse().map_err(|_| invalid(key, value, "`true` or `false`"))
+    value.to_ascii_lowercase().parse().map_err(|_| invalid(key, value, "`true` or `false`"))
 }
 
 /// The largest value of `int` in Java.
@@ -56,13 +59,13 @@ pub(crate) fn between<const MIN: usize, const MAX: usize, T: TryFrom<usize>>(
     key: &str,
     value: &str,
 ) -> Result<T, ConfigError> {
-    let parsed = value.trim().parse::<usize>().ok().filter(|n| (MIN..=MAX).contains(n));
+    let parsed = value.parse::<usize>().ok().filter(|n| (MIN..=MAX).contains(n));
     let parsed = parsed.and_then(|n| T::try_from(n).ok());
     parsed.ok_or_else(|| invalid(key, value, format!("a whole number from {MIN} to {MAX}")))
 }
 
 pub(super) fn recovery_strategy(key: &str, value: &str) -> Result<bool, ConfigError> {
-    match value {
+    match value.to_ascii_lowercase().as_str() {
         "rebootstrap" => Ok(true),
         "none" => Ok(false),
         _ => Err(invalid(key, value, "`rebootstrap` or `none`")),
@@ -71,7 +74,7 @@ pub(super) fn recovery_strategy(key: &str, value: &str) -> Result<bool, ConfigEr
 
 pub(super) fn security_protocol(key: &str, value: &str) -> Result<&'static str, ConfigError> {
     let names = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
-    let found = names.into_iter().find(|name| name.eq_ignore_ascii_case(value.trim()));
+    let found = names.into_iter().find(|name| name.eq_ignore_ascii_case(value));
     found.ok_or_else(|| invalid(key, value, format!("one of {}", names.join(", "))))
 }
 
@@ -81,7 +84,7 @@ pub(super) fn compression(key: &str, value: &str) -> Result<Compression, ConfigE
 
 /// −1 means the default level of zlib.
 pub(super) fn gzip_level(key: &str, value: &str) -> Result<Option<i32>, ConfigError> {
-    if value.trim() == "-1" { Ok(None) } else { level(key, value, Compression::Gzip) }
+    if value == "-1" { Ok(None) } else { level(key, value, Compression::Gzip) }
 }
 
 pub(super) fn lz4_level(key: &str, value: &str) -> Result<Option<i32>, ConfigError> {
@@ -96,5 +99,5 @@ fn level(key: &str, value: &str, codec: Compression) -> Result<Option<i32>, Conf
     let levels = codec.levels().unwrap_or(0..=0);
     let expected =
         || invalid(key, value, format!("a whole number from {} to {}", levels.start(), levels.end()));
-    value.trim().parse().ok().filter(|level| levels.contains(level)).map(Some).ok_or_else(expected)
+    value.parse().ok().filter(|level| levels.contains(level)).map(Some).ok_or_else(expected)
 }

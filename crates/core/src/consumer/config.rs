@@ -67,13 +67,13 @@ settings! {
     "fetch.max.wait.ms" fetch_max_wait: Duration = Duration::from_millis(500), millis;
     /// The timeout for requests of partitions and offsets.
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis;
-    /// Which transactional records the consumer returns.
+    /// Which transactional records the consumer returns: `read_uncommitted` or `read_committed`.
     "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, isolation_level;
     /// After this time, reading a topic that does not exist ends with an error. By default the consumer waits for the topic
     /// without a limit, like Kafka's.
     "milena.missing.topic.timeout.ms" missing_topic_timeout: Option<Duration> = None, some_millis;
-    /// Where to continue when a position is not in the log, and where a group without committed offsets starts. The default is
-    /// `latest` for a member of a group, as in Kafka, and `none` for other consumers.
+    /// Where to continue when a position is not in the log, and where a group without committed offsets starts: `earliest`, `latest`,
+    /// `by_duration:PT1H` or `none`. The default is `latest` for a member of a group, as in Kafka, and `none` for other consumers.
     "auto.offset.reset" offset_reset: Option<OffsetReset> = None, offset_reset;
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{
     Append, AppendError, Flush, RecordAccumulator, Reservation, Sender,
     idempotence_manager::IdempotenceManager,
+    partitioner::PartitionPolicy,
     producer_metrics,
     producer_state::ProducerState,
     transaction::{MarkerWatch, TransactionHandle, TransactionManager},
@@ -107,6 +108,12 @@ impl ProducerEngine {
         let (mut engine, client) =
             Self::without_managers(&config.client, topics, ProducerState::new(&config), seed, now);
         let accumulator = Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
+        if config.partitioner_round_robin {
+            accumulator.set_policy(PartitionPolicy::RoundRobin);
+        } else if config.partitioner_rack_aware {
+            let (rack, metadata) = (config.rack.clone(), client.metadata().clone());
+            accumulator.set_policy(PartitionPolicy::LocalRack { rack, metadata });
+        }
         let transactions = config
             .transactional_id
             .as_ref()

@@ -1,11 +1,14 @@
 //! Selects the partition of a record: by the hash of its key, or the current sticky partition (Kafka: `BuiltInPartitioner`, KIP-480,
 //! KIP-794).
 
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::{
+    Weak,
+    atomic::{AtomicI32, AtomicU64, Ordering},
+};
 
 use arc_swap::ArcSwapOption;
 
-use crate::cluster::TopicInfo;
+use crate::{cluster::TopicInfo, metadata::MetadataHandle};
 
 /// The murmur2 hash of Kafka's partitioner (`Utils.murmur2`), with the same results as in Java.
 pub fn murmur2(data: &[u8]) -> i32 {
@@ -76,6 +79,18 @@ impl PartitionLoad {
     }
 }
 
+/// A choice of the next partition that is not only random.
+#[derive(Debug)]
+pub(super) enum PartitionPolicy {
+    /// The partitions in turn. Kafka: `RoundRobinPartitioner`.
+    RoundRobin,
+    /// A partition whose leader is in this rack, if one is usable (KIP-1123).
+    LocalRack { rack: String, metadata: MetadataHandle },
+}
+
+/// The number of random choices before all partitions are searched for one in the rack. Random choices keep the weights of the load.
+const RACK_ATTEMPTS: usize = 32;
+
 /// The sticky partition of a topic. Records without a key go there until they add up to batch.size.
 ///
 /// It uses atomics instead of a lock: many threads read it for each record, but it changes only once per batch.size.
@@ -85,6 +100,8 @@ pub struct BuiltInPartitioner {
     /// A counter. Its hash is a random number, without a lock.
     random: AtomicU64,
     load: ArcSwapOption<PartitionLoad>,
+    /// Weak, because a policy can hold the metadata, whose topics hold their partitioners.
+    policy: Weak<PartitionPolicy>,
 }
 
 const NO_PARTITION: i32 = -1;
@@ -96,7 +113,12 @@ impl BuiltInPartitioner {
             current: AtomicI32::new(NO_PARTITION),
             random: AtomicU64::new(seed),
             load: ArcSwapOption::empty(),
+            policy: Weak::new(),
         }
+    }
+
+    pub(super) fn with_policy(self, policy: Weak<PartitionPolicy>) -> Self {
+        Self { policy, ..self }
     }
 
     /// The partition for the next record without a key. `None` if the topic has no partitions.
@@ -109,7 +131,7 @@ impl BuiltInPartitioner {
 
     /// Selects another partition after `from` has received batch.size bytes, unless another thread has done so.
     pub fn switch(&self, from: i32, topic: &TopicInfo) -> Option<i32> {
-        let next = self.choose(topic)?;
+        let next = self.choose(from, topic)?;
         match self.current.compare_exchange(from, next, Ordering::Relaxed, Ordering::Relaxed) {
             Ok(_) => Some(next),
             // Another thread has switched. Its choice may come from a different snapshot of the topic.
@@ -138,8 +160,33 @@ impl BuiltInPartitioner {
         }
     }
 
-    fn choose(&self, topic: &TopicInfo) -> Option<i32> {
-        let random = splitmix64(self.random.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed));
+    fn choose(&self, from: i32, topic: &TopicInfo) -> Option<i32> {
+        let Some(policy) = self.policy.upgrade() else { return self.choose_randomly(topic) };
+        let load = self.load.load();
+        let usable = load.as_deref().map_or(&topic.available[..], |load| &load.partitions[..]);
+        let starting_at = |index: usize| usable[index..].iter().chain(&usable[..index]).copied();
+        let leader = |partition: i32| topic.partition(partition)?.leader;
+        let preferred = match &*policy {
+            PartitionPolicy::RoundRobin => {
+                starting_at(usable.partition_point(|id| *id <= from)).find(|id| leader(*id).is_some())
+            }
+            PartitionPolicy::LocalRack { rack, metadata } => {
+                let view = metadata.view();
+                let rack_of = |partition| view.cluster.node(leader(partition)?)?.rack.as_deref();
+                let random = (0..RACK_ATTEMPTS).filter_map(|_| self.choose_randomly(topic));
+                let all = starting_at(self.next_random() as usize % usable.len().max(1));
+                random.chain(all).find(|id| rack_of(*id) == Some(rack.as_str()))
+            }
+        };
+        preferred.or_else(|| self.choose_randomly(topic))
+    }
+
+    fn next_random(&self) -> u64 {
+        splitmix64(self.random.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed))
+    }
+
+    fn choose_randomly(&self, topic: &TopicInfo) -> Option<i32> {
+        let random = self.next_random();
         if let Some(load) = &*self.load.load()
             && let Some(partition) = load.pick(random)
             && topic.partition(partition).is_some_and(|p| p.leader.is_some())

@@ -25,7 +25,7 @@ use super::{
     buffer_pool::{BufferPool, MemoryWait, Reservation},
     completion::{AllComplete, IncompleteBatches, Outcome, Undelivered},
     partition_queue::{Appended, OpenBatch, PartitionQueue, QueueState},
-    partitioner::BuiltInPartitioner,
+    partitioner::{BuiltInPartitioner, PartitionPolicy},
     placement::Placement,
     rescue::RescueSplit,
     topic_queues::{AllQueues, TopicQueues},
@@ -51,7 +51,8 @@ pub enum Append {
 
 /// The queues of all partitions.
 pub struct RecordAccumulator {
-    batch_size: usize,
+    /// The sticky partition changes after this many bytes: batch.size, or 0 for round robin.
+    sticky_size: usize,
     max_request_size: usize,
     /// The smaller of max.request.size and buffer.memory. Larger records are refused.
     max_record_size: usize,
@@ -80,11 +81,11 @@ impl RecordAccumulator {
     pub fn new(config: &ProducerConfig, signal: Arc<Signal>, seed: u64) -> Self {
         let pool = Arc::new(BufferPool::new(config.buffer_memory, config.suspect_memory()));
         Self {
-            batch_size: config.batch_size,
+            sticky_size: if config.partitioner_round_robin { 0 } else { config.batch_size },
             max_request_size: config.max_request_size,
             max_record_size: config.max_request_size.min(config.buffer_memory),
             linger: config.linger,
-            ignore_keys: config.partitioner_ignore_keys,
+            ignore_keys: config.partitioner_ignore_keys || config.partitioner_round_robin,
             key_partitioner: config.key_partitioner,
             queues: Mutex::new(AllQueues::new(config, owner_of(&pool), seed)),
             pool,
@@ -189,6 +190,11 @@ impl RecordAccumulator {
     /// Returns the first batch that has failed since the last call.
     pub(crate) fn take_first_failure(&self) -> Option<(TopicPartition, ProduceError)> {
         self.incomplete.first_failure.lock().take()
+    }
+
+    /// Sets how the partitioners choose. Call this before the first record.
+    pub(super) fn set_policy(&self, policy: PartitionPolicy) {
+        self.queues.lock().policy = Some(Arc::new(policy));
     }
 
     /// Failed records whose outcome no caller has read.
@@ -377,7 +383,7 @@ impl RecordAccumulator {
     #[inline]
     fn count_sticky(&self, state: &mut QueueState, appended: Appended) -> bool {
         state.sticky_bytes += appended.bytes;
-        let switch = state.sticky_bytes >= self.batch_size;
+        let switch = state.sticky_bytes >= self.sticky_size;
         if switch {
             state.sticky_bytes = 0;
         }

@@ -10,6 +10,7 @@ use foldhash::fast::FixedState;
 use super::{
     BuiltInPartitioner,
     partition_queue::{PartitionQueue, QueueId},
+    partitioner::PartitionPolicy,
 };
 use crate::{cluster::TopicInfo, config::ProducerConfig};
 
@@ -19,6 +20,7 @@ pub(super) struct AllQueues {
     /// Identifies the accumulator.
     owner: usize,
     seed: u64,
+    pub(super) policy: Option<Arc<PartitionPolicy>>,
     batch_size: usize,
     max_request_size: usize,
     topics: HashMap<Arc<str>, Arc<TopicQueues>, FixedState>,
@@ -42,7 +44,15 @@ pub(super) struct TopicQueues {
 impl AllQueues {
     pub(super) fn new(config: &ProducerConfig, owner: usize, seed: u64) -> Self {
         let ProducerConfig { batch_size, max_request_size, .. } = *config;
-        Self { owner, seed, batch_size, max_request_size, topics: HashMap::default(), queues: Vec::new() }
+        Self {
+            owner,
+            seed,
+            policy: None,
+            batch_size,
+            max_request_size,
+            topics: HashMap::default(),
+            queues: Vec::new(),
+        }
     }
 
     /// All queues, sorted by id.
@@ -63,7 +73,11 @@ impl AllQueues {
         }
         let (partitioner, mut partitions) = match known {
             Some(known) => (Arc::clone(&known.partitioner), known.partitions.clone()),
-            None => (Arc::new(BuiltInPartitioner::new(self.seed ^ self.topics.len() as u64)), Vec::new()),
+            None => {
+                let partitioner = BuiltInPartitioner::new(self.seed ^ self.topics.len() as u64);
+                let policy = self.policy.as_ref().map(Arc::downgrade).unwrap_or_default();
+                (Arc::new(partitioner.with_policy(policy)), Vec::new())
+            }
         };
         partitions.resize_with(topic.partitions.len(), OnceLock::new);
         let queues = Arc::new(TopicQueues { owner: self.owner, partitioner, partitions });

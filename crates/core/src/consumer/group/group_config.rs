@@ -29,9 +29,9 @@ settings! {
         consumer: ConsumerConfig
     )
 
-    /// The group.
+    /// The name of the group.
     "group.id" group_id: String = String::new(), text;
-    /// Whether a member assigns the partitions, or the coordinator (KIP-848).
+    /// Whether a member assigns the partitions (`classic`), or the coordinator (`consumer`, KIP-848).
     "group.protocol" protocol: GroupProtocol = GroupProtocol::Classic, protocol;
     /// The coordinator's assignor; only with group.protocol=consumer.
     "group.remote.assignor" remote_assignor: Option<String> = None, some_text;

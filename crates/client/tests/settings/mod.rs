@@ -1,0 +1,112 @@
+//! The settings of Java's clients. `java-4.4.tsv` has the `ConfigDef`s of producer, consumer and admin client; `-` is no default.
+
+use milena::{Acks, Admin, GroupConsumer, Producer, properties::ConfigProviders};
+use milena_core::config::{CatalogEntry, Support, is_security_setting};
+
+/// The settings whose default is not Java's. docs/configuration.md has the reasons.
+const OTHER_DEFAULTS: [&str; 8] = [
+    "auto.offset.reset",
+    "compression.lz4.level",
+    "compression.zstd.level",
+    "connections.max.idle.ms",
+    "enable.metrics.push",
+    "partition.assignment.strategy",
+    "receive.buffer.bytes",
+    "send.buffer.bytes",
+];
+
+/// Returns client, name, type and default of each setting.
+fn java_settings() -> impl Iterator<Item = [&'static str; 4]> {
+    let lines = include_str!("java-4.4.tsv").lines().skip(1);
+    lines.map(|line| line.split('\t').collect::<Vec<_>>().try_into().expect("four columns"))
+}
+
+fn build(client: &str, settings: &[(&str, &str)]) -> Result<(), String> {
+    let settings = [&[("bootstrap.servers", "127.0.0.1:1")], settings].concat();
+    let built = match client {
+        "producer" => Producer::from_properties(settings).build().map(drop),
+        "consumer" => GroupConsumer::from_properties(settings).set("group.id", "g").build().map(drop),
+        _ => Admin::from_properties(settings).build().map(drop),
+    };
+    built.map_err(|error| error.to_string())
+}
+
+#[test]
+fn settings_01_all_defaults_of_java_are_accepted_together() {
+    for client in ["producer", "consumer", "admin"] {
+        let settings = java_settings().filter(|[of, _, _, default]| *of == client && *default != "-");
+        let settings: Vec<_> = settings.map(|[_, name, _, default]| (name, default)).collect();
+        assert_eq!(build(client, &settings), Ok(()), "{client}");
+    }
+}
+
+#[test]
+fn settings_01_each_one_works_or_is_accepted_or_refused() {
+    assert_eq!(java_settings().count(), 335);
+    for [client, name, kind, default] in java_settings() {
+        let entry = CatalogEntry::find(name).expect(name);
+        assert!(["-", entry.default].contains(&default) || OTHER_DEFAULTS.contains(&name), "{name}");
+        let error = build(client, &[(name, "?")]).err().unwrap_or_default();
+        let is_as_listed = match entry.support {
+            Support::Refused if is_security_setting(name) => error.contains("leave it out"),
+            Support::Refused => error.ends_with(entry.note),
+            Support::Accepted => error.is_empty() || error.starts_with(&format!("`{name}=?`")),
+            // The client reads most settings of a login only for their mechanism.
+            Support::Works if is_security_setting(name) || ["string", "list"].contains(&kind) => {
+                !error.contains("is a setting of") && !error.contains("unknown setting")
+            }
+            Support::Works => error.starts_with(&format!("`{name}=?`")),
+        };
+        assert!(is_as_listed, "{name} of the {client}: {error}");
+    }
+}
+
+#[test]
+fn settings_01_only_serializers_of_bytes_are_accepted() {
+    let with = |class| build("producer", &[("value.serializer", class)]);
+    assert_eq!(with("org.apache.kafka.common.serialization.StringSerializer"), Ok(()));
+    let error = with("org.apache.kafka.common.serialization.LongSerializer").unwrap_err();
+    assert!(error.contains("`Producer::typed`"), "{error}");
+}
+
+#[test]
+fn settings_05_only_defaults_give_way_to_other_settings() {
+    for (setting, default) in [
+        (("acks", "1"), ("enable.idempotence", "true")),
+        (("retries", "0"), ("enable.idempotence", "true")),
+        (("request.timeout.ms", "200000"), ("delivery.timeout.ms", "120000")),
+    ] {
+        assert_eq!(build("producer", &[setting]), Ok(()));
+        assert!(build("producer", &[setting, default]).unwrap_err().contains(default.0));
+    }
+    assert!(Producer::builder("127.0.0.1:1").acks(Acks::Leader).build().is_ok());
+}
+
+#[test]
+fn settings_06_only_declared_providers_are_used() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "linger=7").unwrap();
+    let reference = format!("${{secrets:{}:linger}}", file.path().display());
+    let settings = [
+        ("linger.ms", reference.as_str()),
+        ("config.providers.secrets.class", "org.apache.kafka.common.config.provider.FileConfigProvider"),
+        ("config.providers", "secrets"),
+    ];
+    assert!(format!("{:?}", Producer::from_properties(settings)).contains("linger: 7ms"));
+    assert!(build("producer", &settings[..2]).unwrap_err().contains("expected a whole number"));
+}
+
+#[test]
+fn settings_06_providers_keep_to_their_limits() {
+    for (option, value, reference, expected) in [
+        ("env.param.allowlist.pattern", "PAT", "${env:PATH}", "allowlist.pattern"),
+        ("file.param.allowed.paths", "src", "${file:Cargo.toml:name}", "allowed.paths"),
+        ("directory.param.allowed.paths", "src", "${directory:src:../Cargo.toml}", "allowed.paths"),
+        ("env.class", "com.example.Vault", "${env:PATH}", "cannot load the Java class"),
+    ] {
+        let mut providers = ConfigProviders::standard();
+        assert!(providers.resolve(reference).is_ok(), "{reference}");
+        providers.set(&format!("config.providers.{option}"), value).unwrap();
+        assert!(providers.resolve(reference).unwrap_err().to_string().contains(expected), "{reference}");
+    }
+}

@@ -1,0 +1,109 @@
+//! Compares the catalog with the rows of the configurations, and generates the tables of docs/configuration.md from both.
+
+use std::{env, fmt::Debug, fs};
+
+use super::{
+    CatalogEntry, ClientConfig, ProducerConfig, Support, catalog, is_security_setting,
+    setting::{self, Settings},
+};
+use crate::{
+    admin::AdminConfig,
+    consumer::{ConsumerConfig, group::GroupConfig},
+};
+
+const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
+const MARKER: &str =
+    "<!-- The rest is generated: MILENA_UPDATE_DOCS=1 cargo test -p milena-core --lib settings_ -->\n";
+
+fn check_rows<C: Settings + Default + PartialEq + Debug>() {
+    for row in C::ROWS {
+        let entry = CatalogEntry::find(row.name).unwrap_or_else(|| panic!("add {} to catalog.tsv", row.name));
+        let mut config = C::default();
+        if !entry.default.is_empty() {
+            setting::set(&mut config, row.name, entry.default).unwrap();
+        }
+        assert_eq!(config, C::default(), "the default of {}", row.name);
+    }
+}
+
+#[test]
+fn catalog_has_each_row_with_its_default() {
+    check_rows::<ClientConfig>();
+    check_rows::<ProducerConfig>();
+    check_rows::<ConsumerConfig>();
+    check_rows::<GroupConfig>();
+    check_rows::<AdminConfig>();
+}
+
+#[test]
+fn settings_02_librdkafka_names_have_a_way_out() {
+    let error = |key: &str| ProducerConfig::default().set(key, "1").unwrap_err().to_string();
+    assert_eq!(
+        error("queue.buffering.max.ms"),
+        "`queue.buffering.max.ms` is librdkafka's name of `linger.ms`"
+    );
+    for [name, in_kafka, advice] in catalog::librdkafka_settings() {
+        assert!(CatalogEntry::find(in_kafka).is_some() || !advice.is_empty(), "{name}");
+        let error = error(name);
+        assert!(["librdkafka", in_kafka, advice].iter().all(|part| error.contains(part)), "{error}");
+    }
+}
+
+#[test]
+fn settings_03_document_is_generated_from_the_catalog() {
+    let found = fs::read_to_string(DOCUMENT).unwrap();
+    let (introduction, _) = found.split_once(MARKER).unwrap();
+    let generated = [introduction, MARKER, &tables()].concat();
+    if env::var_os("MILENA_UPDATE_DOCS").is_some() {
+        fs::write(DOCUMENT, generated).unwrap();
+    } else {
+        assert!(found == generated, "docs/configuration.md is out of date\n{MARKER}");
+    }
+}
+
+fn tables() -> String {
+    let with = |support| CatalogEntry::all().filter(move |entry| entry.support == support);
+    let accepted = with(Support::Accepted).map(|entry| [code(entry.name), entry.note.to_owned()]);
+    let refused =
+        with(Support::Refused).map(|entry| [code(entry.name), code(entry.default), entry.note.to_owned()]);
+    let librdkafka = catalog::librdkafka_settings()
+        .map(|[name, in_kafka, advice]| [code(name), code(in_kafka), advice.to_owned()]);
+    [
+        working::<ClientConfig>("All clients", "all"),
+        working::<ProducerConfig>("Producer", "producer"),
+        working::<ConsumerConfig>("Consumer", "consumer"),
+        working::<GroupConfig>("Consumer in a group", "group"),
+        working::<AdminConfig>("Admin", "admin"),
+        working::<ClientConfig>("TLS and SASL", "security"),
+        table("Accepted without effect", ["setting", "why"], accepted),
+        table("Refused", ["setting", "accepted value", "why, and what to do"], refused),
+        table("Names of librdkafka", ["librdkafka", "here", "note"], librdkafka),
+    ]
+    .concat()
+}
+
+fn working<C: Settings>(title: &str, section: &str) -> String {
+    let is_listed = |entry: &CatalogEntry| {
+        let sections = if is_security_setting(entry.name) { "security" } else { entry.clients };
+        entry.support == Support::Works && sections.contains(section)
+    };
+    let rows = CatalogEntry::all().filter(is_listed).map(|entry| {
+        let meaning = doc::<C>(entry.name).or(doc::<ClientConfig>(entry.name)).unwrap_or(entry.note);
+        assert!(!meaning.is_empty(), "{} needs a row or a note", entry.name);
+        [code(entry.name), code(entry.default), meaning.trim().to_owned()]
+    });
+    table(title, ["setting", "default", "meaning"], rows)
+}
+
+fn doc<C: Settings>(name: &str) -> Option<&'static str> {
+    C::ROWS.iter().find(|row| row.name == name).map(|row| row.doc)
+}
+
+fn table<const N: usize>(title: &str, header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: String = rows.map(|row| format!("| {} |\n", row.join(" | "))).collect();
+    format!("\n## {title}\n\n| {} |\n|{}\n{rows}", header.join(" | "), "---|".repeat(N))
+}
+
+fn code(text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!("`{text}`") }
+}
