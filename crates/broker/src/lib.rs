@@ -54,6 +54,7 @@ pub mod metadata_cache;
 mod metrics;
 mod network;
 mod node;
+mod os;
 mod principal;
 mod replica_manager;
 #[cfg(feature = "simulation")]

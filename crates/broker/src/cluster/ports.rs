@@ -12,9 +12,11 @@ pub(super) struct PortReservation {
 }
 
 impl PortReservation {
-    /// Reserves the port of `address`, or any free port for port 0.
-    #[cfg(target_os = "linux")]
+    /// Reserves the port of `address`, or any free port for port 0. Only Linux can do that.
     pub(super) fn new(address: SocketAddr) -> io::Result<Self> {
+        if !crate::os::CAN_RESERVE_PORTS {
+            return Ok(Self { _socket: None, address });
+        }
         let socket =
             socket2::Socket::new(socket2::Domain::for_address(address), socket2::Type::STREAM, None)?;
         if address.port() == 0 {
@@ -27,11 +29,5 @@ impl PortReservation {
         }
         let bound = socket.local_addr()?.as_socket();
         Ok(Self { _socket: Some(socket), address: bound.unwrap_or(address) })
-    }
-
-    /// Other systems do not allow two sockets on a port, so the port is not reserved while the broker is down.
-    #[cfg(not(target_os = "linux"))]
-    pub(super) fn new(address: SocketAddr) -> io::Result<Self> {
-        Ok(Self { _socket: None, address })
     }
 }

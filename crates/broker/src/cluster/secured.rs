@@ -196,10 +196,7 @@ impl SecuredSetup {
 /// Creates a broker's directory on disk, closed to other users of the machine: ACLs do not protect the files of a log. Blocking.
 pub(super) fn create_private_dir(path: &Path) -> Result<(), BrokerError> {
     std::fs::create_dir_all(path).map_err(BrokerError::io(path))?;
-    #[cfg(unix)]
-    std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o700))
-        .map_err(BrokerError::io(path))?;
-    Ok(())
+    crate::os::restrict_to_owner(path).map_err(BrokerError::io(path))
 }
 
 fn write(dir: &DataDir, name: &str, mode: OpenMode, content: &[u8]) -> Result<(), BrokerError> {

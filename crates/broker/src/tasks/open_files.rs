@@ -6,13 +6,15 @@ use std::sync::LazyLock;
 
 use milena_storage::fs::OpenFileCache;
 
+use crate::os;
+
 /// Reserved for other files: listeners, the runtime, locks, the files of the program.
 const RESERVE: u64 = 32;
 /// Minimum for appending to a log, rolling it and writing its checkpoints at the same time.
 const MIN_LOG_FILES: u64 = 16;
 
 /// The limit of this process, after it was raised as far as possible. `None`: no limit.
-static LIMIT: LazyLock<Option<u64>> = LazyLock::new(raised_limit);
+static LIMIT: LazyLock<Option<u64>> = LazyLock::new(os::raise_open_file_limit);
 
 /// The open log files of all brokers in this process.
 static LOG_FILES: LazyLock<OpenFileCache> = LazyLock::new(|| OpenFileCache::new(log_files_within(*LIMIT)));
@@ -34,31 +36,6 @@ fn connections_within(limit: Option<u64>) -> usize {
 fn log_files_within(limit: Option<u64>) -> usize {
     let files = limit.map(|limit| (limit / 4).saturating_sub(RESERVE).max(MIN_LOG_FILES));
     files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX))
-}
-
-/// Raises the soft limit to the hard limit, like the JVM does for Kafka. Returns the new limit.
-#[cfg(unix)]
-fn raised_limit() -> Option<u64> {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    // macOS rejects a higher value, although it reports a higher hard limit (`OPEN_MAX`).
-    const APPLE_OPEN_MAX: u64 = 10_240;
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = match maximum {
-        _ if !cfg!(target_vendor = "apple") => maximum,
-        Some(maximum) => Some(maximum.min(APPLE_OPEN_MAX)),
-        None => Some(APPLE_OPEN_MAX),
-    };
-    let is_raised = current.is_some_and(|current| wanted.is_none_or(|wanted| wanted > current));
-    if is_raised && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
-        tracing::debug!(?current, ?wanted, %error, "cannot raise the limit for open files");
-        return current;
-    }
-    if is_raised { wanted } else { current }
-}
-
-#[cfg(not(unix))]
-fn raised_limit() -> Option<u64> {
-    None
 }
 
 #[cfg(test)]

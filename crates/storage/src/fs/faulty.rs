@@ -10,10 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use super::memory::{join, not_found};
-use super::{
-    DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, TOO_MANY_OPEN_FILES,
-    read_up_to,
-};
+use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, os, read_up_to};
 
 /// An operation, for the callback of [`FaultyFileSystem::on_operation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,7 +98,7 @@ impl FaultyFileSystem {
     fn check_open_files(&self) -> io::Result<()> {
         match self.state.lock().max_open_files {
             Some(limit) if self.open_files() >= limit => {
-                Err(io::Error::from_raw_os_error(TOO_MANY_OPEN_FILES))
+                Err(io::Error::from_raw_os_error(os::TOO_MANY_OPEN_FILES[0]))
             }
             Some(_) | None => Ok(()),
         }

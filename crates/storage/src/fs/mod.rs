@@ -13,6 +13,7 @@ mod disk_faults;
 mod faulty;
 mod memory;
 mod open_file_cache;
+mod os;
 mod real;
 
 use std::fmt::Debug;
@@ -183,20 +184,10 @@ pub trait FileSystem: Debug + Send + Sync {
     }
 }
 
-/// The error code for too many open files in this process (EMFILE).
-#[cfg(unix)]
-const TOO_MANY_OPEN_FILES: i32 = rustix::io::Errno::MFILE.raw_os_error();
-#[cfg(windows)]
-const TOO_MANY_OPEN_FILES: i32 = 4;
-
 /// Whether opening a file failed because the process or the machine has too many open files (EMFILE, ENFILE). The disk works, and nothing
 /// was changed.
 pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
-    #[cfg(unix)]
-    const TOO_MANY_OPEN_FILES_SYSTEM: i32 = rustix::io::Errno::NFILE.raw_os_error();
-    #[cfg(windows)]
-    const TOO_MANY_OPEN_FILES_SYSTEM: i32 = TOO_MANY_OPEN_FILES;
-    matches!(error.raw_os_error(), Some(TOO_MANY_OPEN_FILES | TOO_MANY_OPEN_FILES_SYSTEM))
+    error.raw_os_error().is_some_and(|code| os::TOO_MANY_OPEN_FILES.contains(&code))
 }
 
 /// Whether an operation failed for lack of file descriptors or memory. The disk works, and the next attempt may succeed.

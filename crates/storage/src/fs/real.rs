@@ -5,7 +5,7 @@ use std::io::{self, IoSlice, Read as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile};
+use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, os};
 
 /// The files of the operating system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -31,12 +31,8 @@ impl FileSystem for RealFileSystem {
                 options.write(true).create(true).truncate(true)
             }
         };
-        #[cfg(unix)]
         if mode == OpenMode::CreatePrivate {
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-            // An existing file would keep its owner and its mode. If it cannot be removed, `create_new` fails.
-            let _removed = fs::remove_file(path);
-            options.create_new(true);
+            os::restrict_to_owner(&mut options, path);
         }
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
@@ -71,12 +67,8 @@ impl FileSystem for RealFileSystem {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        // Windows cannot open directories as files, and journals their entries anyway.
-        if cfg!(windows) {
-            return Ok(());
-        }
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        fs::File::open(dir)?.sync_all()
+        os::sync_dir(dir)
     }
 
     fn exists(&self, path: &Path) -> bool {
@@ -86,7 +78,7 @@ impl FileSystem for RealFileSystem {
     fn allocate(&self, path: &Path, len: u64) -> io::Result<()> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         file.set_len(len)?;
-        allocate(&file, len)
+        if os::try_allocate(&file, len)? { Ok(()) } else { fill(&file, len) }
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>> {
@@ -99,20 +91,6 @@ impl FileSystem for RealFileSystem {
     }
 }
 
-#[cfg(target_os = "linux")]
-fn allocate(file: &fs::File, len: u64) -> io::Result<()> {
-    match rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, len) {
-        // Some file systems do not support it, for example over a network.
-        Err(rustix::io::Errno::OPNOTSUPP) => fill(file, len),
-        other => Ok(other?),
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn allocate(file: &fs::File, len: u64) -> io::Result<()> {
-    fill(file, len)
-}
-
 /// Writes zeros: setting the length alone would not occupy disk space.
 fn fill(file: &fs::File, len: u64) -> io::Result<()> {
     io::copy(&mut io::repeat(0).take(len), &mut &*file).map(drop)
@@ -122,21 +100,15 @@ fn fill(file: &fs::File, len: u64) -> io::Result<()> {
 struct RealFile(fs::File);
 
 impl File for RealFile {
-    #[cfg(unix)]
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        std::os::unix::fs::FileExt::read_at(&self.0, buf, offset)
-    }
-
-    #[cfg(windows)]
-    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        std::os::windows::fs::FileExt::seek_read(&self.0, buf, offset)
+        os::read_at(&self.0, buf, offset)
     }
 
     fn write_all_at(&self, mut parts: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
         // Remove empty parts first: writing only those returns 0, which would look like an error.
         IoSlice::advance_slices(&mut parts, 0);
         while !parts.is_empty() {
-            match write_some(&self.0, parts, offset) {
+            match os::write_at(&self.0, parts, offset) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(written) => {
                     offset += written as u64;
@@ -163,19 +135,6 @@ impl File for RealFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
-    }
-}
-
-#[cfg(unix)]
-fn write_some(file: &fs::File, parts: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-    Ok(rustix::io::pwritev(file, parts, offset)?)
-}
-
-#[cfg(windows)]
-fn write_some(file: &fs::File, parts: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-    match parts.first() {
-        Some(part) => std::os::windows::fs::FileExt::seek_write(file, part, offset),
-        None => Ok(0),
     }
 }
 

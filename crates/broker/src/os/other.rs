@@ -1,0 +1,16 @@
+//! Systems that are not Unix.
+
+use std::io;
+use std::path::Path;
+
+pub(crate) const CAN_RESERVE_PORTS: bool = false;
+
+/// A directory inherits the rights of its parent.
+pub(crate) fn restrict_to_owner(_dir: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+/// There is no limit.
+pub(crate) fn raise_open_file_limit() -> Option<u64> {
+    None
+}

@@ -1,0 +1,34 @@
+//! Linux, macOS and the BSDs.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Whether a listener can bind a port that another socket has bound, if both set SO_REUSEADDR.
+pub(crate) const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
+
+/// Closes a directory to the other users of the machine.
+pub(crate) fn restrict_to_owner(dir: &Path) -> io::Result<()> {
+    fs::set_permissions(dir, Permissions::from_mode(0o700))
+}
+
+/// Raises the soft limit to the hard limit, like the JVM does for Kafka. Returns the new limit.
+pub(crate) fn raise_open_file_limit() -> Option<u64> {
+    // macOS rejects a higher value, although it reports a higher hard limit (`OPEN_MAX`).
+    const APPLE_OPEN_MAX: u64 = 10_240;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = match maximum {
+        _ if !cfg!(target_vendor = "apple") => maximum,
+        Some(maximum) => Some(maximum.min(APPLE_OPEN_MAX)),
+        None => Some(APPLE_OPEN_MAX),
+    };
+    let is_raised = current.is_some_and(|current| wanted.is_none_or(|wanted| wanted > current));
+    if is_raised && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
+        tracing::debug!(?current, ?wanted, %error, "cannot raise the limit for open files");
+        return current;
+    }
+    if is_raised { wanted } else { current }
+}
