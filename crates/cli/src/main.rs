@@ -16,6 +16,7 @@ mod consume;
 mod groups;
 mod incident;
 mod input;
+mod manuals;
 mod metadata_cmd;
 mod mirror;
 mod offsets;
@@ -122,6 +123,8 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Broker(args) => broker_cmd::run(&global, &args).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,
         Command::Incident(args) => incident::run(&global, &args).await,
+        Command::Completions(args) => manuals::print_completions(args.shell),
+        Command::Man(args) => manuals::write_man_pages(&args.dir),
     }
 }
 

@@ -6,6 +6,7 @@ mod broker;
 mod cluster;
 mod consume;
 pub(crate) mod groups;
+mod manuals;
 mod metadata;
 mod mirror;
 mod produce;
@@ -173,6 +174,8 @@ pub(crate) enum Command {
     Broker(BrokerArgs),
     Cluster(ClusterArgs),
     Incident(IncidentArgs),
+    Completions(manuals::CompletionsArgs),
+    Man(manuals::ManArgs),
 }
 
 #[cfg(test)]

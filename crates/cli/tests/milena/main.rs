@@ -11,6 +11,7 @@ mod copy;
 mod groups;
 mod incident;
 mod kcat;
+mod manuals;
 mod mirror;
 mod produce;
 mod read_committed;

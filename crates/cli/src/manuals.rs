@@ -1,0 +1,45 @@
+//! `milena completions` and `milena man`. Both come from the definition of the command line.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::Path,
+};
+
+use anyhow::Context as _;
+use clap::{Command, CommandFactory as _};
+use clap_complete::Shell;
+use clap_mangen::Man;
+
+use crate::{Outcome, args::Cli};
+
+pub(crate) fn print_completions(shell: Shell) -> anyhow::Result<Outcome> {
+    // `generate` panics if it cannot write.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "milena", &mut script);
+    match io::stdout().write_all(&script) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(error).context("cannot print the script")
+        }
+        _ => Ok(Outcome::Done),
+    }
+}
+
+pub(crate) fn write_man_pages(dir: &Path) -> anyhow::Result<Outcome> {
+    let mut command = Cli::command().disable_help_subcommand(true);
+    command.build();
+    fs::create_dir_all(dir)
+        .and_then(|()| write_pages(&command, dir))
+        .with_context(|| format!("cannot write the man pages to {}", dir.display()))?;
+    Ok(Outcome::Done)
+}
+
+fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
+    let man = Man::new(command.clone()).source(concat!("milena ", env!("CARGO_PKG_VERSION")));
+    let mut page = Vec::new();
+    man.render(&mut page)?;
+    // The examples are a table, so `man` must not fill their lines.
+    let page = String::from_utf8_lossy(&page).replace(".SH EXTRA\nExamples:\n", ".SH EXAMPLES\n.nf\n");
+    fs::write(dir.join(man.get_filename()), page)?;
+    command.get_subcommands().try_for_each(|command| write_pages(command, dir))
+}
