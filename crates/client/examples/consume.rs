@@ -1,24 +1,31 @@
-//! Prints a topic from its beginning: `cargo run -p milena --example consume -- localhost:9092 lines`.
+//! Reads the last records of a partition, without a group.
+//!
+//! `cargo run -p milena --example consume`
 #![allow(clippy::print_stdout, reason = "an example")]
 
-use milena::{Consumer, StartAt, TopicPartition};
+use milena::{Consumer, Producer, Record, StartAt, TopicPartition};
+use milena_broker::EmbeddedCluster;
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    milena::blocking::wait(run())
-}
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
+    cluster.create_topic("lines", 1, 1).await?;
+    let producer = Producer::builder(cluster.bootstrap()).build()?;
+    let lines = ["one", "two", "three"].map(|line| Record::to("lines").value(line));
+    producer.send_all(lines).await?.all().await?;
 
-async fn run() -> Result<(), Box<dyn std::error::Error>> {
-    let mut args = std::env::args().skip(1);
-    let (bootstrap, topic) = (args.next().ok_or("brokers?")?, args.next().ok_or("topic?")?);
-    let mut consumer = Consumer::builder(bootstrap).build()?;
-    let partitions = consumer.partitions_for(&topic).await?;
-    let partitions = partitions.iter().map(|found| TopicPartition::new(&*topic, found.partition));
-    consumer.assign(partitions.map(|partition| (partition, StartAt::Beginning)))?;
+    let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
+    consumer.assign([(TopicPartition::new("lines", 0), StartAt::Tail(2))])?;
+    let mut tail = Vec::new();
     while let Some(records) = consumer.poll().await? {
         for record in &records {
-            let record = record?;
-            println!("{}@{}: {}", record.partition, record.offset, record.value_str()?);
+            tail.push(record?.value_str()?.to_owned());
+        }
+        if records.next_offset >= records.high_watermark {
+            break;
         }
     }
+    println!("the last lines: {tail:?}");
+    assert_eq!(tail, ["two", "three"]);
     Ok(())
 }

@@ -1,25 +1,34 @@
-//! Sends lines of text to a topic: `cargo run -p milena --example produce -- localhost:9092 lines < FILE`.
+//! Sends one record and waits for it, and then many records at full speed.
+//!
+//! `cargo run -p milena --example produce`
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;
 
-use milena::{Deliveries, Producer, Record};
+use milena::{Compression, Deliveries, Header, Producer, Record};
+use milena_broker::EmbeddedCluster;
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    milena::blocking::wait(run())
-}
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
+    cluster.create_topic("orders", 3, 1).await?;
+    let producer = Producer::builder(cluster.bootstrap()).compression(Compression::Zstd).build()?;
 
-async fn run() -> Result<(), Box<dyn std::error::Error>> {
-    let mut args = std::env::args().skip(1);
-    let (bootstrap, topic) = (args.next().ok_or("brokers?")?, args.next().ok_or("topic?")?);
-    let producer = Producer::builder(bootstrap).build()?;
-    let mut waiting = Deliveries::new();
-    for line in std::io::stdin().lines() {
-        waiting.push(producer.send(Record::to(&topic).value(&line?)).await?);
-        while let Some(done) = waiting.try_next() {
-            done?;
+    let headers = [Header::new("trace", "ab12")];
+    let delivery = producer.send(Record::to("orders").key("42").value("created").headers(&headers)).await?;
+    let placed = delivery.await?;
+    println!("written to partition {} at {:?}", placed.partition, placed.offset);
+
+    let mut deliveries = Deliveries::new();
+    for id in 0..1_000 {
+        deliveries.push(producer.send(Record::to("orders").key(&id.to_string()).value("paid")).await?);
+        // Takes the results that have arrived, without waiting.
+        while let Some(result) = deliveries.try_next() {
+            result?;
         }
     }
-    waiting.all().await?;
-    producer.close(Duration::from_secs(10)).await?;
+    deliveries.all().await?;
+    producer.close(Duration::from_secs(30)).await?;
+    assert_eq!(cluster.records("orders").await?.len(), 1_001);
     Ok(())
 }

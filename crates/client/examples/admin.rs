@@ -1,0 +1,28 @@
+//! Creates, changes and deletes a topic. A call for several items has a result for each.
+//!
+//! `cargo run -p milena --example admin`
+#![allow(clippy::print_stdout, reason = "an example")]
+
+use milena::{Admin, ConfigAlteration, ConfigResource, NewPartitions, NewTopic};
+use milena_broker::EmbeddedCluster;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
+    let admin = Admin::new(cluster.bootstrap())?;
+    admin.create_topic(NewTopic::new("orders").partitions(3)).await?;
+    admin.create_partitions([NewPartitions::new("orders", 6)]).await?.all()?;
+    let one_day = ConfigAlteration::new(ConfigResource::topic("orders")).set("retention.ms", "86400000");
+    admin.incremental_alter_configs([one_day]).await?.all()?;
+    for topic in admin.list_topics().await? {
+        println!("{} has {} partitions", topic.name, topic.partitions.len());
+    }
+
+    for (topic, result) in admin.delete_topics(["orders", "missing"]).await? {
+        assert_eq!(result.is_ok(), topic == "orders");
+        if let Err(error) = result {
+            println!("{error}");
+        }
+    }
+    Ok(())
+}

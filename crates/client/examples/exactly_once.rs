@@ -1,0 +1,52 @@
+//! Turns each order into one invoice, although the first attempt ends before its commit.
+//!
+//! `cargo run -p milena --example exactly_once`
+#![allow(clippy::print_stdout, reason = "an example")]
+
+use std::time::Duration;
+
+use milena::{
+    Consumer, IsolationLevel, OffsetReset, Producer, Record, StartAt, TopicPartition, TransactSession,
+    TransactionOutcome,
+};
+use milena_broker::EmbeddedCluster;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
+    cluster.create_topic("orders", 1, 1).await?;
+    cluster.create_topic("invoices", 1, 1).await?;
+    let shop = Producer::builder(cluster.bootstrap()).build()?;
+    shop.send(Record::to("orders").value("tea")).await?.await?;
+
+    let builder = || Consumer::builder(cluster.bootstrap()).isolation_level(IsolationLevel::ReadCommitted);
+    let mut consumer =
+        builder().group("billing").auto_offset_reset(OffsetReset::Earliest).auto_commit(false).build()?;
+    consumer.subscribe(["orders"])?;
+    let producer = Producer::builder(cluster.bootstrap()).transactional("billing-1").build().await?;
+
+    let mut session = TransactSession::new(consumer, producer)?;
+    let mut attempt = 0;
+    while let Some(mut batch) = session.next().await? {
+        attempt += 1;
+        for order in batch.records() {
+            let invoice = format!("{}, attempt {attempt}", order?.value_str()?);
+            batch.send(Record::to("invoices").value(&invoice)).await?;
+        }
+        if attempt == 1 {
+            // A dropped batch is aborted, and its orders come again.
+            continue;
+        }
+        if matches!(batch.commit().await?, TransactionOutcome::Committed) {
+            break;
+        }
+    }
+    session.close(Duration::from_secs(30)).await?;
+
+    let mut invoices = builder().build()?;
+    invoices.assign([(TopicPartition::new("invoices", 0), StartAt::Beginning)])?;
+    let first = invoices.stream().next().await.ok_or("the consumer was closed")??;
+    println!("invoice: {}", first.value_str()?);
+    assert_eq!(first.value_str()?, format!("tea, attempt {attempt}"));
+    Ok(())
+}

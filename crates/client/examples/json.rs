@@ -1,0 +1,38 @@
+//! Sends and reads values as JSON. Avro or Protobuf need only another `Serializer`.
+//!
+//! `cargo run -p milena --example json`
+#![allow(clippy::print_stdout, reason = "an example")]
+
+use milena::{BoxError, Consumer, Producer, Record, Serializer, StartAt, TopicPartition};
+use milena_broker::EmbeddedCluster;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
+    cluster.create_topic("quakes", 1, 1).await?;
+    let producer = Producer::builder(cluster.bootstrap()).build()?.typed(Json);
+    let sent = Quake { place: "Lisbon".to_owned(), magnitude: 4.5 };
+    producer.send(Record::to("quakes").key(&sent.place), &sent).await?.await?;
+
+    let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
+    consumer.assign([(TopicPartition::new("quakes", 0), StartAt::Beginning)])?;
+    let record = consumer.stream().next().await.ok_or("the consumer was closed")??;
+    let received: Quake = serde_json::from_str(record.value_str()?)?;
+    println!("{received:?}");
+    assert_eq!(received, sent);
+    Ok(())
+}
+
+#[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+struct Quake {
+    place: String,
+    magnitude: f64,
+}
+
+struct Json;
+
+impl<T: serde::Serialize> Serializer<T> for Json {
+    fn serialize(&self, _topic: &str, value: &T, out: &mut Vec<u8>) -> Result<(), BoxError> {
+        Ok(serde_json::to_writer(out, value)?)
+    }
+}
