@@ -20,6 +20,8 @@
 //!
 //! Without Java or Maven, such a test prints the reason and passes. With `MILENA_REQUIRE_KAFKA=1`, it fails.
 
+#[cfg(doctest)]
+mod book;
 mod broker;
 mod clients;
 mod cluster;

@@ -145,17 +145,12 @@
 //! | `fetch_metadata`, `fetch_watermarks` | [`Admin::list_topics`], [`Admin::list_offsets`] |
 //! | `ClientConfig::set` | [`ClientConfig::set`]: Kafka's names and defaults. The error of a name of librdkafka says what to do |
 //!
-//! Two defaults differ: the producer is idempotent, and keys go to the partitions that Java's client selects. See
-//! [`ProducerBuilder::key_partitioner`] to keep those of librdkafka.
+//! Some defaults differ: consumers return aborted records, the producer is idempotent, and keys go to the partitions that Java's
+//! client selects. See [`ProducerBuilder::key_partitioner`] to keep those of librdkafka.
 #![forbid(unsafe_code)]
 
 pub mod blocking;
 pub mod properties;
-
-/// The samples of README.md compile.
-#[cfg(doctest)]
-#[doc = include_str!("../../../README.md")]
-struct Readme;
 
 /// Wrong uses of the API do not compile.
 #[cfg(doctest)]
