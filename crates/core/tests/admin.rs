@@ -154,6 +154,16 @@ fn request_without_a_response_is_retried_only_if_allowed() {
 }
 
 #[test]
+fn settings_09_retries_limit_the_attempts_of_a_request() {
+    let mut client = Client::connected(peer(), &config(1));
+    client.handle.set_max_retries(2);
+    client.harness.peer.script(ApiKey::DescribeCluster, |_, _| Reply::Disconnect);
+    let pending = describe(&client, Target::Node(2), RetryPolicy::lost());
+    let failed = failure(&mut client, pending);
+    assert_eq!(client.harness.peer.count(ApiKey::DescribeCluster), 3, "{failed}");
+}
+
+#[test]
 fn retries_back_off_until_the_deadline() {
     let mut client = Client::connected(peer(), &config(1));
     client.harness.peer.script(ApiKey::DescribeCluster, |request, _| {

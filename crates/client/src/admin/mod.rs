@@ -108,7 +108,8 @@ impl AdminBuilder {
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, handle) = AdminEngine::new(&config.client, self.topics, rand::random(), clock.now());
+        let (engine, mut handle) = AdminEngine::new(&config.client, self.topics, rand::random(), clock.now());
+        handle.set_max_retries(config.retries);
         let signal = Arc::clone(handle.signal());
         let max_frame = config.client.max_response_size;
         let driver = driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), channels, max_frame)?;

@@ -54,6 +54,7 @@ pub(super) struct AdminApiDriver<H: AdminApiHandler> {
     submitted: BTreeMap<RequestToken, (Instant, Batch<H::Key>)>,
     results: ItemResults<H::Key, H::Value>,
     backoff: ExponentialBackoff,
+    max_retries: u32,
     started_at: Instant,
     deadline: Instant,
     slot: Slot<ItemResults<H::Key, H::Value>>,
@@ -108,6 +109,7 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
         handler: H,
         keys: Vec<H::Key>,
         backoff: ExponentialBackoff,
+        max_retries: u32,
         now: Instant,
         deadline: Instant,
         slot: Slot<ItemResults<H::Key, H::Value>>,
@@ -126,6 +128,7 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             submitted: BTreeMap::new(),
             results: Vec::new(),
             backoff,
+            max_retries,
             started_at: now,
             deadline,
             slot,
@@ -271,7 +274,8 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             }
             ItemError::Request(_) => false,
         };
-        is_retriable.then(|| NextStep::Retry(Step::first(&target), error.to_string()))
+        (is_retriable && batch.failures < self.max_retries)
+            .then(|| NextStep::Retry(Step::first(&target), error.to_string()))
     }
 
     fn time_out(&mut self, key: H::Key, cause: &Arc<str>, now: Instant) {

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use crate::config::{ClientConfig, setting::settings, value::millis};
+use crate::config::{
+    ClientConfig,
+    setting::settings,
+    value::{INT_MAX, between, millis},
+};
 
 settings! {
     /// Settings of the admin client.
@@ -13,4 +17,6 @@ settings! {
 
     /// The timeout of a call, including retries.
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis;
+    /// The maximum number of retries of a request. By default only the timeout limits them.
+    "retries" retries: u32 = INT_MAX as u32, between::<0, INT_MAX, _>;
 }

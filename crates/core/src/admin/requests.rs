@@ -52,9 +52,15 @@ pub struct AdminHandle {
     queue: Arc<Mutex<Queue>>,
     client: ClientHandle,
     backoff: ExponentialBackoff,
+    max_retries: u32,
 }
 
 impl AdminHandle {
+    /// Limits the retries of each later request.
+    pub fn set_max_retries(&mut self, retries: u32) {
+        self.max_retries = retries;
+    }
+
     /// Queues a request. The result is the response, or an error at `deadline` (by the driver's clock) at the latest.
     pub fn submit(
         &self,
@@ -65,7 +71,11 @@ impl AdminHandle {
     ) -> PendingResponse {
         self.enqueue(|queue, slot| {
             let retries_lost = policy.retries_lost();
-            let request = UnsentRequest { retries_lost, ..UnsentRequest::new(request, deadline) };
+            let request = UnsentRequest {
+                retries_lost,
+                max_retries: self.max_retries,
+                ..UnsentRequest::new(request, deadline)
+            };
             queue.submissions.push_back(Submission { target, request, call: Call { policy, slot } });
         })
     }
@@ -84,6 +94,7 @@ impl AdminHandle {
                 handler,
                 keys,
                 self.backoff,
+                self.max_retries,
                 now,
                 deadline,
                 slot,
@@ -150,7 +161,7 @@ impl AdminEngine {
             AdminRequests { queue: Arc::clone(&queue), calls: BTreeMap::new(), api_drivers: Vec::new() };
         let backoff = ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max);
         let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
-        (engine, AdminHandle { queue, client, backoff })
+        (engine, AdminHandle { queue, client, backoff, max_retries: u32::MAX })
     }
 }
 
@@ -209,6 +220,7 @@ impl RequestManager<()> for AdminRequests {
         };
         if let Ok(response) = &completion.result
             && let Verdict::Retry(code) = call.policy.judge(response)
+            && completion.can_retry()
         {
             return turn.client.retry(completion, code, turn.now);
         }

@@ -16,6 +16,13 @@ pub struct Completion {
     pub(super) submitted: Option<Box<SubmittedRequest>>,
 }
 
+impl Completion {
+    /// Whether the request has retries left.
+    pub(crate) fn can_retry(&self) -> bool {
+        self.submitted.as_ref().is_some_and(|submitted| submitted.can_retry())
+    }
+}
+
 impl From<ClientResponse> for Completion {
     fn from(response: ClientResponse) -> Self {
         let ClientResponse { token, node, result, .. } = response;

@@ -26,6 +26,8 @@ pub struct UnsentRequest {
     pub timeout: Option<Duration>,
     /// Whether to repeat the request after a lost connection or request.timeout.ms. Only for requests that the broker may process twice.
     pub retries_lost: bool,
+    /// The maximum number of retries before the deadline.
+    pub max_retries: u32,
     /// Whether the broker may receive the request twice without harm. If so, the client repeats it on a second connection when the first
     /// one is silent.
     pub may_repeat: bool,
@@ -46,6 +48,7 @@ impl UnsentRequest {
             may_wait: Duration::ZERO,
             timeout: None,
             retries_lost: false,
+            max_retries: u32::MAX,
             may_repeat,
             lane: Lane::Main,
             hedge_after: None,
@@ -71,6 +74,10 @@ pub(super) struct SubmittedRequest {
 }
 
 impl SubmittedRequest {
+    pub(super) fn can_retry(&self) -> bool {
+        self.failures < self.request.max_retries
+    }
+
     /// When to send the request to the next broker.
     pub(super) fn next_attempt_at(&self) -> Instant {
         if self.attempts.is_empty() {

@@ -228,7 +228,8 @@ impl UnsentRequests {
             // The same request is in flight to another broker: wait for that instead of the backoff.
             Err(failure)
                 if is_lost(&failure)
-                    && (submitted.request.retries_lost || !submitted.attempts.is_empty()) =>
+                    && ((submitted.request.retries_lost && submitted.can_retry())
+                        || !submitted.attempts.is_empty()) =>
             {
                 self.retry_later(submitted, &failure.to_string(), now);
             }

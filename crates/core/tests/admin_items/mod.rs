@@ -90,6 +90,14 @@ fn admin_01_refused_group_does_not_affect_the_others() {
 }
 
 #[test]
+fn settings_09_retries_limit_the_attempts_of_an_item() {
+    let mut client = client(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    client.handle.set_max_retries(2);
+    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1), secs(5)).0, 0);
+    assert_eq!(client.harness.peer.count(ApiKey::OffsetFetch), 3);
+}
+
+#[test]
 fn admin_02_thousand_groups_need_one_request_per_broker() {
     let mut client = client(|_| ErrorCode::NONE);
     assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1_000), secs(1)).0, 1_000);
