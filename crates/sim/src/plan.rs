@@ -168,7 +168,7 @@ impl ProducerPlan {
         let mut config = ProducerConfig { acks: Acks::All, ..ProducerConfig::default() };
         config.client = client(format!("producer-{index}"), brokers, chance);
         config.client.max_in_flight = chance.index(5) + 1;
-        config.client.allow_auto_create_topics = false;
+        config.client.allow_auto_create_topics = Some(false);
         config.linger = ms(chance.pick(&[0, 5, 50]));
         config.batch_size = chance.pick(&[0, 200, 1_000, 16 << 10]);
         config.max_request_size = largest.min(chance.pick(&[2_048, 1 << 20]));

@@ -1,10 +1,12 @@
 //! The settings of Java's clients. `java-4.4.tsv` has the `ConfigDef`s of producer, consumer and admin client; `-` is no default.
 
-use milena::{Acks, Admin, GroupConsumer, Producer, properties::ConfigProviders};
+use milena::{Acks, Admin, Consumer, GroupConsumer, Producer, properties::ConfigProviders};
+use milena_broker::EmbeddedCluster;
 use milena_core::config::{CatalogEntry, Support, is_security_setting};
 
 /// The settings whose default is not Java's. docs/configuration.md has the reasons.
-const OTHER_DEFAULTS: [&str; 8] = [
+const OTHER_DEFAULTS: [&str; 9] = [
+    "allow.auto.create.topics",
     "auto.offset.reset",
     "compression.lz4.level",
     "compression.zstd.level",
@@ -109,4 +111,17 @@ fn settings_06_providers_keep_to_their_limits() {
         providers.set(&format!("config.providers.{option}"), value).unwrap();
         assert!(providers.resolve(reference).unwrap_err().to_string().contains(expected), "{reference}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settings_10_consumer_creates_a_topic_only_if_allowed() -> crate::TestResult {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
+    let builder = || Consumer::builder(cluster.bootstrap());
+    assert!(builder().build()?.partitions_for("misspelled").await.is_err());
+    let consumer = builder().set("allow.auto.create.topics", "true").build()?;
+    // The broker may answer before the topic exists.
+    let _partitions = consumer.partitions_for("wanted").await;
+    cluster.wait("the new topic", |cluster| cluster.leader("wanted", 0).is_some()).await?;
+    assert_eq!(cluster.leader("misspelled", 0), None);
+    Ok(())
 }

@@ -153,7 +153,7 @@ impl AdminEngine {
         now: Instant,
     ) -> (Self, AdminHandle) {
         let mut config = config.clone();
-        config.allow_auto_create_topics = false;
+        config.allow_auto_create_topics = Some(false);
         config.max_in_flight = IN_FLIGHT_MAX;
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
         let queue = Arc::<Mutex<Queue>>::default();

@@ -54,12 +54,12 @@ settings! {
     /// Whether to refuse connections to another cluster or broker than the metadata names. As in Kafka, this needs
     /// metadata.recovery.strategy=rebootstrap. Otherwise a client could never use a new cluster at the old addresses.
     "metadata.cluster.check.enable" metadata_cluster_check: bool = true, boolean;
-    /// Whether a metadata request may create a missing topic.
-    "allow.auto.create.topics" allow_auto_create_topics: bool = true, boolean;
+    /// Whether a metadata request may create a missing topic. The default is `true` for a producer and `false` for a consumer.
+    "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None, some_boolean;
     /// The maximum number of unanswered requests on one connection.
     "max.in.flight.requests.per.connection" max_in_flight: usize = 5, between::<1, INT_MAX, _>;
     /// Whether the client pushes its metrics to brokers that ask for them (KIP-714). By default, all but the admin client do.
-    "enable.metrics.push" metrics_push: Option<bool> = None, metrics_push;
+    "enable.metrics.push" metrics_push: Option<bool> = None, some_boolean;
     /// The number of samples that rates, averages and maximums cover.
     "metrics.num.samples" metrics_samples: u32 = 2, between::<1, INT_MAX, _>;
     /// The length of a sample.
@@ -70,6 +70,10 @@ settings! {
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis;
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, between::<1, INT_MAX, _>;
+}
+
+fn some_boolean(key: &str, value: &str) -> Result<Option<bool>, ConfigError> {
+    boolean(key, value).map(Some)
 }
 
 /// librdkafka uses 0 for the size that the system chooses.
@@ -94,10 +98,6 @@ impl ClientConfig {
     pub(crate) fn checks_identity(&self) -> bool {
         self.metadata_cluster_check && self.rebootstrap
     }
-}
-
-fn metrics_push(key: &str, value: &str) -> Result<Option<bool>, ConfigError> {
-    boolean(key, value).map(Some)
 }
 
 fn recording_level(key: &str, value: &str) -> Result<bool, ConfigError> {

@@ -121,8 +121,8 @@ impl Drop for ConsumerState {
 pub type ConsumerEngine = ClientEngine<ConsumerState>;
 
 impl ConsumerEngine {
-    /// Creates an engine without assigned partitions, and the application's handle. The consumer never creates topics,
-    /// whatever allow.auto.create.topics is. `seed` initializes the random numbers.
+    /// Creates an engine without assigned partitions, and the application's handle. The consumer creates topics only if
+    /// allow.auto.create.topics is set. `seed` initializes the random numbers.
     pub fn new(config: &ConsumerConfig, clock: WallClock, seed: u64, now: Instant) -> (Self, ConsumerHandle) {
         Self::with_group(config, MemberState::default(), clock, seed, now, |engine, handle| (engine, handle))
     }
@@ -137,7 +137,7 @@ impl ConsumerEngine {
         add_group: impl FnOnce(Self, ConsumerHandle) -> (Self, H),
     ) -> (Self, H) {
         let mut config = config.clone();
-        config.client.allow_auto_create_topics = false;
+        config.client.allow_auto_create_topics.get_or_insert(false);
         config.client.max_in_flight = IN_FLIGHT_MAX;
         let config = Arc::new(config);
         let buffer = Arc::new(FetchBuffer::new(&config));

@@ -129,7 +129,7 @@ impl Metadata {
             change: MetadataChange::default(),
             topics: MetadataTopics::Wanted,
             wanted: WantedTopics::default(),
-            allow_auto_create: config.allow_auto_create_topics,
+            allow_auto_create: config.allow_auto_create_topics.unwrap_or(true),
             max_idle: config.metadata_max_idle,
             refresh: RefreshSchedule::new(config, seed, now),
             trust: ResponseTrust::default(),
