@@ -20,6 +20,7 @@ mod manuals;
 mod metadata_cmd;
 mod mirror;
 mod offsets;
+mod os;
 mod output;
 mod produce;
 mod quotas;

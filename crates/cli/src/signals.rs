@@ -9,6 +9,8 @@ use std::{
 
 use tokio::sync::watch;
 
+use crate::os::Terminate;
+
 /// Signals within this time count as one. `timeout` sends its signal twice: to the process, and to the process group.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -54,61 +56,5 @@ impl Stop {
         if asked.wait_for(|seen| *seen >= times).await.is_err() {
             pending::<()>().await;
         }
-    }
-}
-
-#[cfg(unix)]
-struct Terminate {
-    terminate: tokio::signal::unix::Signal,
-    /// SIGHUP: the terminal was closed. `None` if the process was started with SIGHUP ignored, for example by `nohup`.
-    hang_up: Option<tokio::signal::unix::Signal>,
-}
-
-#[cfg(unix)]
-impl Terminate {
-    fn new() -> io::Result<Self> {
-        use tokio::signal::unix::{SignalKind, signal};
-        let terminate = signal(SignalKind::terminate())?;
-        let hang_up = if ignores_hang_up() { None } else { Some(signal(SignalKind::hangup())?) };
-        Ok(Self { terminate, hang_up })
-    }
-
-    async fn received(&mut self) {
-        let hang_up = async {
-            match &mut self.hang_up {
-                Some(signal) => signal.recv().await,
-                None => pending().await,
-            }
-        };
-        let received = tokio::select! {
-            received = self.terminate.recv() => received,
-            received = hang_up => received,
-        };
-        if received.is_none() {
-            pending::<()>().await;
-        }
-    }
-}
-
-/// Whether SIGHUP was ignored when the process started. Always false on systems other than Linux, which do not provide this.
-#[cfg(unix)]
-fn ignores_hang_up() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    // SIGHUP is signal 1, which is the lowest bit.
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
-}
-
-#[cfg(not(unix))]
-struct Terminate;
-
-#[cfg(not(unix))]
-impl Terminate {
-    fn new() -> io::Result<Self> {
-        Ok(Self)
-    }
-
-    async fn received(&mut self) {
-        pending().await
     }
 }

@@ -126,29 +126,8 @@ impl Drop for SocketFiles {
 pub(crate) fn short_dir() -> io::Result<PathBuf> {
     let random = RandomState::new().hash_one(std::process::id());
     let dir = std::env::temp_dir().join(format!("milena-{random:016x}"));
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(&dir)?;
+    crate::os::create_private_dir(&dir)?;
     Ok(dir)
-}
-
-/// Connects to a cluster's control socket.
-///
-/// # Errors
-/// An I/O error.
-#[cfg(unix)]
-pub(super) fn connect(socket: &Path) -> io::Result<std::os::unix::net::UnixStream> {
-    std::os::unix::net::UnixStream::connect(socket)
-}
-
-/// Not supported without Unix sockets.
-///
-/// # Errors
-/// Always.
-#[cfg(not(unix))]
-pub(super) fn connect(_socket: &Path) -> io::Result<fs::File> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ use self::control::{Answer, Broker};
 use crate::{
     Outcome,
     args::{ClusterArgs, ClusterCommand, Global},
+    os,
     output::{Align, Sink, table},
     say,
 };
@@ -67,7 +68,7 @@ fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
         }
         // A cluster in memory has only its socket in the directory. The socket of a killed cluster refuses connections.
         DataDirState::Free => {
-            let socket = SocketFiles::find(dir).filter(|socket| control::connect(socket).is_ok());
+            let socket = SocketFiles::find(dir).filter(|socket| os::connect_socket(socket).is_ok());
             Some(socket.ok_or_else(|| no_cluster(dir))?)
         }
     };
@@ -85,7 +86,7 @@ fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
         ));
     };
     let asking = || format!("asking the cluster on {} (socket {})", dir.display(), socket.display());
-    let mut stream = control::connect(&socket).with_context(asking)?;
+    let mut stream = os::connect_socket(&socket).with_context(asking)?;
     let mut line = serde_json::to_string(command)?;
     line.push('\n');
     stream.write_all(line.as_bytes()).with_context(asking)?;

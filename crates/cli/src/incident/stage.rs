@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{args::IncidentArgs, time_line::Event};
-use crate::{args::Global, say, usage_error};
+use crate::{args::Global, os, say, usage_error};
 
 /// How many partitions each broker leads.
 const LED_BY_EACH: usize = 2;
@@ -191,7 +191,7 @@ impl Remote {
     async fn close(self) -> anyhow::Result<()> {
         // Stop the fault command first, so that it cannot cause the fault after the repair.
         if let Some(leader) = self.striking.lock().take() {
-            end_group(leader);
+            os::end_process_group(leader);
         }
         let healed = match self.heal.filter(|_| self.struck) {
             Some(command) => match start(&command) {
@@ -237,7 +237,7 @@ fn ring(brokers: &[i32]) -> Vec<Vec<i32>> {
 fn start(command: &str) -> anyhow::Result<Child> {
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(command).stdin(Stdio::null()).stdout(io::stderr());
-    lead_a_group(&mut shell);
+    os::use_own_process_group(&mut shell);
     shell.spawn().with_context(|| format!("cannot run `{command}`"))
 }
 
@@ -246,25 +246,6 @@ async fn wait_for(mut command: Child) -> anyhow::Result<()> {
     let status = status.context("cannot wait for the command")??;
     if status.success() { Ok(()) } else { Err(anyhow!("the command failed: {status}")) }
 }
-
-#[cfg(unix)]
-fn lead_a_group(shell: &mut Command) {
-    std::os::unix::process::CommandExt::process_group(shell, 0);
-}
-
-#[cfg(not(unix))]
-fn lead_a_group(_shell: &mut Command) {}
-
-#[cfg(unix)]
-fn end_group(leader: u32) {
-    use rustix::process::{Pid, Signal, kill_process_group};
-    if let Some(leader) = Pid::from_raw(leader.cast_signed()) {
-        let _ended_already = kill_process_group(leader, Signal::TERM);
-    }
-}
-
-#[cfg(not(unix))]
-fn end_group(_leader: u32) {}
 
 #[cfg(test)]
 mod tests {

@@ -1,0 +1,29 @@
+//! Systems without Unix sockets, signals and process groups.
+
+use std::{fs, future::pending, io, path::Path, process::Command};
+
+/// The signals other than Ctrl-C that stop a command.
+pub(crate) struct Terminate;
+
+impl Terminate {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    pub(crate) async fn received(&mut self) {
+        pending().await
+    }
+}
+
+/// The directory inherits the rights of its parent.
+pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
+    fs::create_dir(dir)
+}
+
+pub(crate) fn connect_socket(_path: &Path) -> io::Result<fs::File> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+pub(crate) fn use_own_process_group(_command: &mut Command) {}
+
+pub(crate) fn end_process_group(_leader: u32) {}

@@ -1,0 +1,71 @@
+//! Linux, macOS and the BSDs.
+
+use std::{
+    fs::DirBuilder,
+    future::pending,
+    io,
+    os::unix::{fs::DirBuilderExt as _, net::UnixStream, process::CommandExt as _},
+    path::Path,
+    process::Command,
+};
+
+use rustix::process::{Pid, kill_process_group};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// The signals other than Ctrl-C that stop a command.
+pub(crate) struct Terminate {
+    terminate: Signal,
+    /// SIGHUP: the terminal was closed. `None` if the process was started with SIGHUP ignored, for example by `nohup`.
+    hang_up: Option<Signal>,
+}
+
+impl Terminate {
+    pub(crate) fn new() -> io::Result<Self> {
+        let terminate = signal(SignalKind::terminate())?;
+        let hang_up = if ignores_hang_up() { None } else { Some(signal(SignalKind::hangup())?) };
+        Ok(Self { terminate, hang_up })
+    }
+
+    pub(crate) async fn received(&mut self) {
+        let hang_up = async {
+            match &mut self.hang_up {
+                Some(signal) => signal.recv().await,
+                None => pending().await,
+            }
+        };
+        let received = tokio::select! {
+            received = self.terminate.recv() => received,
+            received = hang_up => received,
+        };
+        if received.is_none() {
+            pending::<()>().await;
+        }
+    }
+}
+
+/// Whether SIGHUP was ignored when the process started. Always false on systems other than Linux, which do not provide this.
+fn ignores_hang_up() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // SIGHUP is signal 1, which is the lowest bit.
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
+}
+
+/// Creates a directory that only this user can access.
+pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(dir)
+}
+
+pub(crate) fn connect_socket(path: &Path) -> io::Result<UnixStream> {
+    UnixStream::connect(path)
+}
+
+pub(crate) fn use_own_process_group(command: &mut Command) {
+    command.process_group(0);
+}
+
+pub(crate) fn end_process_group(leader: u32) {
+    if let Some(leader) = Pid::from_raw(leader.cast_signed()) {
+        let _ended_already = kill_process_group(leader, rustix::process::Signal::TERM);
+    }
+}
