@@ -152,6 +152,11 @@
 pub mod blocking;
 pub mod properties;
 
+/// The sample of README.md compiles.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
 /// Wrong uses of the API do not compile.
 #[cfg(doctest)]
 #[doc = include_str!("../tests/wrong_uses.md")]
