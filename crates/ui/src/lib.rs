@@ -18,6 +18,7 @@ mod groups;
 mod http;
 mod incident;
 mod live;
+mod os;
 mod polled;
 mod records;
 mod server;

@@ -7,15 +7,12 @@ use axum::extract::State;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-#[cfg(not(unix))]
-use tokio::io::Empty as Socket;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
-#[cfg(unix)]
-use tokio::net::UnixStream as Socket;
 
 use crate::app::{AppState, POLL_TIMEOUT};
 use crate::config::ClusterConfig;
 use crate::http::{ApiError, ApiResult};
+use crate::os::{self, Socket};
 
 /// A line of the command `watch`.
 #[derive(Deserialize, Default)]
@@ -59,13 +56,10 @@ pub(super) struct ControlConnection(Lines<BufReader<Socket>>);
 impl ControlConnection {
     pub(super) async fn send(config: &ClusterConfig, command: Value) -> ApiResult<Self> {
         let control = config.control.as_ref();
-        let _path = &control
+        let path = &control
             .ok_or_else(|| ApiError::not_found("control socket: only an embedded cluster has faults"))?
             .path;
-        #[cfg(unix)]
-        let mut socket = Socket::connect(_path).await.map_err(broken)?;
-        #[cfg(not(unix))]
-        let mut socket = tokio::io::empty();
+        let mut socket = os::connect_socket(path).await.map_err(broken)?;
         socket.write_all(format!("{command}\n").as_bytes()).await.map_err(broken)?;
         Ok(Self(BufReader::new(socket).lines()))
     }
