@@ -219,7 +219,7 @@ fn expected(steps: &[String]) -> Vec<i64> {
         match step.split_at(1) {
             (producer, "") => open.entry(producer).or_default().push(offset),
             (producer, end) => {
-                committed.extend(open.remove(producer).filter(|_| end == "+").unwrap_or_default())
+                committed.extend(open.remove(producer).filter(|_| end == "+").unwrap_or_default());
             }
         }
     }
