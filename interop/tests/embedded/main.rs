@@ -7,6 +7,8 @@ mod offsets_topic;
 mod segments;
 #[path = "../support/mod.rs"]
 mod support;
+mod topics;
+mod transactions;
 
 use anyhow::Result;
 use milena_broker::{Broker, BrokerConfig};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use milena::{Admin, Consumer, ConsumerRecord, NewTopic, StartAt, TopicPartition};
 use milena_protocol::messages::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
-use milena_protocol::{Decoder, Message as _, Request as _, decode_response_header, encode_request};
+use milena_protocol::{Decoder, Message as _, Request, decode_response_header, encode_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{interval, timeout};
@@ -53,14 +53,21 @@ pub(crate) async fn wait_for_metadata(
 
 /// Asks one broker for all topics. A client would select the broker itself.
 async fn metadata(broker: &mut TcpStream) -> Result<MetadataResponse> {
-    const VERSION: i16 = 12;
-    let request = MetadataRequest { topics: None, ..Default::default() };
-    broker.write_all(&encode_request(&request, VERSION, 0, None)?.to_bytes()).await?;
+    call(broker, 12, &MetadataRequest { topics: None, ..Default::default() }).await
+}
+
+/// Sends one request, and waits for its response.
+pub(crate) async fn call<R: Request>(
+    broker: &mut TcpStream,
+    version: i16,
+    request: &R,
+) -> Result<R::Response> {
+    broker.write_all(&encode_request(request, version, 0, None)?.to_bytes()).await?;
     let mut frame = vec![0; usize::try_from(broker.read_i32().await?)?];
     broker.read_exact(&mut frame).await?;
     let mut decoder = Decoder::new(frame.into());
-    decode_response_header(&mut decoder, MetadataRequest::API_KEY, VERSION)?;
-    Ok(MetadataResponse::decode(&mut decoder, VERSION)?)
+    decode_response_header(&mut decoder, R::API_KEY, version)?;
+    Ok(R::Response::decode(&mut decoder, version)?)
 }
 
 /// All records that a topic has now, by partition, as our consumer reads them.
