@@ -34,7 +34,7 @@ pub(crate) fn missing(version: &str) -> Option<&'static str> {
     }
 }
 
-/// The class path of Kafka's broker and tools. Downloads the jars if necessary.
+/// The class path of Kafka's broker and tools. Downloads the jars if necessary. `VERSION+PROFILE` adds the jars of a profile in pom.xml.
 pub(crate) fn classpath(version: &str) -> Result<String> {
     // Keep the lock during the download, so that there is only one. Failures are kept too: a retry would only delay the next test.
     static CLASSPATHS: Mutex<BTreeMap<String, Result<String, String>>> = Mutex::new(BTreeMap::new());
@@ -71,6 +71,9 @@ fn download(version: &str, folder: &Path) -> Result<()> {
         .context("cannot create a folder for the jars")?;
     let mut maven = Command::new("mvn");
     maven.args(["-q", "-B", "-f", concat!(env!("CARGO_MANIFEST_DIR"), "/pom.xml")]);
+    let mut parts = version.split('+');
+    let version = parts.next().unwrap_or(version);
+    maven.args(parts.map(|profile| format!("-P{profile}")));
     maven.arg(format!("-Dkafka.version={version}")).arg("dependency:copy-dependencies");
     maven.arg(format!("-DoutputDirectory={}", own.path().display()));
     process::run(&mut maven, b"", DOWNLOAD_TIMEOUT)?

@@ -49,7 +49,7 @@ pub fn available() -> bool {
 /// # Errors
 /// If the class cannot be started or does not end in time. The output has its exit status.
 pub fn run(class: &str, arguments: &[&str], stdin: &[u8]) -> Result<Output> {
-    let mut java = java(class, arguments)?;
+    let mut java = java(jars::VERSION, class, arguments)?;
     process::run(&mut java, stdin, TOOL_TIMEOUT).with_context(|| format!("{class} {}", arguments.join(" ")))
 }
 
@@ -58,19 +58,22 @@ pub fn run(class: &str, arguments: &[&str], stdin: &[u8]) -> Result<Output> {
 /// # Errors
 /// If the class cannot be started.
 pub fn start(class: &str, arguments: &[&str]) -> Result<Program> {
-    Program::start(java(class, arguments)?)
+    Program::start(java(jars::VERSION, class, arguments)?)
 }
 
-fn java(class: &str, arguments: &[&str]) -> Result<Command> {
+/// Like [`start`], with Kafka Streams in the class path. The first use downloads it.
+///
+/// # Errors
+/// If the class cannot be started.
+pub fn start_with_streams(class: &str, arguments: &[&str]) -> Result<Program> {
+    Program::start(java(&format!("{}+streams", jars::VERSION), class, arguments)?)
+}
+
+fn java(version: &str, class: &str, arguments: &[&str]) -> Result<Command> {
     let mut java = Command::new("java");
     java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
-    java.args([
-        "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-        "-cp",
-        &jars::classpath(jars::VERSION)?,
-        class,
-    ])
-    .args(arguments);
+    java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &jars::classpath(version)?, class])
+        .args(arguments);
     Ok(java)
 }
 

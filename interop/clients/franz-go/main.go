@@ -4,6 +4,7 @@
 // "acked PARTITION OFFSET NUMBER" is printed.
 // client consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input ends, and commits.
 // client member BOOTSTRAP TOPIC GROUP PROTOCOL: see member.go.
+// client copy BOOTSTRAP TOPIC GROUP OUTPUT: see copy.go.
 package main
 
 import (
@@ -26,6 +27,8 @@ func main() {
 		err = produce(bootstrap, topic)
 	} else if mode == "member" {
 		err = member(bootstrap, topic, os.Args[4], os.Args[5])
+	} else if mode == "copy" {
+		err = copyTopic(bootstrap, topic, os.Args[4], os.Args[5])
 	} else {
 		err = consume(bootstrap, topic, os.Args[4])
 	}

@@ -1,14 +1,19 @@
 """librdkafka as a member of a group: client.py member BOOTSTRAP TOPIC GROUP PROTOCOL.
 
-examples/mixed-group/history.rs describes the output. The program ends with its input.
+examples/mixed-group/history.rs describes the output. The program ends with its input. `client.py copy` runs copier.py.
 """
 
 import os
+import runpy
 import struct
 import sys
 import threading
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
+
+threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0)), daemon=True).start()
+if sys.argv[1] == "copy":
+    runpy.run_path(os.path.join(os.path.dirname(__file__), "copier.py"))
 
 _, bootstrap, topic, group, protocol = sys.argv[1:]
 settings = {"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
@@ -52,7 +57,6 @@ def commit():
         print("not committed:", error, file=sys.stderr)
 
 
-threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0)), daemon=True).start()
 consumer.subscribe([topic], on_assign=on_assign, on_revoke=on_revoke)
 while True:
     record = consumer.poll(0.05)

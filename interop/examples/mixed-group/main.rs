@@ -9,20 +9,20 @@
 //! no commit goes back within a generation.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
-mod brokers;
 mod history;
 mod members;
 mod milena_member;
+#[path = "../support/mod.rs"]
+mod support;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use milena::{Admin, NewTopic, Producer, Record};
+use milena::Admin;
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
 
-use crate::brokers::{BROKERS, Brokers};
-use crate::members::{Library, Members, PARTITIONS};
+use crate::members::Members;
+use crate::support::{BROKERS, Brokers, Library, PARTITIONS, TIMEOUT, start_input, wait_for_replicas};
 
 const CASES: [(&str, &[&str]); 3] = [
     (
@@ -32,11 +32,6 @@ const CASES: [(&str, &[&str]); 3] = [
     ("4.4.0", &["cooperative-sticky", "consumer"]),
     ("3.9.1", &["range"]),
 ];
-
-/// Each partition gets one record in this time.
-const TICK: Duration = Duration::from_millis(200);
-/// How long the group may need to recover from a kill.
-const TIMEOUT: Duration = Duration::from_secs(240);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -77,12 +72,7 @@ struct Case<'a> {
 impl<'a> Case<'a> {
     async fn new(brokers: &'a Brokers, name: String) -> Result<Self> {
         let admin = Admin::new(brokers.bootstrap())?;
-        admin.create_topic(NewTopic::new(&name).partitions(PARTITIONS).replication_factor(3)).await?;
-        let (count, sent) = watch::channel(0);
-        let producing = produce(Producer::builder(brokers.bootstrap()).build()?, name.clone(), count);
-        tokio::spawn(async {
-            producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}"))
-        });
+        let sent = start_input(&brokers.bootstrap(), &name).await?;
         Ok(Self { brokers, admin, name, members: Members::default(), sent })
     }
 
@@ -93,7 +83,7 @@ impl<'a> Case<'a> {
         let mut end = self.wait_for_progress().await?;
         for protocol in protocols.iter().skip(usize::from(protocols.len() > 1)) {
             for (round, library) in Library::ALL.into_iter().enumerate() {
-                let coordinator = self.wait_for_replicas().await?;
+                let coordinator = wait_for_replicas(&self.admin, &["__consumer_offsets", &self.name]).await?;
                 let broker = if round % 2 == 1 { coordinator } else { coordinator % BROKERS + 1 };
                 eprintln!("killing {library:?} and broker {broker}; the coordinator is {coordinator}");
                 self.members.kill(library)?;
@@ -124,19 +114,6 @@ impl<'a> Case<'a> {
         Ok(offset)
     }
 
-    /// Waits until all replicas are in sync. Returns the coordinator.
-    async fn wait_for_replicas(&mut self) -> Result<i32> {
-        let started_at = Instant::now();
-        loop {
-            let topics = self.admin.describe_topics(["__consumer_offsets", &self.name]).await?.all()?;
-            if topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.isr.len() == 3) {
-                return topics[0].partitions[0].leader.context("the group has no coordinator");
-            }
-            ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for replicas: {topics:?}");
-            self.sent.changed().await?;
-        }
-    }
-
     /// Checks that the coordinator has a group of this protocol, with commits of at least `end`.
     async fn check_coordinator(&self, protocol: &str, end: i64) -> Result<()> {
         let group = self.admin.describe_groups([&self.name]).await?.all()?.remove(0);
@@ -147,19 +124,4 @@ impl<'a> Case<'a> {
         ensure!(complete == PARTITIONS as usize, "commits of offset {end} are lost: {offsets:?}");
         Ok(())
     }
-}
-
-/// Sends records whose value is their offset, until `count` has no receiver. A lost record shows as a wrong value in the next one.
-async fn produce(producer: Producer, topic: String, count: watch::Sender<i64>) -> Result<()> {
-    let (mut ticks, mut offset) = (interval(TICK), 0);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    while count.send(offset).is_ok() {
-        ticks.tick().await;
-        let value = offset.to_string();
-        for partition in 0..PARTITIONS {
-            drop(producer.send(Record::to(&topic).partition(partition).value(&value)).await?);
-        }
-        offset += 1;
-    }
-    Ok(())
 }

@@ -1,41 +1,12 @@
 //! [`Members`]: the processes of one group, and the history of their output.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use milena_interop::{Client, Program, tools};
+use milena_interop::Program;
 
 use crate::history::GroupHistory;
-
-pub(crate) const PARTITIONS: i32 = 12;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Library {
-    Milena,
-    Java,
-    Librdkafka,
-    FranzGo,
-}
-
-impl Library {
-    pub(crate) const ALL: [Self; 4] = [Self::Milena, Self::Java, Self::Librdkafka, Self::FranzGo];
-
-    fn start(self, arguments: &[&str]) -> Result<Program> {
-        match self {
-            Self::Milena => {
-                let mut command = Command::new(std::env::current_exe()?);
-                command.args(arguments);
-                Program::start(command)
-            }
-            Self::Java => {
-                tools::start(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/Member.java"), arguments)
-            }
-            Self::Librdkafka => Client::Librdkafka.start(arguments)?.context("cannot install librdkafka"),
-            Self::FranzGo => Client::FranzGo.start(arguments)?.context("cannot install franz-go"),
-        }
-    }
-}
+use crate::support::{Library, PARTITIONS};
 
 /// At most one running member of each library.
 #[derive(Default)]

@@ -3,12 +3,11 @@
 use anyhow::Result;
 use milena::{Consumer, GroupControl, OffsetReset, RebalanceListener, TopicPartition};
 
+use crate::support::exit_with_input;
+
 /// Reads in a group until the input ends.
 pub(crate) async fn run(bootstrap: &str, topic: &str, group: &str, protocol: &str) -> Result<()> {
-    std::thread::spawn(|| {
-        _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-        std::process::exit(0);
-    });
+    exit_with_input();
     let builder = Consumer::builder(bootstrap).group(group).auto_offset_reset(OffsetReset::Earliest);
     let builder = match protocol {
         "consumer" => builder.set("group.protocol", protocol),

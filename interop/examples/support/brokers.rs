@@ -6,9 +6,11 @@ use milena_interop::RealKafka;
 
 pub(crate) const BROKERS: i32 = 3;
 
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 8] = [
     // The leader of the only partition is the coordinator.
     ("offsets.topic.num.partitions", "1"),
+    ("transaction.state.log.num.partitions", "1"),
+    ("transaction.state.log.min.isr", "2"),
     ("min.insync.replicas", "2"),
     ("group.consumer.min.session.timeout.ms", "10000"),
     ("group.consumer.session.timeout.ms", "10000"),

@@ -1,0 +1,31 @@
+"""librdkafka copies records in transactions. examples/exactly-once/main.rs describes it."""
+
+import sys
+import time
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+# In seconds. A call that hangs would block the rebalance of the whole group.
+TIMEOUT = 30
+
+_, bootstrap, topic, group, output = sys.argv[1:]
+producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": "Librdkafka", "transaction.timeout.ms": 20000})
+producer.init_transactions()
+settings = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "session.timeout.ms": 10000, "heartbeat.interval.ms": 500}
+consumer = Consumer(settings | {"bootstrap.servers": bootstrap, "group.id": group})
+records = []
+consumer.subscribe([topic], on_revoke=lambda *_: records.clear())
+while True:
+    while (record := consumer.poll(0.02)) is not None:
+        if not record.error():
+            records.append(record)
+    if not records:
+        continue
+    producer.begin_transaction()
+    for record in records:
+        producer.produce(output, record.value(), "Librdkafka", record.partition())
+    offsets = {each.partition(): TopicPartition(topic, each.partition(), each.offset() + 1) for each in records}
+    producer.send_offsets_to_transaction(list(offsets.values()), consumer.consumer_group_metadata(), TIMEOUT)
+    time.sleep(0.3)
+    producer.commit_transaction(TIMEOUT)
+    records.clear()

@@ -1,0 +1,64 @@
+//! Shared by the examples that kill clients and brokers.
+
+mod brokers;
+mod library;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use milena::{Admin, NewTopic, Producer, Record};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
+
+pub(crate) use self::brokers::{BROKERS, Brokers};
+pub(crate) use self::library::{Library, exit_with_input};
+
+pub(crate) const PARTITIONS: i32 = 12;
+/// How long clients and brokers may need to recover from a kill.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(240);
+/// Each partition gets one record in this time.
+const TICK: Duration = Duration::from_millis(200);
+
+pub(crate) async fn create_topic(bootstrap: &str, topic: &str) -> Result<()> {
+    Admin::new(bootstrap)?
+        .create_topic(NewTopic::new(topic).partitions(PARTITIONS).replication_factor(3))
+        .await?;
+    Ok(())
+}
+
+/// Creates a topic, and sends records to it until the result is dropped. The result has the number of records in each partition.
+pub(crate) async fn start_input(bootstrap: &str, topic: &str) -> Result<watch::Receiver<i64>> {
+    create_topic(bootstrap, topic).await?;
+    let (count, sent) = watch::channel(0);
+    let producing = produce(Producer::builder(bootstrap).build()?, topic.to_owned(), count);
+    tokio::spawn(async { producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}")) });
+    Ok(sent)
+}
+
+/// Waits until all replicas of the topics are in sync. Returns the leader of the first partition of the first topic.
+pub(crate) async fn wait_for_replicas(admin: &Admin, topics: &[&str]) -> Result<i32> {
+    let (started_at, mut ticks) = (Instant::now(), interval(TICK));
+    loop {
+        let topics = admin.describe_topics(topics.iter().copied()).await?.all()?;
+        if topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.isr.len() == 3) {
+            return topics[0].partitions[0].leader.context("the partition has no leader");
+        }
+        ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for replicas: {topics:?}");
+        ticks.tick().await;
+    }
+}
+
+/// Sends records whose value is their offset, until `count` has no receiver. A lost record shows as a wrong value in the next one.
+async fn produce(producer: Producer, topic: String, count: watch::Sender<i64>) -> Result<()> {
+    let (mut ticks, mut offset) = (interval(TICK), 0);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while count.send(offset).is_ok() {
+        ticks.tick().await;
+        let value = offset.to_string();
+        for partition in 0..PARTITIONS {
+            drop(producer.send(Record::to(&topic).partition(partition).value(&value)).await?);
+        }
+        offset += 1;
+    }
+    Ok(())
+}
