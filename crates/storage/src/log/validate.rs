@@ -103,6 +103,10 @@ impl ValidatedRecords {
 
     /// Checks the limits in the topic's settings.
     pub(super) fn check_config(&self, config: &LogConfig, now_ms: i64) -> Result<()> {
+        // A refused marker would keep its transaction open for ever.
+        if self.batches.iter().all(RecordBatch::is_control) {
+            return Ok(());
+        }
         let to_size = |setting| usize::try_from(setting).unwrap_or(0);
         let (limit, segment_bytes) = (to_size(config.max_message_bytes), to_size(config.segment_bytes));
         let sizes = self.batches.iter().map(|batch| batch.bytes().len());
