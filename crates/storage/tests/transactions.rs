@@ -12,7 +12,9 @@ use bytes::Bytes;
 use common::*;
 use milena_protocol::records::{EndTransactionMarker, RecordBatch, RecordBatches, Seal};
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, SharedFileSystem, read_file, write_file_atomically};
-use milena_storage::{AppendOrigin, ErrorKind, Log, LogOptions, TransactionCheck, ValidatedRecords};
+use milena_storage::{
+    AppendOrigin, ErrorKind, Log, LogConfig, LogOptions, TransactionCheck, ValidatedRecords,
+};
 use proptest::prelude::*;
 
 const DAY: i64 = 86_400_000;
@@ -167,6 +169,24 @@ fn transactions_45_index_is_rebuilt_cut_and_deleted() {
     assert!(content().is_empty());
     log.delete_old_segments(NOW + 30 * DAY, 1).unwrap();
     assert!(!fs.exists(path));
+}
+
+#[test]
+fn transactions_45_deleted_indexes_are_rebuilt() {
+    let fs = disk();
+    log_of(&fs, "a a- a a+").close().unwrap();
+    fs.remove_file(Path::new(INDEX)).unwrap();
+    fs.remove_file(&Path::new(INDEX).with_extension("index")).unwrap();
+    let log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 4, ..options(compacted()) });
+    assert_eq!(read_committed(&log).0, [2]);
+}
+
+#[test]
+fn marker_is_exempt_from_the_limits_of_its_topic() {
+    let mut log = log_of(&disk(), "a");
+    log.set_config(LogConfig { max_message_bytes: 10, ..compacted() });
+    play(&mut log, "a+");
+    assert_eq!(read_committed(&log).0, [0]);
 }
 
 #[test]

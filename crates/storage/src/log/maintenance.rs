@@ -115,7 +115,7 @@ impl Log {
         self.flush_state.recovery_point = self.flush_state.recovery_point.min(end);
         self.compaction_state.first_dirty_offset = self.compaction_state.first_dirty_offset.min(end);
         let unreplicated = self.shared.unstable.first_unreplicated_marker().unwrap_or(end);
-        self.rebuild_producer_state(self.snapshot_offsets()?, unreplicated)?;
+        self.rebuild_producer_state(self.snapshot_offsets()?, unreplicated, None)?;
         self.last_expiry_check_offset = 0;
         if self.fsync == FsyncPolicy::EveryBatch {
             self.active.sync()?;

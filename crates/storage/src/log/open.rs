@@ -11,7 +11,6 @@ use milena_protocol::records::{BatchHeader, EndTransactionMarker};
 use parking_lot::RwLock;
 
 use super::append::MAX_GAP_IN_SEGMENT;
-use super::maintenance::remove_snapshot;
 use super::swap::finish_swaps;
 use super::{CompactionState, FlushState, Log, LogOptions, SharedLog, UnstableTransactions};
 use crate::TopicPartition;
@@ -22,7 +21,8 @@ use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
 use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::producer_state::{ProducerStateManager, SNAPSHOT_SUFFIX, read_snapshot};
 use crate::segment::{
-    INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file, remove_files, segment_file,
+    INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file, remove_files,
+    segment_file,
 };
 
 /// Size of the log's end that is read for producers' recent batches, because a snapshot contains only the last batch of each. Enough for
@@ -49,20 +49,11 @@ impl Log {
         now_ms: i64,
     ) -> Result<Self> {
         let dir = log_dir.join(topic_partition.dir_name());
-        let mut files = LogFiles::prepare(&fs, &dir)?;
+        let files = LogFiles::prepare(&fs, &dir)?;
         let topic_id = open_topic_id(&*fs, &dir.join(PARTITION_METADATA_FILE), options.topic_id)?;
         let (epochs_file, mut leader_epochs) = LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
-        let opened = open_segments(&fs, &dir, files.segments, &options, &mut leader_epochs, now_ms)?;
-        for segment in
-            opened.segments.iter().filter(|segment| files.txn_indexes.contains(&segment.base_offset()))
-        {
-            if !segment.txn_index.load(&*fs)? {
-                // Without these snapshots, the segment is read again, which rebuilds the index.
-                for offset in files.snapshots.split_off(&segment.base_offset().saturating_add(1)) {
-                    remove_snapshot(&*fs, &dir, offset)?;
-                }
-            }
-        }
+        let opened = open_segments(&fs, &dir, files.segments.clone(), &options, &mut leader_epochs, now_ms)?;
+        let damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
         let active = match opened.segments.last() {
             Some(segment) => Arc::clone(segment),
@@ -107,7 +98,7 @@ impl Log {
             last_expiry_check_offset: 0,
             poisoned: None,
         };
-        log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, now_ms)?;
+        log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
         Ok(log)
     }
 
@@ -116,6 +107,7 @@ impl Log {
         recovered: &[Arc<LogSegment>],
         snapshots: BTreeSet<i64>,
         high_watermark: i64,
+        damaged_from: Option<i64>,
         now_ms: i64,
     ) -> Result<()> {
         if self.log_start_offset() > self.log_end_offset() {
@@ -128,7 +120,7 @@ impl Log {
             epochs.truncate_from_start(self.log_start_offset());
         }
         let recovered_from = recovered.first().map_or(i64::MAX, |segment| segment.base_offset());
-        self.rebuild_producer_state(snapshots, high_watermark.min(recovered_from))?;
+        self.rebuild_producer_state(snapshots, high_watermark.min(recovered_from), damaged_from)?;
         // A log that was closed properly is on disk already. A new log syncs its directories with its first batch.
         if self.fsync == FsyncPolicy::EveryBatch && !recovered.is_empty() {
             for segment in recovered {
@@ -145,17 +137,22 @@ impl Log {
     /// because timestamps come from the producers and are not reliable.
     ///
     /// A snapshot does not contain completed transactions. Those with markers from `markers_from` on are read from the log, for the last
-    /// stable offset and the transaction indexes.
+    /// stable offset and the transaction indexes. That scans whole segments, also after a clean shutdown. `damaged_from` is the first
+    /// segment whose transaction index must be rebuilt in any case.
     pub(super) fn rebuild_producer_state(
         &mut self,
         mut snapshots: BTreeSet<i64>,
         markers_from: i64,
+        damaged_from: Option<i64>,
     ) -> Result<()> {
         let segments = self.shared.segments();
         let markers_from = markers_from.max(segments.first().map_or(0, |first| first.base_offset()));
         let (mut state, mut from) = self.newest_snapshot(&snapshots)?;
-        if from > markers_from && state.has_markers() {
-            snapshots.retain(|offset| *offset <= markers_from);
+        let mut newest = None;
+        let needed = state.has_markers().then_some(markers_from).into_iter().chain(damaged_from).min();
+        if let Some(needed) = needed.filter(|needed| *needed < from) {
+            snapshots.retain(|offset| *offset <= needed);
+            newest = Some((state, from));
             (state, from) = self.newest_snapshot(&snapshots)?;
         }
         let mut unreplicated = VecDeque::new();
@@ -166,6 +163,10 @@ impl Log {
             while let Some(batch) = scanner.next()? {
                 if !batch.header.has_producer_id() || batch.header.base_offset < from {
                     continue;
+                }
+                // The newest snapshot wins: compaction may have removed batches and markers before it.
+                if let Some((newest, _)) = newest.take_if(|(_, offset)| *offset <= batch.header.base_offset) {
+                    state = newest;
                 }
                 if batch.header.attributes.is_control() {
                     let marker = EndTransactionMarker::from_batch(&scanner.read(&batch)?);
@@ -182,6 +183,7 @@ impl Log {
             }
         }
         self.active.txn_index.replace_from(&*self.fs, self.log_end_offset(), &[])?;
+        let state = newest.map_or(state, |(newest, _)| newest);
         self.shared.unstable.replace(&state.open_transactions, unreplicated);
         self.producer_state = state;
         self.has_read_older_batches = false;
@@ -272,6 +274,7 @@ struct OpenedSegments {
 /// The files in a log's directory, by the offsets in their names.
 struct LogFiles {
     segments: BTreeSet<i64>,
+    offset_indexes: BTreeSet<i64>,
     txn_indexes: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
 }
@@ -291,6 +294,7 @@ impl LogFiles {
         }
         let files = Self {
             segments: offsets_in_names(&entries, LOG_SUFFIX),
+            offset_indexes: offsets_in_names(&entries, INDEX_SUFFIX),
             txn_indexes: offsets_in_names(&entries, TXN_INDEX_SUFFIX),
             snapshots: offsets_in_names(&entries, SNAPSHOT_SUFFIX),
         };
@@ -304,6 +308,24 @@ impl LogFiles {
             }
         }
         Ok(files)
+    }
+
+    /// Reads the transaction indexes. Returns the base offset of the first segment whose index is corrupt, or may have been deleted.
+    fn load_txn_indexes(&self, fs: &dyn FileSystem, segments: &[Arc<LogSegment>]) -> Result<Option<i64>> {
+        let mut damaged_from = None;
+        for segment in segments {
+            let base = segment.base_offset();
+            // Most segments have no transaction index. But deleting all index files is a common repair.
+            let is_intact = if self.txn_indexes.contains(&base) {
+                segment.txn_index.load(fs)?
+            } else {
+                self.offset_indexes.contains(&base)
+            };
+            if !is_intact {
+                damaged_from.get_or_insert(base);
+            }
+        }
+        Ok(damaged_from)
     }
 }
 

@@ -21,7 +21,7 @@ use crate::transaction_index::TransactionIndex;
 /// `.log`: the batches.
 pub(crate) const LOG_SUFFIX: &str = "log";
 /// `.index`: from offsets to file positions.
-const INDEX_SUFFIX: &str = "index";
+pub(crate) const INDEX_SUFFIX: &str = "index";
 /// `.timeindex`: from timestamps to offsets.
 const TIME_INDEX_SUFFIX: &str = "timeindex";
 /// `.txnindex`: aborted transactions.
