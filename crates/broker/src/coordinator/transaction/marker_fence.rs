@@ -4,7 +4,6 @@
 //! protection against that. Here the sender counts its failed requests, and sends the count in its client id.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -13,20 +12,22 @@ const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";
 /// Both sides of the fence on one broker.
 #[derive(Debug, Default)]
 pub(crate) struct MarkerFence {
-    own_failures: AtomicI64,
+    /// The failed requests to each leader.
+    own_failures: Mutex<BTreeMap<i32, i64>>,
     /// The highest broker epoch and count of each sender.
     senders: Mutex<BTreeMap<i64, (i64, i64)>>,
 }
 
 impl MarkerFence {
     /// The client id for this broker's next request.
-    pub(crate) fn client_id(&self, broker: i32, broker_epoch: i64) -> String {
-        format!("{CLIENT_ID_PREFIX}{broker}:{broker_epoch}:{}", self.own_failures.load(Ordering::SeqCst))
+    pub(crate) fn client_id(&self, broker: i32, broker_epoch: i64, leader: i32) -> String {
+        let failures = self.own_failures.lock().get(&leader).copied().unwrap_or(0);
+        format!("{CLIENT_ID_PREFIX}{broker}:{broker_epoch}:{failures}")
     }
 
     /// Notes that a request of this broker got no response.
-    pub(crate) fn record_failure(&self) {
-        self.own_failures.fetch_add(1, Ordering::SeqCst);
+    pub(crate) fn record_failure(&self, leader: i32) {
+        *self.own_failures.lock().entry(leader).or_default() += 1;
     }
 
     /// Notes another broker's request. Returns false if that broker may have repeated it already.
@@ -48,12 +49,12 @@ mod tests {
     #[test]
     fn request_after_its_retry_is_refused() {
         let (sender, leader) = (MarkerFence::default(), MarkerFence::default());
-        let first = sender.client_id(1, 7);
+        let first = sender.client_id(1, 7, 9);
         assert!(leader.admit(&first));
-        sender.record_failure();
-        assert!(leader.admit(&sender.client_id(1, 7)));
+        sender.record_failure(9);
+        assert!(leader.admit(&sender.client_id(1, 7, 9)));
         assert!(!leader.admit(&first));
-        assert!(leader.admit(&MarkerFence::default().client_id(2, 3)), "another broker");
-        assert!(leader.admit(&MarkerFence::default().client_id(1, 8)), "after a restart");
+        assert!(leader.admit(&MarkerFence::default().client_id(2, 3, 9)), "another broker");
+        assert!(leader.admit(&MarkerFence::default().client_id(1, 8, 9)), "after a restart");
     }
 }

@@ -22,6 +22,8 @@ const MIN_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
 /// How long a leader waits for its followers before it answers with an error.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// A transaction whose markers take longer than this is logged once.
+const WARN_AFTER: Duration = Duration::from_secs(30);
 /// The results after which a marker is not sent again. The errors mean that the partition has a later marker.
 const FINAL_RESULTS: [ErrorCode; 3] =
     [ErrorCode::NONE, ErrorCode::INVALID_PRODUCER_EPOCH, ErrorCode::TRANSACTION_COORDINATOR_FENCED];
@@ -37,13 +39,20 @@ pub(crate) async fn send_markers(node: Arc<BrokerContext>) {
 
 async fn complete_transaction(node: Arc<BrokerContext>, decided: DecidedTransaction) {
     let (mut written, mut backoff) = (BTreeSet::new(), MIN_BACKOFF);
+    let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
         // The answer waits for the replication of the decision. Before that, the next coordinator could decide differently.
         match node.transactions.pending_markers(&decided).await.receive().await {
             Ok((marker, partitions)) => {
-                written.extend(send_to_leaders(&node, marker, &partitions - &written).await);
-                if partitions.is_subset(&written) {
+                let results = send_to_leaders(&node, marker, &partitions - &written).await;
+                let done = results.iter().filter(|(_, code)| FINAL_RESULTS.contains(code));
+                written.extend(done.map(|(name, _)| name.clone()));
+                let Some(partition) = partitions.difference(&written).next() else {
                     return node.transactions.complete_transaction(decided).await;
+                };
+                if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
+                    let error = results.get(partition).unwrap_or(&ErrorCode::LEADER_NOT_AVAILABLE);
+                    tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a marker: the id is blocked until a retry succeeds");
                 }
             }
             Err(_) if node.transactions.is_deposed(&decided) => return,
@@ -54,12 +63,12 @@ async fn complete_transaction(node: Arc<BrokerContext>, decided: DecidedTransact
     }
 }
 
-/// Sends one request to each leader. Returns the partitions that need no further one.
+/// Sends one request to each leader. Returns the results of the leaders that responded.
 async fn send_to_leaders(
     node: &Arc<BrokerContext>,
     marker: TxnMarker,
     partitions: BTreeSet<TopicPartition>,
-) -> Vec<TopicPartition> {
+) -> BTreeMap<TopicPartition, ErrorCode> {
     let mut by_leader = BTreeMap::<i32, BTreeSet<TopicPartition>>::new();
     for name in partitions {
         if let Some(leader) = node.metadata_cache.load().leader(&name.topic, name.partition) {
@@ -69,12 +78,11 @@ async fn send_to_leaders(
     let send =
         |(leader, partitions)| node.gate.guard(send_to_leader(Arc::clone(node), leader, marker, partitions));
     let mut requests: JoinSet<_> = by_leader.into_iter().map(send).collect();
-    let mut written = Vec::new();
+    let mut all = BTreeMap::new();
     while let Some(results) = requests.join_next().await {
-        let results = results.unwrap_or_default().into_iter();
-        written.extend(results.filter(|(_, code)| FINAL_RESULTS.contains(code)).map(|(name, _)| name));
+        all.extend(results.unwrap_or_default());
     }
-    written
+    all
 }
 
 async fn send_to_leader(
@@ -99,11 +107,12 @@ async fn send_to_leader(
     }];
     let (channels, snapshot) = (&node.transaction_channels, node.metadata_cache.snapshot());
     let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
-    let client_id = channels.fence.client_id(node.config.node_id, node.replica_manager.broker_epoch());
+    let client_id =
+        channels.fence.client_id(node.config.node_id, node.replica_manager.broker_epoch(), leader.id);
     let Ok(response) =
         channels.to_leaders.call(leader, &client_id, VERSION, &WriteTxnMarkersRequest { markers }).await
     else {
-        channels.fence.record_failure();
+        channels.fence.record_failure(leader.id);
         return BTreeMap::new();
     };
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);

@@ -47,27 +47,28 @@ impl Verification<'_> {
         {
             return batches.iter().map(|(partition, _)| (partition.name().clone(), Ok(None))).collect();
         }
-        let has_own_epoch = self.adds_partitions && config.version >= 2;
-        let (mut verified, mut unknown) = (VerifiedPartitions::new(), BTreeSet::new());
+        let is_v2 = self.adds_partitions && config.version >= 2;
+        let (mut verified, mut unverified) = (VerifiedPartitions::new(), BTreeSet::new());
         for (partition, sequence) in batches {
-            let first_sequence = if has_own_epoch { 0 } else { sequence };
+            let first_sequence = if is_v2 { 0 } else { sequence };
             let guard = partition.with_leader_log(move |log| {
                 log.begin_verification(producer.id, producer.epoch, first_sequence)
             });
             let check = guard.await.map(|guard| {
                 if guard.needs_coordinator {
-                    unknown.insert(partition.name().clone());
+                    unverified.insert(partition.name().clone());
                 }
-                // The previous transaction's marker may still come. This one's marker refuses the batch by its higher epoch.
-                let expects_marker = has_own_epoch && guard.needs_coordinator;
-                (!expects_marker).then_some(TransactionCheck::NoMarkerSince(guard))
+                // With version 2, the previous transaction's marker may arrive during the verification. That is safe: after the
+                // marker of the batch's own transaction, the log refuses the batch for its epoch.
+                let allows_marker = is_v2 && guard.needs_coordinator;
+                (!allows_marker).then_some(TransactionCheck::NoMarkerSince(guard))
             });
             verified.insert(partition.name().clone(), check);
         }
-        if !unknown.is_empty() {
-            let (refused, error) = match self.ask_with_retries(&unknown).await {
+        if !unverified.is_empty() {
+            let (refused, error) = match self.ask_with_retries(&unverified).await {
                 Ok(missing) => (missing, ErrorCode::TRANSACTION_ABORTABLE),
-                Err(error) => (unknown, error),
+                Err(error) => (unverified, error),
             };
             verified.extend(refused.into_iter().map(|name| (name, Err(error))));
         }
