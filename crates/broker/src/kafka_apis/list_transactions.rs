@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use milena_protocol::messages::list_transactions_response::TransactionState;
 use milena_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
@@ -34,32 +33,26 @@ async fn list(
     request: ListTransactionsRequest,
     rights: &Rights,
 ) -> Result<ListTransactionsResponse, ErrorCode> {
-    let mut all = context.node.transactions.list().await?;
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
     let pattern =
         pattern.map(compile_pattern).transpose().map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
-    let mut states = BTreeSet::from_iter(request.state_filters);
+    let states = BTreeSet::from_iter(request.state_filters);
     let producer_ids = BTreeSet::from_iter(request.producer_id_filters);
     let now_ms = context.node.clock.now_ms();
-    all.retain(|(id, metadata)| {
+    let is_known = |name: &str| {
+        UNUSED_STATES.contains(&name) || TransactionStatus::ALL.map(TransactionStatus::name).contains(&name)
+    };
+    let unknown_state_filters = states.iter().filter(|name| !is_known(name)).cloned().collect();
+    let listed = context.node.transactions.list(move |metadata| {
         (states.is_empty() || states.contains(metadata.status.name()))
             && (producer_ids.is_empty() || producer_ids.contains(&metadata.producer.id))
             && (request.duration_filter < 0
                 || now_ms.saturating_sub(metadata.started_at_ms) > request.duration_filter)
-            && rights.allows(AclOperation::Describe, Resource::TransactionalId(id))
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
     });
-    for known in TransactionStatus::ALL.map(TransactionStatus::name).into_iter().chain(UNUSED_STATES) {
-        states.remove(known);
-    }
-    let listed = all.into_iter().map(|(transactional_id, metadata)| TransactionState {
-        transactional_id,
-        producer_id: metadata.producer.id,
-        transaction_state: metadata.status.name().to_owned(),
+    let mut transaction_states = listed.await?;
+    transaction_states.retain(|state| {
+        rights.allows(AclOperation::Describe, Resource::TransactionalId(&state.transactional_id))
+            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(&state.transactional_id))
     });
-    Ok(ListTransactionsResponse {
-        transaction_states: listed.collect(),
-        unknown_state_filters: states.into_iter().collect(),
-        ..Default::default()
-    })
+    Ok(ListTransactionsResponse { transaction_states, unknown_state_filters, ..Default::default() })
 }

@@ -1,8 +1,10 @@
 //! [`TransactionCoordinator`]: passes requests to the transactional ids that this broker coordinates.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
+use milena_protocol::messages::list_transactions_response::TransactionState;
 use milena_storage::TopicPartition;
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -101,11 +103,22 @@ impl TransactionCoordinator {
         .await
     }
 
-    /// Lists the ids that this broker coordinates.
-    pub(crate) async fn list(&self) -> Result<Vec<(String, TransactionMetadata)>, ErrorCode> {
-        self.runtime
-            .collect(|context, to| context.answer(to, Ok(context.state.ids.clone().into_iter().collect())))
-            .await
+    /// Lists the ids that this broker coordinates and whose state matches the filter.
+    pub(crate) async fn list(
+        &self,
+        filter: impl Fn(&TransactionMetadata) -> bool + Send + Sync + 'static,
+    ) -> Result<Vec<TransactionState>, ErrorCode> {
+        let filter = Arc::new(filter);
+        let all = self.runtime.collect(move |context, to| {
+            let matching = context.state.ids.iter().filter(|(_, metadata)| filter(metadata));
+            let listed = matching.map(|(id, metadata)| TransactionState {
+                transactional_id: id.clone(),
+                producer_id: metadata.producer.id,
+                transaction_state: metadata.status.name().to_owned(),
+            });
+            context.answer(to, Ok(listed.collect()));
+        });
+        all.await
     }
 
     async fn submit<T: Send + 'static>(

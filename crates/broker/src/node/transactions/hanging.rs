@@ -79,15 +79,15 @@ async fn is_known(node: &BrokerContext, open: &OpenTransaction) -> Option<bool> 
 }
 
 async fn is_known_to(node: &BrokerContext, coordinator: &BrokerInfo, open: &OpenTransaction) -> Option<bool> {
-    let OpenTransaction { partition: name, producer_id, .. } = open;
+    let OpenTransaction { partition: name, producer_id, .. } = open.clone();
     if coordinator.id == node.config.node_id {
-        let all = node.transactions.list().await.ok()?;
-        return Some(
-            all.iter().any(|(_, known)| known.producer.id == *producer_id && known.partitions.contains(name)),
-        );
+        let listed = node
+            .transactions
+            .list(move |known| known.producer.id == producer_id && known.partitions.contains(&name));
+        return Some(!listed.await.ok()?.is_empty());
     }
     let pool = &node.transaction_channels.to_coordinators;
-    let list = ListTransactionsRequest { producer_id_filters: vec![*producer_id], ..Default::default() };
+    let list = ListTransactionsRequest { producer_id_filters: vec![producer_id], ..Default::default() };
     let mut listed = pool
         .call(coordinator, BROKER_CLIENT_ID, 0, &list)
         .await
