@@ -35,7 +35,7 @@ pub(super) fn commit(
 ) {
     let group = &committer.group_id;
     let is_new = |(topic, partition, _): &&(String, i32, OffsetCommitValue)| {
-        context.state.offset(group, topic, *partition).is_none()
+        transaction.is_some() || context.state.offset(group, topic, *partition).is_none()
     };
     let new_bytes: usize =
         offsets.iter().filter(is_new).map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();

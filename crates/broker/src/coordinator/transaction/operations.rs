@@ -10,7 +10,7 @@ use super::metadata::{LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TransactionSt
 use super::shard::{TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state};
 use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, TxnMarker};
 
-/// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids are refused. Kafka has no limit.
+/// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids and partitions are refused.
 const MAX_STATE_BYTES: usize = 256 << 20;
 
 /// An InitProducerId with a transactional id.
@@ -74,14 +74,7 @@ pub(super) fn init_producer(
         None => NO_TIMEOUT,
     };
     let Some(current) = context.state.ids.get(id) else {
-        if context.state.bytes > MAX_STATE_BYTES {
-            tracing::warn!(
-                transactional_id = id,
-                limit = MAX_STATE_BYTES,
-                "no room for more transactional ids"
-            );
-            return Err(ErrorCode::POLICY_VIOLATION);
-        }
+        check_memory(context, id)?;
         let producer = ProducerInstance::new(init.new_id, config.first_producer_epoch.clamp(0, LAST_EPOCH));
         write_state(context, id, Some(TransactionMetadata::new(producer, timeout_ms)), init.sender);
         return Ok(InitializedProducer { producer, ongoing: None });
@@ -105,7 +98,7 @@ pub(super) fn init_producer(
             Some(current.producer),
         ),
         TransactionStatus::Ongoing => {
-            abort_and_fence(context, id, current, init.sender);
+            abort_and_fence(context, id, current, Some(init.sender.unwrap_or(ProducerInstance::NONE)));
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         _ => (TransactionMetadata::new(producer, timeout_ms), None),
@@ -132,6 +125,7 @@ pub(super) fn add_partitions(
     let mut missing = add.partitions;
     missing.retain(|partition| !current.partitions.contains(partition));
     if add.mode != AddPartitionsMode::VerifyOnly && !missing.is_empty() {
+        check_memory(context, id)?;
         let mut next =
             TransactionMetadata { is_v2: add.mode == AddPartitionsMode::ByLeader, ..current.clone() };
         if next.status != TransactionStatus::Ongoing {
@@ -143,6 +137,18 @@ pub(super) fn add_partitions(
     Ok(missing)
 }
 
+fn check_memory(context: &TransactionContext<'_>, id: &str) -> Result<(), ErrorCode> {
+    if context.state.bytes <= MAX_STATE_BYTES {
+        return Ok(());
+    }
+    tracing::warn!(
+        transactional_id = id,
+        limit = MAX_STATE_BYTES,
+        "the memory for transactions is full: reuse transactional ids, or lower transactional.id.expiration.ms"
+    );
+    Err(ErrorCode::POLICY_VIOLATION)
+}
+
 /// Decides a transaction. Returns the id and epoch for the next one.
 pub(super) fn end_transaction(
     context: &mut TransactionContext<'_>,
@@ -151,9 +157,9 @@ pub(super) fn end_transaction(
 ) -> Result<ProducerInstance, ErrorCode> {
     let mut metadata = context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?.clone();
     let status = metadata.status;
-    let has_decided_epoch =
+    let may_be_repetition =
         if end.is_v2 { metadata.is_one_epoch_behind(end.sender) } else { end.sender == metadata.client() };
-    if has_decided_epoch && status.is_committed().is_some() {
+    if may_be_repetition && status.is_committed().is_some() {
         return repeat_end(context, id, metadata, end);
     }
     metadata.check_client(end.sender)?;
@@ -183,6 +189,9 @@ fn repeat_end(
     mut metadata: TransactionMetadata,
     end: EndTransaction,
 ) -> Result<ProducerInstance, ErrorCode> {
+    if context.transient.last_producers.get(id) == Some(&ProducerInstance::NONE) {
+        return Err(ErrorCode::PRODUCER_FENCED);
+    }
     if metadata.status.is_committed() != Some(end.commit) {
         return Err(ErrorCode::INVALID_TXN_STATE);
     }

@@ -16,6 +16,8 @@ use crate::tasks::MAX_TIMEOUT;
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// Estimated memory of an id with its timer, without the copies of its text.
 const ENTRY_BYTES: usize = 500;
+/// Estimated memory of a partition in a transaction, without the name of its topic.
+const PARTITION_BYTES: usize = 64;
 
 pub(super) type TransactionContext<'a> = ShardContext<'a, TransactionShard>;
 
@@ -47,6 +49,7 @@ pub(crate) struct TransactionShardState {
 #[derive(Debug, Default)]
 pub(crate) struct TransactionTransient {
     /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka: `lastProducerEpoch`.
+    /// [`ProducerInstance::NONE`] while a new instance takes over: the old one must not get the new epoch from an abort either.
     pub(super) last_producers: BTreeMap<String, ProducerInstance>,
 }
 
@@ -68,13 +71,14 @@ impl CoordinatorShard for TransactionShard {
     type Config = TransactionShardConfig;
 
     fn replay(state: &mut TransactionShardState, record: TransactionRecord) {
-        let bytes = ENTRY_BYTES + 4 * record.id.len();
-        if state.ids.remove(&record.id).is_some() {
-            state.bytes -= bytes;
-        }
+        let bytes = |metadata: &TransactionMetadata| {
+            let partitions = metadata.partitions.iter().map(|name| PARTITION_BYTES + name.topic.len());
+            ENTRY_BYTES + 4 * record.id.len() + partitions.sum::<usize>()
+        };
+        state.bytes -= state.ids.remove(&record.id).as_ref().map_or(0, bytes);
         if let Some(metadata) = record.metadata {
+            state.bytes += bytes(&metadata);
             state.ids.insert(record.id, metadata);
-            state.bytes += bytes;
         }
     }
 

@@ -178,7 +178,10 @@ fn transactions_32_init_aborts_and_fences() {
         assert_eq!([x.init(None), x.init(None)], [CONCURRENT; 2]);
         let (marker, _) = x.write_markers().unwrap();
         assert_eq!((marker.producer, marker.end.commit), (epoch(first + 1), false));
-        assert_eq!([x.init(Some(epoch(first))), x.add(epoch(first), 0)], [FENCED; 2]);
+        assert_eq!(
+            [x.init(Some(epoch(first))), x.add(epoch(first), 0), x.end(epoch(first), false)],
+            [FENCED; 3]
+        );
         assert_eq!(x.init(None), Ok(next));
     }
 }
