@@ -89,9 +89,10 @@ fn transactions_49_hanging_transaction_is_logged_once() {
             let mut request = support::produce_request("t", 0, support::sealed(&["a"], seal), -1);
             request.transactional_id = Some("x".to_owned());
             client.call(9, &request).await;
+            let mut ticks = tokio::time::interval(Duration::from_millis(5));
             let logged = async {
                 while !written.lock().unwrap().concat().contains(&command(producer_id)) {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
+                    ticks.tick().await;
                 }
             };
             tokio::time::timeout(support::SOON, logged).await.unwrap();

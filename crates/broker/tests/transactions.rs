@@ -28,13 +28,14 @@ struct Producer {
 }
 
 async fn eventually<T>(mut poll: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let mut ticks = tokio::time::interval(Duration::from_millis(5));
     let started_at = Instant::now();
     loop {
         match poll().await {
             Ok(result) => return result,
             Err(last) => assert!(started_at.elapsed() < SOON, "{last}"),
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        ticks.tick().await;
     }
 }
 

@@ -1,13 +1,18 @@
 """librdkafka copies records in transactions. examples/exactly-once/main.rs describes it."""
 
+import faulthandler
 import sys
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-# In seconds. A call that hangs would block the rebalance of the whole group.
-TIMEOUT = 30
 
+def reset_watchdog():
+    """Exits with a traceback after 45 s without a commit. This member can stall when a broker of Kafka 4.4.0 is killed."""
+    faulthandler.dump_traceback_later(45, exit=True)
+
+
+reset_watchdog()
 _, bootstrap, topic, group, output = sys.argv[1:]
 producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": "Librdkafka", "transaction.timeout.ms": 20000})
 producer.init_transactions()
@@ -17,7 +22,9 @@ records = []
 consumer.subscribe([topic], on_revoke=lambda *_: records.clear())
 while True:
     while (record := consumer.poll(0.02)) is not None:
-        if not record.error():
+        if record.error():
+            print(record.error(), file=sys.stderr)
+        else:
             records.append(record)
     if not records:
         continue
@@ -25,7 +32,8 @@ while True:
     for record in records:
         producer.produce(output, record.value(), "Librdkafka", record.partition())
     offsets = {each.partition(): TopicPartition(topic, each.partition(), each.offset() + 1) for each in records}
-    producer.send_offsets_to_transaction(list(offsets.values()), consumer.consumer_group_metadata(), TIMEOUT)
+    producer.send_offsets_to_transaction(list(offsets.values()), consumer.consumer_group_metadata())
     time.sleep(0.3)
-    producer.commit_transaction(TIMEOUT)
+    producer.commit_transaction()
     records.clear()
+    reset_watchdog()

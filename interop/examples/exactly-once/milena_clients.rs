@@ -25,12 +25,14 @@ pub(crate) async fn copy(bootstrap: &str, input: &str, group: &str, output: &str
         .build()?;
     consumer.subscribe([input])?;
     let mut session = TransactSession::new(consumer, producer)?;
+    let mut commit_interval = tokio::time::interval(Duration::from_millis(300));
     while let Some(mut batch) = session.next().await? {
+        commit_interval.reset();
         for record in batch.records() {
             let record = record?;
             batch.send(Record::from(&record).topic(output).partition(record.partition).key("Milena")).await?;
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        commit_interval.tick().await;
         eprintln!("{:?}", batch.commit().await?);
     }
     Ok(())

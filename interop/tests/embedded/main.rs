@@ -7,7 +7,6 @@ mod offsets_topic;
 mod segments;
 #[path = "../support/mod.rs"]
 mod support;
-mod topics;
 mod transactions;
 
 use anyhow::Result;
