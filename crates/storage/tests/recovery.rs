@@ -127,19 +127,19 @@ fn log_31_recovery_keeps_a_truncation_with_a_failed_sync() {
 }
 
 #[test]
-fn log_31_records_restored_by_a_power_cut_keep_their_epoch() {
+fn log_31_power_cut_restores_no_truncated_records() {
     let (faulty, fs) = faulty();
     let mut log = open(&fs, options(LogConfig::default()));
     fill(&mut log, 2);
     log.flush(i64::MAX).unwrap();
-    // The next two changes are not synced.
+    // The truncation is synced, the append is not.
     log.truncate_to(3, NOW).unwrap();
     log.append_as_leader(Batch::of(&["with a newer epoch"]).bytes(), 1, AppendOrigin::Client, NOW).unwrap();
     assert_eq!(log.leader_epochs().latest_epoch(), Some(1));
     drop(log);
     faulty.restart(CrashPlan::DropUnsynced).unwrap();
     let log = open(&fs, options(LogConfig::default()));
-    assert_eq!(log.log_end_offset(), 6, "the truncation was lost");
+    assert_eq!(log.log_end_offset(), 3);
     let epochs = log.leader_epochs();
     let epochs = epochs.entries().iter().map(|entry| (entry.epoch, entry.start_offset));
     assert_eq!(epochs.collect::<Vec<_>>(), [(0, 0)], "the epoch of the lost batch is ignored");

@@ -119,6 +119,9 @@ impl Log {
         self.last_expiry_check_offset = 0;
         if self.fsync == FsyncPolicy::EveryBatch {
             self.active.sync()?;
+        } else {
+            // A power cut could otherwise restore the removed batches, in front of newer segments and snapshots.
+            self.active.sync_data()?;
         }
         self.fs.sync_dir(&self.dir).at(&self.dir)
     }

@@ -218,6 +218,8 @@ impl Log {
                 }
             }
             self.fs.remove_file(&path).at(&path)?;
+            // A power cut must not restore the snapshot when the log has other batches before its offset.
+            self.fs.sync_dir(&self.dir).at(&self.dir)?;
         }
         Ok((ProducerStateManager::default(), 0))
     }
