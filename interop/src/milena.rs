@@ -54,11 +54,13 @@ fn build() -> Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
-    command.args(["build", "--quiet", "--package", "milena-cli", "--bin", "milena"]);
+    // These arguments select the same features as `cargo test --workspace`. With `cargo build`, all crates would be compiled again.
+    command.args(["test", "--quiet", "--no-run", "--workspace", "--test", "milena"]);
     command.args(["--message-format", "json-render-diagnostics"]);
     let output = process::run(&mut command, b"", BUILD_TIMEOUT)?.text().context("cannot build milena")?;
     let messages = output.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let mut executables =
-        messages.filter_map(|message| message.get("executable")?.as_str().map(PathBuf::from));
+    let mut executables = messages
+        .filter(|message| message["target"]["name"] == "milena" && message["target"]["kind"][0] == "bin")
+        .filter_map(|message| message.get("executable")?.as_str().map(PathBuf::from));
     executables.next().context("cargo did not return the path of milena")
 }
