@@ -150,6 +150,8 @@
 #![forbid(unsafe_code)]
 
 pub mod blocking;
+#[doc(hidden)]
+pub mod engines;
 pub mod properties;
 
 /// The sample of README.md compiles.

@@ -126,6 +126,18 @@ impl Call {
     }
 }
 
+impl Admin {
+    /// Sends a request as it is, and repeats it after a lost response. Only for `milena-rdkafka`.
+    #[doc(hidden)]
+    pub fn send_request<R: Request>(
+        &self,
+        target: Target,
+        request: Versioned<R>,
+    ) -> AdminRequest<R::Response> {
+        AdminRequest::new(self, move |call: Call| call.send(target, request, RetryPolicy::lost()))
+    }
+}
+
 /// Refuses a call that names an item twice.
 pub(super) fn check_unique<K: Ord + fmt::Display>(items: &[K]) -> Result<()> {
     let mut seen = BTreeSet::new();

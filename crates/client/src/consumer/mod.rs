@@ -29,6 +29,7 @@ use milena_core::{
     metadata::{AuthenticationWatch, MetadataError},
 };
 use milena_metrics::Metrics;
+pub(crate) use records::Cursor;
 pub use records::{ConsumerRecord, ConsumerRecords, ConsumerRecordsIter};
 pub use stream::ConsumerStream;
 pub(crate) use stream::StreamedRecords;
@@ -215,6 +216,30 @@ impl Consumer {
         times: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> Result<BTreeMap<TopicPartition, OffsetAndTimestamp>> {
         self.control.offsets_for_times(times).await
+    }
+
+    /// Returns the last record of a partition, also if transaction markers or aborted records follow it. None if it has no record.
+    ///
+    /// The search replaces the assignment, also if this future is dropped. It waits for brokers like [`poll`](Self::poll).
+    ///
+    /// # Errors
+    /// Like [`offsets_for`](Self::offsets_for) and [`poll`](Self::poll).
+    pub async fn last_record(&mut self, partition: &TopicPartition) -> Result<Option<ConsumerRecord>> {
+        let first = self.offsets_for([(partition.clone(), StartAt::Beginning)]).await?[partition];
+        let mut end = self.offsets_for([(partition.clone(), StartAt::End)]).await?[partition];
+        let (mut last, mut window) = (None, 2_i64);
+        self.assign([])?;
+        while last.is_none() && end > first {
+            let from = first.max(end.saturating_sub(window));
+            self.assign([(partition.clone(), StartAt::Offset(from))])?;
+            while self.control.position(partition) < Some(end)
+                && let Some(records) = self.poll().await?
+            {
+                last = records.iter().try_fold(last, |_, record| record.map(Some))?;
+            }
+            (end, window) = (from, window.saturating_mul(8));
+        }
+        self.assign([]).map(|()| last)
     }
 
     /// Closes the consumer, and waits until its connections are closed. If this future is dropped, the consumer closes in

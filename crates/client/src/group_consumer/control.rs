@@ -106,11 +106,11 @@ impl GroupControl {
         self.commit_outcome(self.unless_refused(pending).await?)
     }
 
-    pub(super) async fn unless_refused<T>(&self, call: impl Future<Output = T>) -> Result<T> {
+    pub(crate) async fn unless_refused<T>(&self, call: impl Future<Output = T>) -> Result<T> {
         unless_refused(self.handle.consumer().metadata(), call).await
     }
 
-    fn commit_outcome<T>(&self, outcome: Result<Result<T, CommitError>, AdminError>) -> Result<T> {
+    pub(crate) fn commit_outcome<T>(&self, outcome: Result<Result<T, CommitError>, AdminError>) -> Result<T> {
         let view = self.handle.consumer().metadata().view();
         outcome
             .map_err(|error| Error::of_request(error, &view))?
@@ -227,7 +227,7 @@ impl GroupControl {
         ConsumerControl { handle: self.handle.consumer().clone(), clock: Arc::clone(&self.clock), timeout }
     }
 
-    pub(super) fn error_of(&self, error: MembershipError) -> Error {
+    pub(crate) fn error_of(&self, error: MembershipError) -> Error {
         Error::of_membership(error, &self.handle.consumer().metadata().view())
     }
 

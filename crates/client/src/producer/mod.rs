@@ -69,7 +69,7 @@ use crate::{
 /// wait for them.
 #[derive(Clone, Debug)]
 pub struct Producer {
-    shared: Arc<ProducerShared>,
+    pub(crate) shared: Arc<ProducerShared>,
     clock: Arc<Clock>,
     driver: DriverHandle,
     max_block: Duration,

@@ -70,6 +70,8 @@ settings! {
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis;
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, between::<1, INT_MAX, _>;
+    /// Which addresses of a host the client uses: `any`, `v4` or `v6`.
+    "milena.address.family" address_family: &'static str = "any", address_family;
 }
 
 fn some_boolean(key: &str, value: &str) -> Result<Option<bool>, ConfigError> {
@@ -106,4 +108,11 @@ fn recording_level(key: &str, value: &str) -> Result<bool, ConfigError> {
         "DEBUG" | "TRACE" => Ok(true),
         _ => Err(super::value::invalid(key, value, "`INFO`, `DEBUG` or `TRACE`")),
     }
+}
+
+fn address_family(key: &str, value: &str) -> Result<&'static str, ConfigError> {
+    ["any", "v4", "v6"]
+        .into_iter()
+        .find(|family| *family == value)
+        .ok_or_else(|| super::value::invalid(key, value, "`any`, `v4` or `v6`"))
 }

@@ -168,6 +168,12 @@ settings! {
     /// Whether batches in flight are sent to a new leader at once, without waiting for the old one. Without idempotence, both
     /// brokers may write them. With idempotence this is safe and always done.
     "milena.take.back.duplicates" take_back_duplicates: bool = false, boolean;
+    /// The size up to which a batch grows, if it is less than max.request.size. A single record may be larger.
+    "milena.batch.max.bytes" batch_max_bytes: usize = INT_MAX, between::<1, INT_MAX, _>;
+    /// The maximum number of records in a batch.
+    "milena.batch.max.records" batch_max_records: u32 = INT_MAX as u32, between::<1, INT_MAX, _>;
+    /// How long a leader may wait for its followers. 0 means request.timeout.ms.
+    "milena.replication.timeout.ms" replication_timeout: Duration = Duration::ZERO, millis;
 }
 
 fn key_partitioner(key: &str, value: &str) -> Result<KeyPartitioner, ConfigError> {

@@ -145,6 +145,21 @@ impl ConsumerHandle {
         is_assigned
     }
 
+    /// Limits the unread bytes from all brokers together. Each broker gets an equal part, but at least one batch.
+    pub fn limit_unread(&self, bytes: usize) {
+        self.buffer.limit_unread(bytes.max(1));
+    }
+
+    /// Makes polls return [`EndReached`](super::PartitionError::EndReached) each time a partition has no more records.
+    pub fn report_ends(&self) {
+        self.buffer.report_ends();
+    }
+
+    /// Returns the log start offset, the application's position and the high watermark. None before the first fetch.
+    pub fn position_in_log(&self, partition: &TopicPartition) -> Option<[i64; 3]> {
+        self.buffer.position_in_log(partition)
+    }
+
     /// Returns the paused partitions.
     pub fn paused(&self) -> Vec<TopicPartition> {
         self.buffer.paused()

@@ -45,6 +45,12 @@ pub enum PartitionError {
     /// The topic was deleted and created again, and auto.offset.reset is `none`.
     #[error("the topic was deleted and created again")]
     TopicRecreated,
+    /// Not a failure: reading continues. Only after [`ConsumerHandle::report_ends`](super::ConsumerHandle::report_ends).
+    #[error("the end was reached at offset {offset}")]
+    EndReached {
+        /// The offset after the last record or marker.
+        offset: i64,
+    },
     /// The leader returned an error that is not retriable.
     #[error("{}: {}", .0, .0.message())]
     Refused(ErrorCode),

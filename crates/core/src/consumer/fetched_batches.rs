@@ -76,6 +76,11 @@ pub fn leader_epoch_of(batch: &AnyRecordBatch) -> Option<i32> {
 }
 
 impl FetchedBatches {
+    /// Returns the bytes of the fetch that these batches are from.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
     /// No batches, at a position.
     pub(super) fn empty(partition: TopicPartition, topic_id: Uuid, position: FetchPosition) -> Self {
         Self {

@@ -134,6 +134,7 @@ impl Fetcher {
     /// Sends a fetch to a broker if none is in flight and there is room for the answer. Returns when to call this again, if no
     /// event comes before.
     fn fetch(&mut self, id: NodeId, turn: &mut Turn<'_, ConsumerState>) -> Instant {
+        let brokers = self.nodes.len();
         let Some(node) = self.nodes.get_mut(&id) else { return Instant::FAR_FUTURE };
         if node.in_flight.is_some() || node.session.is_empty() {
             return Instant::FAR_FUTURE;
@@ -143,7 +144,7 @@ impl Fetcher {
         }
         let config = &self.config;
         // The application wakes the driver when it has read enough.
-        let Some(room) = turn.state.buffer.room(id) else { return Instant::FAR_FUTURE };
+        let Some(room) = turn.state.buffer.room(id, brokers) else { return Instant::FAR_FUTURE };
         let lane = (id, Lane::Fetch);
         if !turn.client.network.ready(lane, turn.now) {
             return turn.client.network.poll_delay(lane, turn.now);

@@ -53,6 +53,8 @@ pub(crate) struct PartitionQueue {
     batch_size: usize,
     /// max.request.size.
     max_batch: usize,
+    /// milena.batch.max.records.
+    max_records: u32,
     pub(crate) id: QueueId,
 }
 
@@ -103,6 +105,7 @@ impl PartitionQueue {
         id: QueueId,
         batch_size: usize,
         max_batch: usize,
+        max_records: u32,
     ) -> Self {
         // The smallest possible batch with a record.
         let batch_size = batch_size.max(BATCH_HEADER_LEN + 1);
@@ -120,7 +123,17 @@ impl PartitionQueue {
             full: AtomicBool::new(false),
             wake_size: AtomicUsize::new(batch_size),
         };
-        Self { state: Mutex::new(state), hints, topic, partition, partitioner, batch_size, max_batch, id }
+        Self {
+            state: Mutex::new(state),
+            hints,
+            topic,
+            partition,
+            partitioner,
+            batch_size,
+            max_batch,
+            max_records,
+            id,
+        }
     }
 
     pub(crate) fn lock(&self) -> parking_lot::MutexGuard<'_, QueueState> {
@@ -167,7 +180,10 @@ impl PartitionQueue {
         // The first record of a batch always fits, because the batch was created for its size.
         if !batch.builder.is_empty() {
             let after = before + needed;
-            if after > max_batch || (after > batch.memory.bytes() && !batch.grow(after, max_batch)) {
+            if after > max_batch
+                || batch.builder.record_count() >= self.max_records
+                || (after > batch.memory.bytes() && !batch.grow(after, max_batch))
+            {
                 return None;
             }
         }
@@ -395,6 +411,7 @@ mod tests {
                 QueueId(id),
                 BATCH_SIZE,
                 MAX_BATCH,
+                u32::MAX,
             );
             Self { pool: Arc::clone(pool), queue, incomplete: Arc::default() }
         }

@@ -217,6 +217,12 @@ impl RecordAccumulator {
         self.signal.notify();
     }
 
+    /// Fails the records that the Sender has not taken with [`ProduceError::Closed`]. New records are still accepted.
+    pub fn purge(&self) {
+        self.abort(&ProduceError::Closed);
+        self.signal.notify();
+    }
+
     /// Whether records are refused.
     pub(crate) fn is_refusing(&self) -> bool {
         self.refusing.load(Ordering::Acquire)

@@ -22,7 +22,8 @@ pub(super) struct AllQueues {
     seed: u64,
     pub(super) policy: Option<Arc<PartitionPolicy>>,
     batch_size: usize,
-    max_request_size: usize,
+    max_batch: usize,
+    max_records: u32,
     topics: HashMap<Arc<str>, Arc<TopicQueues>, FixedState>,
     /// In the order of creation, so that the index is the queue's id.
     queues: Vec<Arc<PartitionQueue>>,
@@ -43,13 +44,15 @@ pub(super) struct TopicQueues {
 
 impl AllQueues {
     pub(super) fn new(config: &ProducerConfig, owner: usize, seed: u64) -> Self {
-        let ProducerConfig { batch_size, max_request_size, .. } = *config;
+        let ProducerConfig { batch_size, batch_max_records: max_records, .. } = *config;
+        let max_batch = config.max_request_size.min(config.batch_max_bytes);
         Self {
             owner,
             seed,
-            policy: None,
             batch_size,
-            max_request_size,
+            max_batch,
+            max_records,
+            policy: None,
             topics: HashMap::default(),
             queues: Vec::new(),
         }
@@ -96,7 +99,8 @@ impl AllQueues {
                 Arc::clone(&queues.partitioner),
                 QueueId(u32::try_from(self.queues.len()).unwrap_or(u32::MAX)),
                 self.batch_size,
-                self.max_request_size,
+                self.max_batch,
+                self.max_records,
             ));
             self.queues.push(Arc::clone(&queue));
             queue

@@ -22,17 +22,27 @@ impl FetchBuffer {
                 state.changed.insert(partition);
                 return false;
             }
+            let is_at_end = state.options.reports_ends && fetched.next_offset >= fetched.high_watermark;
             let buffered = state.current(id, &partition);
             let Some(buffered) = buffered.filter(|known| known.health != PartitionHealth::Failed) else {
                 return false;
             };
             buffered.health = PartitionHealth::Good;
-            buffered.progress.high_watermark = Some(fetched.high_watermark);
+            let is_new_end = buffered.progress.high_watermark.replace(fetched.high_watermark)
+                != Some(fetched.high_watermark);
+            let end =
+                (is_at_end && (is_new_end || !fetched.batches.is_empty())).then_some(fetched.next_offset);
             buffered.progress.log_start_offset = fetched.log_start_offset;
             let size = fetched.size;
             if !fetched.batches.is_empty() {
                 buffered.unread.push(node, fetched, &self.config);
                 state.nodes.entry(node).or_default().bytes += size;
+                state.wake_reader(&partition);
+            }
+            if let Some(offset) = end
+                && let Some(buffered) = state.current(id, &partition)
+            {
+                buffered.unread.queue.push_back(Err(PartitionError::EndReached { offset }));
                 state.wake_reader(&partition);
             }
             true
@@ -87,11 +97,14 @@ impl FetchBuffer {
     }
 
     /// Returns how many bytes the next fetch from a broker may have. None if too many are unread: the driver is then woken when
-    /// half of them are left. Waking it earlier would cause many small fetches.
-    pub(in crate::consumer) fn room(&self, node: NodeId) -> Option<usize> {
-        let limit = self.config.broker_limit();
-        let read_ahead = limit.div_ceil(READ_AHEAD_SHARE);
+    /// half of them are left. Waking it earlier would cause many small fetches. The consumer fetches from `brokers` brokers.
+    pub(in crate::consumer) fn room(&self, node: NodeId, brokers: usize) -> Option<usize> {
         self.with(|state| {
+            let limit = self
+                .config
+                .broker_limit()
+                .min(state.options.unread_limit.map_or(usize::MAX, |total| total.div_ceil(brokers)));
+            let read_ahead = limit.div_ceil(READ_AHEAD_SHARE);
             // A slow reader must not stop the others, so the limit applies to each partition: see `is_behind`.
             if state.is_split {
                 return Some(read_ahead);

@@ -71,6 +71,16 @@ struct BufferState {
     /// Whether the current poll must wake the driver.
     wakes_driver: bool,
     is_closed: bool,
+    options: BufferOptions,
+}
+
+/// What librdkafka's consumer has, and Kafka's does not.
+#[derive(Debug, Default)]
+struct BufferOptions {
+    /// The limit for the unread records from all brokers together.
+    unread_limit: Option<usize>,
+    /// Whether the application gets [`PartitionError::EndReached`].
+    reports_ends: bool,
 }
 
 /// The reader of all partitions.
@@ -118,6 +128,14 @@ impl FetchBuffer {
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
         result
+    }
+
+    pub(super) fn limit_unread(&self, bytes: usize) {
+        self.with(|state| state.options.unread_limit = Some(bytes));
+    }
+
+    pub(super) fn report_ends(&self) {
+        self.with(|state| state.options.reports_ends = true);
     }
 
     /// Ends all waits, because there will be no more records.

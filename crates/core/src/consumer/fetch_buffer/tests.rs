@@ -62,12 +62,12 @@ fn position(buffer: &FetchBuffer) -> Option<i64> {
 #[test]
 fn consumer_23_one_poll_returns_several_small_responses() {
     let (buffer, [id, _]) = buffer_with(3);
-    let room = buffer.room(1);
+    let room = buffer.room(1, 1);
     for offset in 0..5 {
         buffer.push(id, 1, fetched(0, offset));
     }
     assert_eq!([take(&buffer), take(&buffer)], [0, 3].map(|from| Poll::Ready(Some((0, from)))));
-    assert_eq!((take(&buffer), position(&buffer), buffer.room(1)), (Poll::Pending, Some(5), room));
+    assert_eq!((take(&buffer), position(&buffer), buffer.room(1, 1)), (Poll::Pending, Some(5), room));
 }
 
 #[test]
@@ -75,14 +75,14 @@ fn consumer_21_broker_with_much_unread_waits_until_half_is_read() {
     let (buffer, [id, _]) = buffer();
     let (size, driver) = (batch_at(0).len(), Signal::default());
     for (count, offset) in (0..4).enumerate() {
-        assert_eq!(buffer.room(1), Some((16 - count) * size));
+        assert_eq!(buffer.room(1, 1), Some((16 - count) * size));
         buffer.push(id, 1, fetched(0, offset));
     }
-    assert_eq!((buffer.room(1), buffer.room(2)), (None, Some(16 * size)));
+    assert_eq!((buffer.room(1, 1), buffer.room(2, 1)), (None, Some(16 * size)));
     assert!(poll(&buffer, &driver).is_ready() && !driver.take());
-    assert_eq!(buffer.room(1), None, "three are left");
+    assert_eq!(buffer.room(1, 1), None, "three are left");
     assert!(poll(&buffer, &driver).is_ready() && driver.take(), "the driver is woken");
-    assert_eq!(buffer.room(1), Some(14 * size));
+    assert_eq!(buffer.room(1, 1), Some(14 * size));
     assert!(poll(&buffer, &driver).is_ready() && !driver.take(), "once");
 }
 

@@ -175,6 +175,17 @@ impl GroupHandle {
     /// Returns the next event, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll). None when the client
     /// has ended.
     pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Option<GroupEvent>> {
+        if let ready @ Poll::Ready(_) = self.poll_membership(cx) {
+            return ready;
+        }
+        match self.consumer.poll_next(cx) {
+            Poll::Ready(Some(outcome)) => Poll::Ready(Some(GroupEvent::Fetched(outcome))),
+            _ => Poll::Pending,
+        }
+    }
+
+    /// Like [`poll_event`](Self::poll_event), but returns no records.
+    pub fn poll_membership(&self, cx: &mut Context<'_>) -> Poll<Option<GroupEvent>> {
         let mut state = self.channel.lock();
         if state.calls.refusal.is_some() {
             return Poll::Ready(None);
@@ -186,11 +197,7 @@ impl GroupHandle {
             return Poll::Ready(Some(GroupEvent::Failed(error)));
         }
         state.waker = Some(cx.waker().clone());
-        drop(state);
-        match self.consumer.poll_next(cx) {
-            Poll::Ready(Some(outcome)) => Poll::Ready(Some(GroupEvent::Fetched(outcome))),
-            _ => Poll::Pending,
-        }
+        Poll::Pending
     }
 
     /// Returns the next rebalance event, but no records. None when the member has left its group, or the client has ended.

@@ -22,7 +22,10 @@ impl NetworkClient {
     pub fn handle_event(&mut self, event: Event, now: Instant) {
         self.metrics.note_event(&event, now);
         match event {
-            Event::Resolved { node, host, result } => self.handle_resolved(node, &host, &result, now),
+            Event::Resolved { node, host, result } => {
+                let result = result.and_then(|addresses| self.keep_family(addresses));
+                self.handle_resolved(node, &host, &result, now);
+            }
             Event::Connected { connection } => self.handle_connected(connection, now),
             Event::Received { connection, frame } => self.handle_received(connection, frame, now),
             Event::Transmitted { connection } => self.handle_transmitted(connection, now),
@@ -52,6 +55,12 @@ impl NetworkClient {
         for node in lanes {
             self.connection_resolved(node, host, result, now);
         }
+    }
+
+    fn keep_family(&self, mut addresses: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+        let family @ ("v4" | "v6") = self.address_family else { return Ok(addresses) };
+        addresses.retain(|address| address.is_ipv4() == (family == "v4"));
+        if addresses.is_empty() { Err(format!("the host has no IP{family} address")) } else { Ok(addresses) }
     }
 
     fn connection_resolved(

@@ -266,7 +266,7 @@ impl Sender {
         let request = ProduceRequest {
             transactional_id: None,
             acks: self.settings.acks.to_wire(),
-            timeout_ms: i32::try_from(self.settings.request_timeout.as_millis()).unwrap_or(i32::MAX),
+            timeout_ms: i32::try_from(self.settings.replication_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: topics,
         };
         (request, versions, sent)

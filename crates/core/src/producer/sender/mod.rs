@@ -58,6 +58,7 @@ struct Settings {
     batch_size: usize,
     max_request_size: usize,
     request_timeout: Duration,
+    replication_timeout: Duration,
     delivery_timeout: Duration,
     retries: u32,
     compression: Compression,
@@ -133,6 +134,10 @@ impl Sender {
                 batch_size: config.batch_size,
                 max_request_size: config.max_request_size,
                 request_timeout: client.request_timeout,
+                replication_timeout: match config.replication_timeout {
+                    Duration::ZERO => client.request_timeout,
+                    timeout => timeout,
+                },
                 delivery_timeout: config.delivery_timeout,
                 retries: config.retries,
                 compression: config.compression,

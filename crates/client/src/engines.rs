@@ -1,0 +1,86 @@
+//! Access to the cores of the clients, for `milena-rdkafka`. It is not part of the API, and may change in any release.
+
+use milena_core::{
+    cluster::TopicPartition,
+    config::{ConfigError, ProducerConfig},
+    consumer::{
+        FetchedBatches, PartitionError,
+        group::{CommitMode, CommitScope, GroupHandle, MembershipError, OffsetsByPartition},
+    },
+    producer::ProducerShared,
+    time::Instant,
+};
+
+use crate::{
+    client_config::ClientConfig,
+    consumer::{ConsumerRecord, ConsumerRecords, Cursor},
+    error::{Error, Result},
+    group_consumer::GroupControl,
+    producer::Producer,
+};
+
+/// Starts a producer, which may be transactional. `configure` must validate the settings.
+pub fn start_producer(
+    cluster: ClientConfig,
+    configure: impl FnOnce(&mut ProducerConfig) -> Result<(), ConfigError>,
+) -> Result<Producer> {
+    let (mut config, channels) =
+        cluster.into_settings(|client| ProducerConfig { client, ..Default::default() }).finish()?;
+    configure(&mut config)?;
+    Producer::start(config, channels)
+}
+
+/// Returns the core of a producer.
+#[inline]
+pub fn producer_core(producer: &Producer) -> &ProducerShared {
+    &producer.shared
+}
+
+/// Returns the core of a consumer.
+pub fn group_core(control: &GroupControl) -> &GroupHandle {
+    &control.handle
+}
+
+/// Returns the time on the clock of a consumer.
+pub fn now(control: &GroupControl) -> Instant {
+    control.clock.now()
+}
+
+/// Like [`GroupControl::commit_offsets`], but the commit starts with the call, not with the first poll.
+pub fn commit(
+    control: &GroupControl,
+    offsets: OffsetsByPartition,
+) -> impl Future<Output = Result<()>> + Send + use<> {
+    let pending = control.handle.commit(CommitScope::Offsets(offsets), CommitMode::Sync, now(control));
+    let control = control.clone();
+    async move { control.commit_outcome(control.unless_refused(pending).await?) }
+}
+
+/// Converts the error of a partition.
+pub fn partition_error(partition: &TopicPartition, error: PartitionError) -> Error {
+    Error::of_partition(partition, error)
+}
+
+/// Converts the error of a member.
+pub fn membership_error(control: &GroupControl, error: MembershipError) -> Error {
+    control.error_of(error)
+}
+
+/// Owns the batches of a fetch, and decodes their records.
+#[derive(Debug)]
+pub struct FetchedRecords(ConsumerRecords, Cursor);
+
+impl FetchedRecords {
+    /// Starts at the first record.
+    pub fn new(fetched: FetchedBatches) -> Self {
+        Self(ConsumerRecords::new(fetched), Cursor::default())
+    }
+}
+
+impl Iterator for FetchedRecords {
+    type Item = Result<ConsumerRecord>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.1.next(&self.0)
+    }
+}
