@@ -15,6 +15,9 @@ use tokio::sync::watch;
 use super::make_response::{InterceptedCall, MakeResponse, make_response, to_string_error};
 use super::network::FaultId;
 
+/// The client.id of requests between brokers.
+pub(crate) const BROKER_CLIENT_ID: &str = "milena-broker";
+
 /// Size of the length field before a frame.
 const LENGTH_PREFIX: usize = 4;
 
@@ -32,6 +35,7 @@ const LENGTH_PREFIX: usize = 4;
 pub struct Intercept {
     api: ApiKey,
     client_id: Option<String>,
+    is_for_clients: bool,
     broker: Option<i32>,
     times: Option<u64>,
 }
@@ -39,12 +43,18 @@ pub struct Intercept {
 impl Intercept {
     /// Selects all requests of this API, from all clients and to all brokers.
     pub fn on(api: ApiKey) -> Self {
-        Self { api, client_id: None, broker: None, times: None }
+        Self { api, client_id: None, is_for_clients: false, broker: None, times: None }
     }
 
     /// Selects only requests with this `client.id`. Brokers use `milena-broker`, except in WriteTxnMarkers.
     pub fn client_id(mut self, id: impl Into<String>) -> Self {
         self.client_id = Some(id.into());
+        self
+    }
+
+    /// Leaves out the requests of other brokers, such as the fetches of followers.
+    pub fn clients_only(mut self) -> Self {
+        self.is_for_clients = true;
         self
     }
 
@@ -73,6 +83,7 @@ impl Intercept {
         self.api == api
             && self.broker.is_none_or(|id| id == broker)
             && self.client_id.as_deref().is_none_or(|id| Some(id) == client_id)
+            && !(self.is_for_clients && client_id == Some(BROKER_CLIENT_ID))
             && self.times != Some(0)
     }
 }

@@ -32,7 +32,7 @@ pub use self::client_activity::ClientStatus;
 pub(crate) use self::client_activity::{ClientActivity, ClientTable};
 pub use self::guard::FaultGuard;
 pub(crate) use self::guard::Undo;
-pub(crate) use self::intercept::{Action, ChangeResponse, Intercepted, Intercepts};
+pub(crate) use self::intercept::{Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, Intercepts};
 pub use self::intercept::{Intercept, InterceptAction};
 use self::link::{Direction, Link};
 pub(crate) use self::listener::FaultyListener;

@@ -11,8 +11,7 @@ use crate::tasks::Stream;
 /// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes` plus one batch that may exceed it.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 
-/// The client id in requests between brokers.
-pub(crate) const BROKER_CLIENT_ID: &str = "milena-broker";
+pub(crate) use crate::faults::BROKER_CLIENT_ID;
 
 /// A connection to another broker for one request at a time. After a timeout, drop it: the response may still arrive.
 #[derive(Debug)]
