@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 10] = [
+const LAYERS: [(&str, &[&str]); 11] = [
     ("milena-protocol", &[]),
     ("milena-metrics", &[]),
     ("milena-security", &["milena-protocol"]),
@@ -19,6 +19,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     ("milena-broker", &["milena-metrics", "milena-protocol", "milena-security", "milena-storage"]),
     ("milena-old-producer", &["milena-protocol"]),
     ("milena-ui", &["milena"]),
+    ("milena-rdkafka", &["milena", "milena-broker", "milena-core", "milena-protocol"]),
     ("milena-cli", &["milena", "milena-ui", "milena-broker", "milena-old-producer", "milena-protocol"]),
 ];
 

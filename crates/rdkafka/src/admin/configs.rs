@@ -1,0 +1,134 @@
+//! The arguments and results of the calls for settings.
+
+#![allow(missing_docs, reason = "the variants and fields are those of Kafka's DescribeConfigs")]
+
+use std::collections::HashMap;
+
+use milena_core::admin::Target;
+use milena_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
+
+/// A resource that has settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResourceSpecifier<'a> {
+    Topic(&'a str),
+    Group(&'a str),
+    Broker(i32),
+}
+
+/// A [`ResourceSpecifier`] that owns its name.
+#[derive(Debug, PartialEq, Eq)]
+pub enum OwnedResourceSpecifier {
+    Topic(String),
+    Group(String),
+    Broker(i32),
+}
+
+impl ResourceSpecifier<'_> {
+    pub(super) fn convert(self) -> (OwnedResourceSpecifier, milena::ConfigResource) {
+        match self {
+            Self::Topic(name) => {
+                (OwnedResourceSpecifier::Topic(name.into()), milena::ConfigResource::topic(name))
+            }
+            Self::Group(id) => {
+                (OwnedResourceSpecifier::Group(id.into()), milena::ConfigResource::Group(id.into()))
+            }
+            Self::Broker(id) => (OwnedResourceSpecifier::Broker(id), milena::ConfigResource::Broker(id)),
+        }
+    }
+}
+
+/// Where the value of a setting comes from.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ConfigSource {
+    Unknown,
+    DynamicTopic,
+    DynamicBroker,
+    DynamicDefaultBroker,
+    StaticBroker,
+    Default,
+}
+
+/// A setting. A sensitive one has no value.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ConfigEntry {
+    pub name: String,
+    pub value: Option<String>,
+    pub source: ConfigSource,
+    pub is_read_only: bool,
+    pub is_default: bool,
+    pub is_sensitive: bool,
+}
+
+impl ConfigEntry {
+    pub(super) fn of(entry: milena::ConfigEntry) -> Self {
+        let source = match entry.source {
+            milena::ConfigSource::DynamicTopic => ConfigSource::DynamicTopic,
+            milena::ConfigSource::DynamicBroker => ConfigSource::DynamicBroker,
+            milena::ConfigSource::DynamicDefaultBroker => ConfigSource::DynamicDefaultBroker,
+            milena::ConfigSource::StaticBroker => ConfigSource::StaticBroker,
+            milena::ConfigSource::Default => ConfigSource::Default,
+            _ => ConfigSource::Unknown,
+        };
+        Self {
+            name: entry.name,
+            value: entry.value,
+            is_default: source == ConfigSource::Default,
+            source,
+            is_read_only: entry.read_only,
+            is_sensitive: entry.is_sensitive,
+        }
+    }
+}
+
+/// A resource with its settings.
+#[derive(Debug)]
+pub struct ConfigResource {
+    pub specifier: OwnedResourceSpecifier,
+    pub entries: Vec<ConfigEntry>,
+}
+
+impl ConfigResource {
+    /// Returns the settings by name.
+    pub fn entry_map(&self) -> HashMap<&str, &ConfigEntry> {
+        self.entries.iter().map(|entry| (entry.name.as_str(), entry)).collect()
+    }
+
+    /// Returns one setting.
+    pub fn get(&self, name: &str) -> Option<&ConfigEntry> {
+        self.entries.iter().find(|entry| entry.name == name)
+    }
+}
+
+/// The new settings of a resource. All others return to their defaults.
+pub struct AlterConfig<'a> {
+    pub specifier: ResourceSpecifier<'a>,
+    pub entries: HashMap<&'a str, &'a str>,
+}
+
+impl<'a> AlterConfig<'a> {
+    /// Creates it without settings.
+    pub fn new(specifier: ResourceSpecifier<'a>) -> Self {
+        Self { specifier, entries: HashMap::new() }
+    }
+
+    /// Adds a setting.
+    pub fn set(mut self, key: &'a str, value: &'a str) -> Self {
+        self.entries.insert(key, value);
+        self
+    }
+
+    pub(super) fn convert(&self) -> (OwnedResourceSpecifier, Target, AlterConfigsResource) {
+        // The numbers are those of Kafka's `ConfigResource.Type`.
+        let (target, resource_type, resource_name) = match self.specifier {
+            ResourceSpecifier::Topic(name) => (Target::Controller, 2, name.to_owned()),
+            ResourceSpecifier::Broker(id) => (Target::Node(id), 4, id.to_string()),
+            ResourceSpecifier::Group(id) => (Target::Controller, 32, id.to_owned()),
+        };
+        let configs = self
+            .entries
+            .iter()
+            .map(|(&name, &value)| AlterableConfig { name: name.into(), value: Some(value.into()) })
+            .collect();
+        (self.specifier.convert().0, target, AlterConfigsResource { resource_type, resource_name, configs })
+    }
+}

@@ -1,0 +1,85 @@
+//! The thread for the timers and tasks of all clients. So the clients work with any async runtime, and without one.
+
+use std::{
+    ffi::c_int,
+    io,
+    sync::{
+        Once,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle};
+
+use crate::error::{KafkaError, KafkaResult};
+
+/// How long a dropped client may take to commit, to leave its group, or to abort its transaction.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) static CLIENTS: LazyRuntime = LazyRuntime::new("milena-rdkafka");
+
+/// A tokio runtime on a thread that starts at its first use.
+pub(crate) struct LazyRuntime {
+    name: &'static str,
+    handle: Mutex<Option<Handle>>,
+}
+
+impl LazyRuntime {
+    pub(crate) const fn new(name: &'static str) -> Self {
+        Self { name, handle: Mutex::new(None) }
+    }
+
+    pub(crate) fn handle(&self) -> KafkaResult<Handle> {
+        match &mut *self.handle.lock() {
+            Some(handle) => Ok(handle.clone()),
+            empty => Ok(empty.insert(self.start().map_err(KafkaError::creation)?).clone()),
+        }
+    }
+
+    fn start(&self) -> io::Result<Handle> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        thread::Builder::new()
+            .name(self.name.to_owned())
+            .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
+        Ok(handle)
+    }
+}
+
+/// Delays the exit of the process while it exists, for at most [`CLOSE_TIMEOUT`].
+///
+/// An async `main` drops its consumer just before the exit. The drop does not wait, so the last commit would be lost.
+pub(crate) struct ExitDelay(());
+
+static EXIT_DELAYS: AtomicUsize = AtomicUsize::new(0);
+
+// SAFETY: this is the signature in the C standard, and any function is a valid argument.
+#[allow(unsafe_code, reason = "the standard library has no exit hook")]
+unsafe extern "C" {
+    safe fn atexit(hook: extern "C" fn()) -> c_int;
+}
+
+extern "C" fn wait_before_exit() {
+    let started_at = Instant::now();
+    while EXIT_DELAYS.load(Ordering::Acquire) > 0 && started_at.elapsed() < CLOSE_TIMEOUT {
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+impl ExitDelay {
+    pub(crate) fn new() -> Self {
+        static HOOK: Once = Once::new();
+        HOOK.call_once(|| _ = atexit(wait_before_exit));
+        EXIT_DELAYS.fetch_add(1, Ordering::AcqRel);
+        Self(())
+    }
+}
+
+impl Drop for ExitDelay {
+    fn drop(&mut self) {
+        EXIT_DELAYS.fetch_sub(1, Ordering::AcqRel);
+    }
+}

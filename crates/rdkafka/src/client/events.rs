@@ -1,0 +1,109 @@
+//! [`EventQueue`]: the callbacks that wait for the program's next poll.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::{Arc, OnceLock},
+};
+
+use milena_core::metadata::MetadataHandle;
+use parking_lot::Mutex;
+
+use crate::{
+    TopicPartitionList,
+    error::{KafkaResult, RDKafkaError, RDKafkaErrorCode},
+    notifier::Notifier,
+};
+
+/// The limit for a program that does not poll. The oldest event is dropped first.
+const EVENTS_MAX: usize = 10_000;
+
+pub(crate) enum ClientEvent {
+    Statistics,
+    /// The reason for an error that the program gets only as a code.
+    Reason(String),
+    /// The client continues with other brokers.
+    BrokerFailure(RDKafkaError),
+    /// A consumer also returns this from its poll.
+    Failure(RDKafkaError),
+    Commit(KafkaResult<()>, TopicPartitionList),
+}
+
+#[derive(Default)]
+pub(crate) struct EventQueue {
+    queue: Mutex<VecDeque<ClientEvent>>,
+    /// Wakes the program's polls: for events, and also for records and deliveries.
+    pub(crate) notifier: Arc<Notifier>,
+    pub(crate) fatal: OnceLock<(RDKafkaErrorCode, String)>,
+}
+
+impl EventQueue {
+    pub(crate) fn push(&self, event: ClientEvent) {
+        let mut queue = self.queue.lock();
+        if matches!(event, ClientEvent::Statistics) {
+            queue.retain(|queued| !matches!(queued, ClientEvent::Statistics));
+        }
+        if queue.len() == EVENTS_MAX {
+            queue.pop_front();
+        }
+        queue.push_back(event);
+        drop(queue);
+        self.notifier.notify();
+    }
+
+    pub(super) fn pop(&self) -> Option<ClientEvent> {
+        self.queue.lock().pop_front()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.queue.lock().len()
+    }
+
+    /// Stores the first fatal error, and reports it.
+    pub(crate) fn set_fatal(&self, code: RDKafkaErrorCode, reason: String) {
+        if self.fatal.set((code, reason.clone())).is_ok() {
+            self.push(ClientEvent::Failure(RDKafkaError::new(RDKafkaErrorCode::Fatal, reason)));
+        }
+    }
+
+    /// Logs the reason of an error at the next poll. Returns its code.
+    pub(crate) fn explain(&self, error: impl Into<RDKafkaError>) -> RDKafkaErrorCode {
+        let error = error.into();
+        if error.is_fatal() {
+            self.set_fatal(error.code(), error.string());
+        } else {
+            self.push(ClientEvent::Reason(error.string()));
+        }
+        error.code()
+    }
+
+    /// Reports each failure of a connection once, until a broker has answered again.
+    pub(super) async fn report_failures(self: Arc<Self>, metadata: MetadataHandle) {
+        use RDKafkaErrorCode::{AllBrokersDown, Authentication, BrokerTransportFailure};
+        let (mut reported, mut last_outage) = (BTreeSet::new(), None);
+        loop {
+            let (changed, view) = (metadata.listen(), metadata.view_full());
+            let failures = &view.connection_failures;
+            reported.retain(|address| failures.contains_key(address));
+            for (_, reason) in failures.iter().filter(|(address, _)| reported.insert(Arc::clone(address))) {
+                self.push(ClientEvent::BrokerFailure(RDKafkaError::new(BrokerTransportFailure, &**reason)));
+            }
+            let outage = match metadata.authentication_failure() {
+                Some(failure) => Some(RDKafkaError::new(Authentication, failure.to_string())),
+                None => (failures.len() >= view.cluster.nodes().len().max(1)).then(|| {
+                    RDKafkaError::new(
+                        AllBrokersDown,
+                        super::lookups::with_failures("no broker can be reached", &view),
+                    )
+                }),
+            };
+            let before = std::mem::replace(&mut last_outage, outage.as_ref().map(RDKafkaError::code));
+            if let Some(outage) = outage.filter(|_| before != last_outage) {
+                self.push(ClientEvent::Failure(outage));
+            }
+            if let Some(reason) = &view.fatal {
+                self.set_fatal(RDKafkaErrorCode::Fail, reason.to_string());
+            }
+            changed.await;
+        }
+    }
+}

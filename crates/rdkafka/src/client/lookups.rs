@@ -1,0 +1,138 @@
+//! Looks up metadata, watermarks and groups. These calls block, and never create a topic.
+
+use std::time::Duration;
+
+use milena::{Admin, AdminRequest, IsolationLevel, MetadataView, OffsetSpec, TopicPartition};
+use milena_core::admin::{Target, Versioned, metadata_request};
+use milena_protocol::messages::{DescribeGroupsRequest, MetadataResponse};
+
+use super::{Client, ClientContext};
+use crate::{
+    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
+    groups::{GroupInfo, GroupList},
+    metadata::Metadata,
+    util::Timeout,
+};
+
+impl<C: ClientContext> Client<C> {
+    /// Returns the brokers, and one topic or all topics.
+    pub fn fetch_metadata<T: Into<Timeout>>(&self, topic: Option<&str>, timeout: T) -> KafkaResult<Metadata> {
+        let topics = topic.map(|topic| vec![topic.to_owned()]);
+        let response = self.look_up(timeout.into(), async |admin, timeout| {
+            Ok(metadata(admin, topics).timeout(timeout).await?)
+        });
+        response.map(Metadata::new).map_err(KafkaError::MetadataFetch)
+    }
+
+    /// Returns the first offset of a partition, and the offset after its last record.
+    pub fn fetch_watermarks<T: Into<Timeout>>(
+        &self,
+        topic: &str,
+        partition: i32,
+        timeout: T,
+    ) -> KafkaResult<(i64, i64)> {
+        let partition = TopicPartition::new(topic, partition);
+        let level = match self.native.config.text("isolation.level") {
+            "read_committed" => IsolationLevel::ReadCommitted,
+            _ => IsolationLevel::ReadUncommitted,
+        };
+        let found = self.look_up(timeout.into(), async |admin, timeout| {
+            if lacks_partition(
+                &metadata(admin, Some(vec![topic.to_owned()])).timeout(timeout).await?,
+                &partition,
+            ) {
+                return Err(RDKafkaError::new(
+                    RDKafkaErrorCode::UnknownPartition,
+                    format!("{partition} does not exist"),
+                ));
+            }
+            let offset = async |spec| {
+                admin
+                    .list_offsets([(partition.clone(), spec)])
+                    .isolation_level(level)
+                    .timeout(timeout)
+                    .await?
+                    .one()
+            };
+            let (low, high) = tokio::try_join!(offset(OffsetSpec::Earliest), offset(OffsetSpec::Latest))?;
+            Ok((low.unwrap_or(-1), high.unwrap_or(-1)))
+        });
+        found.map_err(KafkaError::MetadataFetch)
+    }
+
+    /// Returns the id of the cluster, if a broker answers in time.
+    pub fn fetch_cluster_id<T: Into<Timeout>>(&self, timeout: T) -> Option<String> {
+        self.look_up(timeout.into(), async |admin, timeout| {
+            Ok(metadata(admin, Some(Vec::new())).timeout(timeout).await?)
+        })
+        .ok()?
+        .cluster_id
+    }
+
+    /// Describes one group or all groups.
+    pub fn fetch_group_list<T: Into<Timeout>>(
+        &self,
+        group: Option<&str>,
+        timeout: T,
+    ) -> KafkaResult<GroupList> {
+        let found = self.look_up(timeout.into(), async |admin, timeout| {
+            let mut described = Vec::new();
+            for (broker, listed) in admin.list_groups().timeout(timeout).await? {
+                let groups = listed?
+                    .into_iter()
+                    .map(|listed| listed.group_id)
+                    .filter(|id| group.is_none_or(|group| group == id))
+                    .collect();
+                let request = Versioned::new(DescribeGroupsRequest { groups, ..Default::default() });
+                let response = admin.send_request(Target::Node(broker), request).timeout(timeout).await?;
+                described.extend(response.groups.into_iter().map(GroupInfo::new));
+            }
+            Ok(GroupList(described))
+        });
+        found.map_err(KafkaError::GroupListFetch)
+    }
+
+    fn look_up<T>(
+        &self,
+        timeout: Timeout,
+        call: impl AsyncFnOnce(&Admin, Duration) -> Result<T, RDKafkaError>,
+    ) -> Result<T, RDKafkaErrorCode> {
+        let admin = self.native.admin().map_err(|error| self.explain(error.into()))?;
+        let result = self.wait(timeout.deadline(), call(&admin, timeout.duration()));
+        let result = result.unwrap_or_else(|| {
+            let view = admin.metadata().view();
+            let code = if view.cluster.is_bootstrap() {
+                RDKafkaErrorCode::BrokerTransportFailure
+            } else {
+                RDKafkaErrorCode::OperationTimedOut
+            };
+            Err(RDKafkaError::new(code, "the lookup has timed out"))
+        });
+        result.map_err(|error| {
+            self.explain(RDKafkaError::new(
+                error.code(),
+                with_failures(&error.string(), &admin.metadata().view()),
+            ))
+        })
+    }
+}
+
+/// Requests the metadata of these topics, or of all.
+pub(crate) fn metadata(admin: &Admin, topics: Option<Vec<String>>) -> AdminRequest<MetadataResponse> {
+    admin.send_request(Target::Any, metadata_request(topics))
+}
+
+/// Whether a partition does not exist. Milena would wait for it, but librdkafka fails at once.
+pub(crate) fn lacks_partition(response: &MetadataResponse, partition: &TopicPartition) -> bool {
+    response.topics.iter().filter(|topic| topic.name.as_deref() == Some(&partition.topic)).any(|topic| {
+        let is_known =
+            topic.error_code.is_ok() || topic.error_code == milena::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+        is_known && !usize::try_from(partition.partition).is_ok_and(|index| index < topic.partitions.len())
+    })
+}
+
+/// Adds why each broker cannot be reached.
+pub(crate) fn with_failures(text: &str, view: &MetadataView) -> String {
+    let failures = view.connection_failures.values().filter(|failure| !text.contains(&***failure));
+    failures.fold(text.to_owned(), |text, failure| format!("{text}; {failure}"))
+}

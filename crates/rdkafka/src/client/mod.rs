@@ -1,0 +1,288 @@
+//! [`Client`]: the part that producers, consumers and admin clients have in common.
+//!
+//! | file | what it is |
+//! |---|---|
+//! | `events.rs` | the callbacks that wait for a poll |
+//! | `lookups.rs` | metadata, watermarks and groups |
+//! | `snapshot.rs` | the statistics of brokers and topics |
+//! | `tokens.rs` | tokens for OAUTHBEARER |
+
+mod events;
+pub(crate) mod lookups;
+mod snapshot;
+mod tokens;
+
+use std::{
+    error::Error,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+pub(crate) use events::{ClientEvent, EventQueue};
+#[cfg(not(feature = "tracing"))]
+use log as logger;
+use milena::{Admin, GroupControl, RefreshReason};
+use milena_core::metadata::MetadataHandle;
+use parking_lot::Mutex;
+pub use tokens::OAuthToken;
+use tokens::TokenRequests;
+use tokio::{runtime::Handle, task::JoinSet};
+#[cfg(feature = "tracing")]
+use tracing as logger;
+
+use crate::{
+    ClientConfig, Statistics, background,
+    config::{NativeClientConfig, RDKafkaLogLevel},
+    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
+    mocking::{MockBrokers, MockCluster},
+    notifier::block_on,
+    types::RDKafkaType,
+};
+
+/// The callbacks that all clients have.
+pub trait ClientContext: Send + Sync {
+    /// Whether the client gets its tokens from [`generate_oauth_token`](Self::generate_oauth_token).
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = false;
+
+    /// Receives a line of the client's log. By default, logs it with the target `librdkafka`.
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
+        match level {
+            RDKafkaLogLevel::Debug => logger::debug!(target: "librdkafka", "{facility}: {text}"),
+            RDKafkaLogLevel::Info | RDKafkaLogLevel::Notice => {
+                logger::info!(target: "librdkafka", "{facility}: {text}");
+            }
+            RDKafkaLogLevel::Warning => logger::warn!(target: "librdkafka", "{facility}: {text}"),
+            _ => logger::error!(target: "librdkafka", "{facility}: {text}"),
+        }
+    }
+
+    /// Receives the statistics every statistics.interval.ms. By default, logs them.
+    fn stats(&self, statistics: Statistics) {
+        logger::info!(target: "rdkafka::client", "{statistics:?}");
+    }
+
+    /// Receives the statistics as JSON. By default, passes them to [`stats`](Self::stats).
+    fn stats_raw(&self, json: &[u8]) {
+        serde_json::from_slice(json).into_iter().for_each(|statistics| self.stats(statistics));
+    }
+
+    /// Receives an error that belongs to no call. By default, logs it.
+    fn error(&self, error: KafkaError, reason: &str) {
+        logger::error!(target: "rdkafka::client", "{error}: {reason}");
+    }
+
+    /// Returns a new token. It gets the value of sasl.oauthbearer.config, and may block.
+    fn generate_oauth_token(&self, _config: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
+        Err("the context does not implement `generate_oauth_token`".into())
+    }
+}
+
+/// A context that only logs.
+#[derive(Clone, Debug, Default)]
+pub struct DefaultClientContext;
+
+impl ClientContext for DefaultClientContext {}
+
+/// A client without its context.
+pub struct NativeClient {
+    pub(crate) config: NativeClientConfig,
+    pub(crate) cluster: milena::ClientConfig,
+    pub(crate) events: Arc<EventQueue>,
+    pub(crate) tokens: Arc<TokenRequests>,
+    pub(crate) runtime: Handle,
+    pub(crate) group: OnceLock<GroupControl>,
+    /// Starts with the first lookup.
+    admin: Mutex<Option<Admin>>,
+    tasks: Mutex<JoinSet<()>>,
+    mock: Option<Arc<MockBrokers>>,
+    kind: RDKafkaType,
+    /// Distinguishes the clients of a process in the statistics.
+    number: u64,
+    created_at: Instant,
+}
+
+impl NativeClient {
+    /// Returns the argument for the functions in [`bindings`](crate::bindings).
+    pub fn ptr(&self) -> *mut Self {
+        std::ptr::from_ref(self).cast_mut()
+    }
+
+    pub(crate) fn admin(&self) -> milena::Result<Admin> {
+        match &mut *self.admin.lock() {
+            Some(admin) => Ok(admin.clone()),
+            empty => Ok(empty
+                .insert(Admin::new(self.cluster.clone().set("enable.metrics.push", "false"))?)
+                .clone()),
+        }
+    }
+
+    /// Runs a task until the client is dropped.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.lock().spawn_on(task, &self.runtime);
+    }
+
+    /// Calls `tick` after each interval until the client is dropped; never with an interval of 0.
+    pub(crate) fn repeat(&self, interval: Duration, tick: impl Fn() + Send + 'static) {
+        if !interval.is_zero() {
+            self.spawn(async move {
+                loop {
+                    tokio::time::sleep(interval).await;
+                    tick();
+                }
+            });
+        }
+    }
+
+    /// Connects, and starts the events for statistics and failed connections.
+    pub(crate) fn start_events(&self, metadata: &MetadataHandle) {
+        let events = Arc::clone(&self.events);
+        if self.config.given("bootstrap.servers").is_some() || self.mock.is_some() {
+            metadata.request_update(RefreshReason::Requested);
+            self.spawn(Arc::clone(&events).report_failures(metadata.clone()));
+        }
+        self.repeat(self.config.millis("statistics.interval.ms"), move || {
+            events.push(ClientEvent::Statistics);
+        });
+    }
+}
+
+/// The context of a client, and the calls that all clients have.
+pub struct Client<C: ClientContext = DefaultClientContext> {
+    pub(crate) native: Box<NativeClient>,
+    context: Arc<C>,
+    log_level: usize,
+}
+
+impl<C: ClientContext> Client<C> {
+    /// Creates a client for lookups. It connects at the first call.
+    pub fn new(
+        config: &ClientConfig,
+        properties: NativeClientConfig,
+        kind: RDKafkaType,
+        context: C,
+    ) -> KafkaResult<Self> {
+        static CREATED: AtomicU64 = AtomicU64::new(1);
+        let log_level = match (properties.given("debug"), properties.given("log_level")) {
+            (Some(_), _) => RDKafkaLogLevel::Debug as usize,
+            (None, Some(_)) => properties.number("log_level"),
+            (None, None) => config.log_level as usize,
+        };
+        let mock = match properties.number("test.mock.num.brokers") {
+            0 => None,
+            count => Some(MockBrokers::start(count as i32)?),
+        };
+        let events = Arc::<EventQueue>::default();
+        let tokens = TokenRequests::new(properties.given("sasl.oauthbearer.config"));
+        let provider =
+            C::ENABLE_REFRESH_OAUTH_TOKEN.then(|| Arc::clone(&tokens).provider(Arc::clone(&events.notifier)));
+        let cluster = properties.cluster(mock.as_ref().map(|mock| mock.cluster.bootstrap()).as_deref());
+        let native = NativeClient {
+            cluster: properties.secure(cluster, provider)?,
+            config: properties,
+            events,
+            tokens,
+            runtime: background::CLIENTS.handle()?,
+            group: OnceLock::new(),
+            admin: Mutex::default(),
+            tasks: Mutex::default(),
+            mock,
+            kind,
+            number: CREATED.fetch_add(1, Ordering::Relaxed),
+            created_at: Instant::now(),
+        };
+        let client = Self { native: Box::new(native), context: Arc::new(context), log_level };
+        client.log_properties();
+        Ok(client)
+    }
+
+    fn log_properties(&self) {
+        let config = &self.native.config;
+        for name in config.ignored() {
+            self.log(RDKafkaLogLevel::Debug, "CONF", &format!("{name} has no effect in Milena"));
+        }
+        for (name, value) in [
+            ("enable.ssl.certificate.verification", "false"),
+            ("ssl.endpoint.identification.algorithm", "none"),
+        ] {
+            if config.text(name) == value {
+                self.log(
+                    RDKafkaLogLevel::Warning,
+                    "CONFWARN",
+                    &format!("with {name}={value}, another host can pose as a broker"),
+                );
+            }
+        }
+    }
+
+    /// Returns the client without its context.
+    pub fn native_client(&self) -> &NativeClient {
+        &self.native
+    }
+
+    /// Returns the argument for the functions in [`bindings`](crate::bindings).
+    pub fn native_ptr(&self) -> *mut NativeClient {
+        self.native.ptr()
+    }
+
+    /// Returns the context.
+    pub fn context(&self) -> &Arc<C> {
+        &self.context
+    }
+
+    /// Returns the error that has made the client unusable, with its reason.
+    pub fn fatal_error(&self) -> Option<(RDKafkaErrorCode, String)> {
+        self.native.events.fatal.get().cloned()
+    }
+
+    /// Returns the cluster that test.mock.num.brokers has started.
+    pub fn mock_cluster(&self) -> Option<MockCluster<'_, C>> {
+        self.native.mock.clone().map(MockCluster::of)
+    }
+
+    pub(crate) fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
+        if level as usize <= self.log_level {
+            self.context.log(level, facility, text);
+        }
+    }
+
+    /// Logs the reason of an error. Returns its code.
+    pub(crate) fn explain(&self, error: RDKafkaError) -> RDKafkaErrorCode {
+        self.log(RDKafkaLogLevel::Warning, "FAIL", &error.string());
+        error.code()
+    }
+
+    /// Blocks until a call has ended. Returns None after the deadline.
+    pub(crate) fn wait<F: Future>(&self, deadline: Option<Instant>, call: F) -> Option<F::Output> {
+        block_on(deadline, self.native.tokens.answer_during(&*self.context, call))
+    }
+
+    /// Gets tokens also while the program does not poll.
+    pub(crate) fn refresh_tokens_in_background(&self)
+    where
+        C: 'static,
+    {
+        if C::ENABLE_REFRESH_OAUTH_TOKEN {
+            self.native.spawn(Arc::clone(&self.native.tokens).answer_always(Arc::downgrade(&self.context)));
+        }
+    }
+
+    /// Runs the callback of the next event. Returns the event, because a consumer does more with some.
+    pub(crate) fn handle_event(&self, statistics: impl FnOnce() -> Statistics) -> Option<ClientEvent> {
+        self.native.tokens.answer(&*self.context);
+        let event = self.native.events.pop()?;
+        match &event {
+            ClientEvent::Statistics => {
+                self.context.stats_raw(&serde_json::to_vec(&statistics()).unwrap_or_default());
+            }
+            ClientEvent::Reason(reason) => self.log(RDKafkaLogLevel::Warning, "FAIL", reason),
+            ClientEvent::BrokerFailure(error) | ClientEvent::Failure(error) => {
+                self.context.error(KafkaError::Global(error.code()), &error.string());
+            }
+            ClientEvent::Commit(..) => {}
+        }
+        Some(event)
+    }
+}

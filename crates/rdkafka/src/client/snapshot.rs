@@ -1,0 +1,134 @@
+//! Makes [`Statistics`] of Milena's metadata and metrics. Producers and consumers add their queues.
+
+use milena::{MetadataView, MetadataWatch, Metrics, Node};
+
+use super::NativeClient;
+use crate::{
+    statistics::{Broker, Partition, Statistics, Topic, TopicPartition, Window},
+    topic_partition_list::NO_OFFSET,
+    types::RDKafkaType,
+    util::current_time_millis,
+};
+
+const MICROS_PER_MILLI: f64 = 1e3;
+
+impl NativeClient {
+    pub(crate) fn statistics(&self, metadata: &MetadataWatch, metrics: &Metrics) -> Statistics {
+        let (view, client_id) = (metadata.view(), self.config.text("client.id"));
+        let kind = if self.kind == RDKafkaType::RD_KAFKA_PRODUCER { "producer" } else { "consumer" };
+        let total = |name| metrics.get(name).unwrap_or(0.0) as i64;
+        let (batchsize, batchcnt) =
+            (window(metrics, "batch-size", &[], 1.0), window(metrics, "records-per-request", &[], 1.0));
+        let topics = view.cluster.topics().map(|topic| {
+            let partitions = topic
+                .partitions
+                .iter()
+                .map(|info| (info.partition, partition(info.partition, info.leader.unwrap_or(-1))))
+                .collect();
+            let metadata_age = metadata.age(&view).as_millis() as i64;
+            (
+                topic.name.to_string(),
+                Topic {
+                    topic: topic.name.to_string(),
+                    metadata_age,
+                    batchsize: batchsize.clone(),
+                    batchcnt: batchcnt.clone(),
+                    partitions,
+                },
+            )
+        });
+        let age = self.created_at.elapsed().as_micros() as i64;
+        Statistics {
+            name: format!("{client_id}#{kind}-{}", self.number),
+            client_id: client_id.to_owned(),
+            client_type: kind.to_owned(),
+            ts: age,
+            time: current_time_millis() / 1000,
+            age,
+            replyq: self.events.len() as i64,
+            tx: total("request-total"),
+            tx_bytes: total("outgoing-byte-total"),
+            rx: total("response-total"),
+            rx_bytes: total("incoming-byte-total"),
+            rxmsgs: total("records-consumed-total"),
+            rxmsg_bytes: total("bytes-consumed-total"),
+            metadata_cache_cnt: view.cluster.topic_count() as i64,
+            brokers: view
+                .cluster
+                .nodes()
+                .map(|node| broker(node, &view, metrics))
+                .map(|broker| (broker.name.clone(), broker))
+                .collect(),
+            topics: topics.collect(),
+            ..Default::default()
+        }
+    }
+}
+
+impl Statistics {
+    pub(crate) fn partition_mut(&mut self, of: &milena::TopicPartition) -> Option<&mut Partition> {
+        self.topics.get_mut(&*of.topic)?.partitions.get_mut(&of.partition)
+    }
+}
+
+fn window(metrics: &Metrics, name: &str, labels: &[(&str, &str)], scale: f64) -> Window {
+    let [avg, max] = ["avg", "max"]
+        .map(|kind| (metrics.get_with(&format!("{name}-{kind}"), labels).unwrap_or(0.0) * scale) as i64);
+    Window { avg, max, ..Default::default() }
+}
+
+fn broker(node: &Node, view: &MetadataView, metrics: &Metrics) -> Broker {
+    let (nodename, label) = (format!("{}:{}", node.host, node.port), format!("node-{}", node.id));
+    let labels = [("node_id", label.as_str())];
+    let total = |name| metrics.get_with(name, &labels).unwrap_or(0.0) as u64;
+    let (suffix, source, state) = if view.cluster.is_bootstrap() {
+        ("bootstrap".to_owned(), "configured", "CONNECT")
+    } else {
+        (node.id.to_string(), "learned", "UP")
+    };
+    let led = view.cluster.partitions_by_node(node.id).map(|info| {
+        (
+            format!("{}-{}", info.topic, info.partition),
+            TopicPartition { topic: info.topic.to_string(), partition: info.partition },
+        )
+    });
+    Broker {
+        name: format!("{nodename}/{suffix}"),
+        nodeid: node.id.max(-1),
+        source: source.to_owned(),
+        state: if view.connection_failures.contains_key(nodename.as_str()) { "DOWN" } else { state }
+            .to_owned(),
+        nodename,
+        tx: total("request-total"),
+        txbytes: total("outgoing-byte-total"),
+        rx: total("response-total"),
+        rxbytes: total("incoming-byte-total"),
+        int_latency: Some(window(metrics, "record-queue-time", &[], MICROS_PER_MILLI)),
+        // A request is made only when the connection can take it.
+        outbuf_latency: Some(Window::default()),
+        rtt: Some(window(metrics, "request-latency", &labels, MICROS_PER_MILLI)),
+        throttle: Some(window(metrics, "produce-throttle-time", &[], 1.0)),
+        toppars: led.collect(),
+        ..Default::default()
+    }
+}
+
+fn partition(partition: i32, leader: i32) -> Partition {
+    Partition {
+        partition,
+        broker: leader,
+        leader,
+        fetch_state: "none".to_owned(),
+        query_offset: NO_OFFSET,
+        app_offset: NO_OFFSET,
+        stored_offset: NO_OFFSET,
+        committed_offset: NO_OFFSET,
+        eof_offset: NO_OFFSET,
+        lo_offset: NO_OFFSET,
+        hi_offset: NO_OFFSET,
+        ls_offset: NO_OFFSET,
+        consumer_lag: -1,
+        consumer_lag_stored: -1,
+        ..Default::default()
+    }
+}

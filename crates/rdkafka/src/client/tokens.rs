@@ -1,0 +1,98 @@
+//! [`TokenRequests`]: passes Milena's requests for OAUTHBEARER tokens to the context.
+//!
+//! A context may borrow, so Milena cannot own it. Each poll and each call that waits answers the requests instead.
+
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use milena::{BoxError, Token, TokenProvider};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::ClientContext;
+use crate::notifier::Notifier;
+
+/// A token for OAUTHBEARER.
+pub struct OAuthToken {
+    /// The token.
+    pub token: String,
+    /// The user. Brokers take it from the token instead.
+    pub principal_name: String,
+    /// When the token expires, in milliseconds since the Unix epoch.
+    pub lifetime_ms: i64,
+}
+
+pub(crate) struct TokenRequests {
+    /// sasl.oauthbearer.config.
+    config: Option<String>,
+    waiting: Mutex<Vec<oneshot::Sender<Result<Token, String>>>>,
+    notifier: Notifier,
+}
+
+impl TokenRequests {
+    pub(super) fn new(config: Option<&str>) -> Arc<Self> {
+        Arc::new(Self {
+            config: config.map(str::to_owned),
+            waiting: Mutex::default(),
+            notifier: Notifier::default(),
+        })
+    }
+
+    pub(super) fn provider(self: Arc<Self>, polls: Arc<Notifier>) -> impl TokenProvider {
+        move || {
+            let (request, token) = oneshot::channel();
+            self.waiting.lock().retain(|request| !request.is_closed());
+            self.waiting.lock().push(request);
+            self.notifier.notify();
+            polls.notify();
+            async { token.await?.map_err(BoxError::from) }
+        }
+    }
+
+    /// Calls the context if a request waits. Blocks while it runs.
+    pub(super) fn answer(&self, context: &impl ClientContext) {
+        let waiting = std::mem::take(&mut *self.waiting.lock());
+        if waiting.is_empty() {
+            return;
+        }
+        let token = context.generate_oauth_token(self.config.as_deref()).map_err(|error| error.to_string());
+        let token = token.map(|token| {
+            Token::new(
+                token.token,
+                UNIX_EPOCH + Duration::from_millis(token.lifetime_ms.try_into().unwrap_or(0)),
+            )
+        });
+        waiting.into_iter().for_each(|request| _ = request.send(token.clone()));
+    }
+
+    pub(crate) async fn answer_during<F: Future>(&self, context: &impl ClientContext, call: F) -> F::Output {
+        let mut call = pin!(call);
+        poll_fn(|cx| {
+            if has_tokens(context) {
+                self.notifier.register(cx);
+                self.answer(context);
+            }
+            call.as_mut().poll(cx)
+        })
+        .await
+    }
+
+    pub(super) async fn answer_always(
+        self: Arc<Self>,
+        context: std::sync::Weak<impl ClientContext + 'static>,
+    ) {
+        loop {
+            poll_fn(|cx| self.notifier.poll(cx, || self.notifier.take_notification().then_some(()))).await;
+            let (requests, Some(context)) = (Arc::clone(&self), context.upgrade()) else { return };
+            _ = tokio::task::spawn_blocking(move || requests.answer(&*context)).await;
+        }
+    }
+}
+
+fn has_tokens<C: ClientContext>(_: &C) -> bool {
+    C::ENABLE_REFRESH_OAUTH_TOKEN
+}

@@ -1,0 +1,157 @@
+//! librdkafka's properties. The last column of `properties.tsv` says how each one is used:
+//!
+//! | use | meaning |
+//! |---|---|
+//! | `alias NAME` | another name of that property |
+//! | `client NAME`, `producer NAME`, `consumer NAME` | the value of that setting of Milena |
+//! | `classic NAME`, `tls NAME`, `oidc NAME` | the same, if the client uses this protocol |
+//! | `own` | this crate reads it |
+//! | `ignored` | it tunes a part of librdkafka that Milena does not have |
+//! | `refused REASON` | only the default is accepted |
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::LazyLock,
+    time::Duration,
+};
+
+use super::printable;
+use crate::{
+    error::{KafkaError, KafkaResult},
+    types::RDKafkaConfRes::{RD_KAFKA_CONF_INVALID, RD_KAFKA_CONF_UNKNOWN},
+    util::UNLIMITED,
+};
+
+static PROPERTIES: LazyLock<BTreeMap<&str, Property>> = LazyLock::new(|| {
+    let rows = include_str!("properties.tsv").lines().skip(1).map(|line| {
+        let mut cells = line.splitn(5, ['\t', ' ']);
+        let [name, values, default, usage, target] = std::array::from_fn(|_| cells.next().unwrap_or(""));
+        (name, Property { name, values, default, usage, target })
+    });
+    rows.collect()
+});
+
+struct Property {
+    name: &'static str,
+    /// A range, a list of words, or empty for any text.
+    values: &'static str,
+    default: &'static str,
+    usage: &'static str,
+    target: &'static str,
+}
+
+impl Property {
+    fn find(name: &str) -> Option<&'static Self> {
+        let found = PROPERTIES.get(name).or_else(|| PROPERTIES.get(name.strip_prefix("topic.")?))?;
+        if found.usage == "alias" { PROPERTIES.get(found.target) } else { Some(found) }
+    }
+
+    /// Returns the value in its usual spelling, or why it is not accepted.
+    fn check(&self, value: &str) -> Result<String, String> {
+        let value = if self.values.is_empty() { value.to_owned() } else { self.normalize(value)? };
+        if self.usage == "refused" && value != self.default {
+            return Err(format!("cannot be set: {}", self.target));
+        }
+        Ok(value)
+    }
+
+    fn normalize(&self, value: &str) -> Result<String, String> {
+        let (value, allowed) = (value.trim().to_ascii_lowercase(), self.values);
+        if let Some((min, max)) = allowed.split_once("..") {
+            let number: f64 = value.parse().map_err(|_| "must be a number")?;
+            if !(min.parse().ok()..=max.parse().ok()).contains(&Some(number)) {
+                return Err(format!("value {value} is outside allowed range {allowed}\n"));
+            }
+            return Ok(if self.name == "linger.ms" { number } else { number.trunc() }.to_string());
+        }
+        let is_allowed = |word: &str| allowed.split(',').any(|known| known == word.trim());
+        match (allowed, value.as_str()) {
+            ("true,false", "t" | "1") => Ok("true".to_owned()),
+            ("true,false", "f" | "0") => Ok("false".to_owned()),
+            _ if is_allowed(&value)
+                || self.name == "debug" && value.split_terminator(',').all(is_allowed) =>
+            {
+                Ok(value)
+            }
+            _ => Err(format!("must be one of {allowed}")),
+        }
+    }
+}
+
+/// Checked properties, with their defaults.
+pub struct NativeClientConfig {
+    values: BTreeMap<&'static str, String>,
+}
+
+impl NativeClientConfig {
+    pub(super) fn new(given: &HashMap<String, String>) -> KafkaResult<Self> {
+        let mut values = BTreeMap::new();
+        // Sorted, so that the result is always the same if a property and its alias are both set.
+        for (key, value) in BTreeMap::from_iter(given) {
+            let error = |result, reason| {
+                KafkaError::ClientConfig(result, reason, key.clone(), printable(key, value).to_owned())
+            };
+            let property = Property::find(key).ok_or_else(|| {
+                error(RD_KAFKA_CONF_UNKNOWN, format!("No such configuration property: \"{key}\""))
+            })?;
+            let value = property.check(value).map_err(|reason| {
+                error(RD_KAFKA_CONF_INVALID, format!("Configuration property \"{key}\" {reason}"))
+            })?;
+            values.insert(property.name, value);
+        }
+        Ok(Self { values })
+    }
+
+    /// Returns the value of a property, or its default.
+    pub fn get(&self, key: &str) -> KafkaResult<String> {
+        let unknown = || {
+            KafkaError::ClientConfig(
+                RD_KAFKA_CONF_UNKNOWN,
+                "Unknown configuration name".into(),
+                key.into(),
+                String::new(),
+            )
+        };
+        Ok(self.text(Property::find(key).ok_or_else(unknown)?.name).to_owned())
+    }
+
+    /// Returns a value that the program has set, unless it is empty.
+    pub(crate) fn given(&self, name: &str) -> Option<&str> {
+        debug_assert!(PROPERTIES.contains_key(name), "{name}");
+        self.values.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn text(&self, name: &str) -> &str {
+        self.given(name).unwrap_or_else(|| PROPERTIES[name].default)
+    }
+
+    pub(crate) fn flag(&self, name: &str) -> bool {
+        self.text(name) == "true"
+    }
+
+    /// Returns 0 for a negative number.
+    pub(crate) fn number(&self, name: &str) -> usize {
+        self.text(name).parse().unwrap_or(0)
+    }
+
+    pub(crate) fn millis(&self, name: &str) -> Duration {
+        Duration::from_secs_f64(self.text(name).parse().unwrap_or(0.0_f64).max(0.0) / 1e3)
+    }
+
+    /// For properties that 0 or −1 turns off.
+    pub(crate) fn millis_or_unlimited(&self, name: &str) -> Duration {
+        Some(self.millis(name)).filter(|time| !time.is_zero()).unwrap_or(UNLIMITED)
+    }
+
+    /// Returns Milena's names and the values of the properties with this use.
+    pub(super) fn settings(&self, usage: &'static str) -> impl Iterator<Item = (&'static str, &str)> {
+        let used = PROPERTIES.values().filter(move |property| property.usage == usage);
+        used.map(|property| (property.target, self.text(property.name)))
+            .filter(|(_, value)| !value.is_empty())
+    }
+
+    /// Returns the properties that are set, but have no effect.
+    pub(crate) fn ignored(&self) -> impl Iterator<Item = &'static str> {
+        self.values.keys().copied().filter(|name| PROPERTIES[name].usage == "ignored")
+    }
+}

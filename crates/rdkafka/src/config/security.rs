@@ -1,0 +1,121 @@
+//! Converts the properties for TLS and SASL.
+
+use std::{fs, io, path::Path, time::Duration};
+
+use milena::{ClientConfig, Sasl, Tls, Token, TokenProvider};
+
+use super::NativeClientConfig;
+use crate::error::{KafkaError, KafkaResult};
+
+impl NativeClientConfig {
+    /// Adds TLS and the login. `tokens` calls the context, if it has a callback for tokens.
+    pub(crate) fn secure(
+        &self,
+        mut cluster: ClientConfig,
+        tokens: Option<impl TokenProvider>,
+    ) -> KafkaResult<ClientConfig> {
+        let protocol = self.text("security.protocol").to_ascii_uppercase();
+        cluster = cluster.set("security.protocol", &protocol);
+        if protocol.ends_with("SSL") {
+            cluster = self.apply("tls", cluster.tls(self.tls()?));
+        }
+        if protocol.starts_with("SASL") { self.log_in(cluster, tokens) } else { Ok(cluster) }
+    }
+
+    fn tls(&self) -> KafkaResult<Tls> {
+        let mut tls = self.pem("ssl.ca")?.into_iter().fold(Tls::new(), Tls::ca_pem);
+        if !self.flag("enable.ssl.certificate.verification") {
+            tls = tls.danger_accept_any_certificate();
+        }
+        match (self.pem("ssl.certificate")?, self.pem("ssl.key")?) {
+            (Some(chain), Some(key)) => Ok(tls.identity_pem(chain, key)),
+            (None, None) => Ok(tls),
+            _ => Err(KafkaError::creation("a client certificate needs both ssl.certificate.* and ssl.key.*")),
+        }
+    }
+
+    /// Returns the text of `PREFIX.pem`, or that of the file or folder `PREFIX.location`.
+    fn pem(&self, prefix: &str) -> KafkaResult<Option<String>> {
+        match (self.given(&format!("{prefix}.pem")), self.given(&format!("{prefix}.location"))) {
+            (Some(text), _) => Ok(Some(text.to_owned())),
+            (None, None | Some("probe")) => Ok(None),
+            (None, Some(path)) => read_pem(path.as_ref())
+                .map(Some)
+                .map_err(|error| KafkaError::creation(format!("{prefix}.location failed: {path}: {error}"))),
+        }
+    }
+
+    fn log_in(&self, cluster: ClientConfig, tokens: Option<impl TokenProvider>) -> KafkaResult<ClientConfig> {
+        let mechanism = self.text("sasl.mechanisms").to_ascii_uppercase();
+        let cluster = cluster.set("sasl.mechanism", &mechanism);
+        match (mechanism.as_str(), tokens) {
+            ("GSSAPI", _) => self.kerberos(cluster),
+            ("OAUTHBEARER", _) if self.text("sasl.oauthbearer.method") == "oidc" => self.oidc(cluster),
+            ("OAUTHBEARER", _) if self.flag("enable.sasl.oauthbearer.unsecure.jwt") => {
+                Ok(cluster.sasl(self.unsecured_tokens()?))
+            }
+            ("OAUTHBEARER", Some(tokens)) => Ok(cluster.sasl(Sasl::oauthbearer(tokens))),
+            ("OAUTHBEARER", None) => Err(KafkaError::creation(
+                "OAUTHBEARER needs sasl.oauthbearer.method=oidc, or a context with ENABLE_REFRESH_OAUTH_TOKEN",
+            )),
+            _ => Ok(["sasl.username", "sasl.password"]
+                .iter()
+                .fold(cluster, |cluster, key| cluster.set(key, self.text(key)))),
+        }
+    }
+
+    fn kerberos(&self, cluster: ClientConfig) -> KafkaResult<ClientConfig> {
+        let (service, keytab) = ("sasl.kerberos.service.name", self.given("sasl.kerberos.keytab"));
+        if keytab.or(self.given("sasl.mechanisms")).or(self.given(service)).is_none() {
+            return Err(KafkaError::creation("security.protocol needs a login: set sasl.mechanisms"));
+        }
+        let options = match keytab {
+            Some(keytab) => format!(
+                "useKeyTab=true keyTab={keytab:?} principal={:?}",
+                self.text("sasl.kerberos.principal")
+            ),
+            None => "useTicketCache=true".to_owned(),
+        };
+        Ok(cluster
+            .set(service, self.text(service))
+            .set("sasl.jaas.config", &format!("Krb5LoginModule required {options};")))
+    }
+
+    fn oidc(&self, mut cluster: ClientConfig) -> KafkaResult<ClientConfig> {
+        let extensions = self
+            .text("sasl.oauthbearer.extensions")
+            .split(',')
+            .filter_map(|pair| pair.trim().split_once('='));
+        let mut options: Vec<_> =
+            extensions.map(|(key, value)| format!("extension_{key}={value:?}")).collect();
+        options.extend(self.pem("https.ca")?.map(|pem| format!("ssl.truststore.certificates={pem:?}")));
+        if self.text("sasl.oauthbearer.grant.type") != "client_credentials" {
+            cluster = cluster.set("sasl.oauthbearer.jwt.retriever.class", "JwtBearerJwtRetriever");
+        }
+        Ok(self
+            .apply("oidc", cluster)
+            .set("sasl.jaas.config", &format!("OAuthBearerLoginModule required {};", options.join(" "))))
+    }
+
+    fn unsecured_tokens(&self) -> KafkaResult<Sasl> {
+        let option = |key: &str| {
+            self.text("sasl.oauthbearer.config").split(' ').find_map(|pair| pair.strip_prefix(key))
+        };
+        let user = option("principal=")
+            .ok_or_else(|| KafkaError::creation("sasl.oauthbearer.config needs principal=NAME"))?
+            .to_owned();
+        let lifetime = Duration::from_secs(
+            option("lifeSeconds=").and_then(|text| text.parse::<u32>().ok()).map_or(3600, u64::from),
+        );
+        Ok(Sasl::oauthbearer(move || std::future::ready(Ok(Token::unsecured_for_tests(&user, lifetime)))))
+    }
+}
+
+fn read_pem(path: &Path) -> io::Result<String> {
+    if !path.is_dir() {
+        return fs::read_to_string(path);
+    }
+    // Folders of certificates also have subfolders and broken links.
+    let texts = fs::read_dir(path)?.flatten().flat_map(|file| fs::read_to_string(file.path()));
+    Ok(texts.collect::<Vec<_>>().join("\n"))
+}

@@ -1,0 +1,116 @@
+//! Converts librdkafka's properties into Milena's settings.
+
+use milena::{ClientConfig, Consumer, GroupConsumer, OffsetReset, Producer, engines};
+use milena_core::config::{ConfigError, ProducerConfig};
+
+use super::NativeClientConfig;
+use crate::util::UNLIMITED;
+
+/// librdkafka starts without an address. This one never resolves (RFC 2606), and errors then show what is missing.
+const NO_BOOTSTRAP: &str = "bootstrap-servers-is-not-set.invalid";
+const MAX_IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
+
+/// The least buffer.memory. The limit of the program is checked before a record gets there.
+const BUFFER_MIN: usize = 32 << 20;
+
+impl NativeClientConfig {
+    /// Returns the settings that all clients have, without TLS and SASL.
+    pub(crate) fn cluster(&self, mock_bootstrap: Option<&str>) -> ClientConfig {
+        let addresses = mock_bootstrap.or(self.given("bootstrap.servers")).unwrap_or(NO_BOOTSTRAP);
+        let addresses: Vec<_> =
+            addresses.split([',', ' ']).filter(|address| !address.is_empty()).map(host_and_port).collect();
+        let mut cluster = self.apply("client", ClientConfig::new(addresses.join(",")));
+        for (property, setting) in [
+            ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
+            ("connections.max.idle.ms", "connections.max.idle.ms"),
+            ("metadata.recovery.rebootstrap.trigger.ms", "metadata.recovery.rebootstrap.trigger.ms"),
+            ("socket.connection.setup.timeout.ms", "socket.connection.setup.timeout.max.ms"),
+        ] {
+            cluster = cluster.set(setting, &self.millis_or_unlimited(property).as_millis().to_string());
+        }
+        cluster
+    }
+
+    pub(super) fn apply(&self, usage: &'static str, cluster: ClientConfig) -> ClientConfig {
+        self.settings(usage).fold(cluster, |cluster, (key, value)| cluster.set(key, value))
+    }
+
+    pub(crate) fn start_producer(&self, cluster: ClientConfig) -> milena::Result<Producer> {
+        engines::start_producer(cluster, |config| {
+            self.settings("producer").try_for_each(|(key, value)| config.set(key, value))?;
+            config.idempotence |=
+                config.transactional_id.is_some() && self.given("enable.idempotence").is_none();
+            if !config.idempotence || self.given(MAX_IN_FLIGHT).is_some() {
+                config.client.max_in_flight = self.number(MAX_IN_FLIGHT);
+            }
+            config.client.allow_auto_create_topics =
+                Some(self.given("allow.auto.create.topics") != Some("false"));
+            config.linger = self.millis("linger.ms");
+            config.batch_size = self.number("batch.size").min(config.max_request_size);
+            config.buffer_memory = self
+                .number("queue.buffering.max.kbytes")
+                .saturating_mul(1024)
+                .max(BUFFER_MIN)
+                .max(config.max_request_size);
+            config.suspect_memory_percent = 100;
+            if let (codec @ ("gzip" | "lz4" | "zstd"), level @ 1..) =
+                (self.text("compression.type"), self.number("compression.level"))
+            {
+                let level = if codec == "gzip" { level.min(9) } else { level };
+                config.set(&format!("compression.{codec}.level"), &level.to_string())?;
+            }
+            // Each call has its own timeout. And unlike in Kafka, a record may time out before its request.
+            (config.max_block, config.delivery_timeout) = (UNLIMITED, UNLIMITED);
+            config.validate()?;
+            self.set_delivery_timeout(config)
+        })
+    }
+
+    fn set_delivery_timeout(&self, config: &mut ProducerConfig) -> Result<(), ConfigError> {
+        config.delivery_timeout = self.millis_or_unlimited("message.timeout.ms");
+        if config.transactional_id.is_some() {
+            config.delivery_timeout = config.delivery_timeout.min(config.transaction_timeout);
+        }
+        if config.delivery_timeout <= config.linger {
+            if self.given("linger.ms").is_some() {
+                return Err(ConfigError::Conflict(
+                    "`message.timeout.ms` must be greater than `linger.ms`".to_owned(),
+                ));
+            }
+            config.linger = config.delivery_timeout / 2;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn start_consumer(&self, cluster: ClientConfig) -> milena::Result<GroupConsumer> {
+        let reset = match self.text("auto.offset.reset") {
+            "smallest" | "earliest" | "beginning" => OffsetReset::Earliest,
+            "error" => OffsetReset::None,
+            _ => OffsetReset::Latest,
+        };
+        // Without a group.id, all calls that need the group are refused. So no broker sees this name.
+        let builder = Consumer::builder(cluster)
+            .group("none")
+            .auto_offset_reset(reset)
+            .auto_commit(false)
+            .set("max.poll.records", &i32::MAX.to_string());
+        let is_classic = self.text("group.protocol") == "classic";
+        let settings = self.settings("consumer").chain(self.settings("classic").filter(|_| is_classic));
+        let mut builder = settings.fold(builder, |builder, (key, value)| builder.set(key, value));
+        let session = self.number("session.timeout.ms");
+        if is_classic && self.number("heartbeat.interval.ms") >= session {
+            builder = builder.set("heartbeat.interval.ms", &session.div_ceil(3).to_string());
+        }
+        builder.build()
+    }
+}
+
+/// librdkafka accepts a protocol before the host, and no port.
+fn host_and_port(address: &str) -> String {
+    let address = address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/');
+    if address.contains(':') && !address.ends_with(']') {
+        address.to_owned()
+    } else {
+        format!("{address}:9092")
+    }
+}

@@ -1,0 +1,362 @@
+//! The consumer whose polls block.
+
+use std::{
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use milena::{GroupConsumer, TopicPartition, engines};
+use milena_core::consumer::group::{GroupEvent, RebalanceEvent};
+use parking_lot::Mutex;
+use tokio::{runtime::Handle, task::JoinHandle};
+
+use super::{
+    CommitMode, Consumer, ConsumerContext, DefaultConsumerContext, commits::StartedCommit,
+    member::ConsumerCore, partition::ReadStop,
+};
+use crate::{
+    ClientConfig, Offset, TopicPartitionList,
+    background::{CLOSE_TIMEOUT, ExitDelay},
+    client::{Client, ClientEvent},
+    config::{FromClientConfig, FromClientConfigAndContext},
+    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
+    message::BorrowedMessage,
+    notifier::Notifier,
+    types::{RDKafkaRespErr, RDKafkaType},
+    util::Timeout,
+};
+
+/// How long a drop blocks a thread of tokio. The close then continues in the background.
+const ASYNC_DROP_TIMEOUT: Duration = Duration::from_millis(5);
+
+/// A consumer whose callbacks run in [`poll`](Self::poll).
+///
+/// Dropping it revokes its partitions, commits, and leaves the group. The drop waits for at most 5 s, and in tokio for 5 ms.
+pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
+    pub(super) client: Client<C>,
+    pub(super) core: Arc<ConsumerCore>,
+    /// None when the close has begun.
+    consumer: Mutex<Option<GroupConsumer>>,
+    closing: OnceLock<JoinHandle<()>>,
+    /// Held by the poll that runs callbacks. No thread waits for it.
+    callbacks: Mutex<()>,
+    pub(super) is_assignment_lost: AtomicBool,
+}
+
+impl FromClientConfig for BaseConsumer {
+    fn from_config(config: &ClientConfig) -> KafkaResult<Self> {
+        config.create_with_context(DefaultConsumerContext)
+    }
+}
+
+impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
+    fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
+        let client =
+            Client::new(config, config.create_native_config()?, RDKafkaType::RD_KAFKA_CONSUMER, context)?;
+        let consumer = client
+            .native
+            .config
+            .start_consumer(client.native.cluster.clone())
+            .map_err(KafkaError::creation)?;
+        let core = ConsumerCore::start(&consumer, &client.native);
+        Ok(Self {
+            client,
+            core,
+            consumer: Mutex::new(Some(consumer)),
+            closing: OnceLock::new(),
+            callbacks: Mutex::new(()),
+            is_assignment_lost: AtomicBool::new(false),
+        })
+    }
+}
+
+impl<C: ConsumerContext> BaseConsumer<C> {
+    /// Runs the callbacks that are due, and returns the next record or error. None after the timeout.
+    pub fn poll<T: Into<Timeout>>(&self, timeout: T) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+        self.wait_for_next(None, self.polls(), timeout.into())
+    }
+
+    /// Iterates over the records and errors. Blocks, and never ends.
+    pub fn iter(&self) -> Iter<'_, C> {
+        Iter(self)
+    }
+
+    /// Gives a partition its own queue, until that is dropped. The queue also serves later assignments of the partition.
+    ///
+    /// Callbacks still run only in the polls of the consumer. Returns None if the partition is negative.
+    pub fn split_partition_queue(self: &Arc<Self>, topic: &str, partition: i32) -> Option<PartitionQueue<C>> {
+        let name = (partition >= 0).then(|| TopicPartition::new(topic, partition))?;
+        let notifier = self.core.queues.lock().split(&name);
+        self.core.start_distributor(&self.client.native);
+        Some(PartitionQueue { consumer: Arc::clone(self), name, notifier })
+    }
+
+    /// Sets a function that is called when a poll may have work. It runs on any thread, and must not call the consumer.
+    pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
+        self.polls().set_callback(callback);
+        self.core.start_distributor(&self.client.native);
+        self.polls().notify();
+    }
+
+    /// Revokes the partitions, and starts to close the consumer.
+    pub fn close_queue(&self) -> KafkaResult<()> {
+        let Some(consumer) = self.consumer.lock().take() else { return Ok(()) };
+        let mut assignment = self.core.assignment();
+        // A second panic would abort the process.
+        if self.core.group().is_member() && assignment.count() > 0 && !std::thread::panicking() {
+            self.context().rebalance(
+                self,
+                RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS,
+                &mut assignment,
+            );
+        }
+        _ = self.core.change_assignment(|_| true, &TopicPartitionList::new());
+        let has_duties = self.core.group().is_member() || self.core.commits.receiver_count() > 0;
+        let (core, exit_delay) = (Arc::clone(&self.core), has_duties.then(ExitDelay::new));
+        let close_at = Instant::now() + CLOSE_TIMEOUT;
+        _ = self.closing.set(self.core.runtime.spawn(async move {
+            _ = tokio::time::timeout_at(close_at.into(), core.commits.closed()).await;
+            if let Err(error) = consumer.close(close_at.saturating_duration_since(Instant::now())).await {
+                core.events.explain(error);
+            }
+            drop(exit_delay);
+        }));
+        Ok(())
+    }
+
+    /// Whether the close is complete.
+    pub fn closed(&self) -> bool {
+        self.closing.get().is_some_and(JoinHandle::is_finished)
+    }
+
+    fn is_closing(&self) -> bool {
+        self.consumer.lock().is_none()
+    }
+
+    pub(super) fn polls(&self) -> &Notifier {
+        &self.core.events.notifier
+    }
+
+    fn wait_for_next(
+        &self,
+        split: Option<&TopicPartition>,
+        notifier: &Notifier,
+        timeout: Timeout,
+    ) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+        let next = self.try_next(split);
+        if next.is_some() || timeout.duration().is_zero() {
+            next
+        } else {
+            notifier.wait(timeout.deadline(), || self.try_next(split))
+        }
+    }
+
+    /// Polls a partition queue or the main queue, without waiting.
+    pub(super) fn try_next(
+        &self,
+        split: Option<&TopicPartition>,
+    ) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+        if split.is_none()
+            && self.polls().is_notified()
+            && let Err(error) = self.run_callbacks()
+        {
+            return Some(Err(error));
+        }
+        Some(match self.core.pop(split)? {
+            Ok(record) => Ok(BorrowedMessage::new(record, None)),
+            Err(ReadStop::End(partition)) => Err(KafkaError::PartitionEOF(partition)),
+            Err(ReadStop::Failed(error)) => {
+                Err(KafkaError::MessageConsumption(self.client.explain(error.into())))
+            }
+        })
+    }
+
+    /// Runs the callbacks that are due, unless another poll does. Stops at an error for the program.
+    #[cold]
+    fn run_callbacks(&self) -> KafkaResult<()> {
+        let Some(running) = self.callbacks.try_lock() else { return Ok(()) };
+        self.polls().take_notification();
+        let result = self.handle_client_events().and_then(|()| self.handle_group_events());
+        drop(running);
+        if result.is_err() || self.polls().is_notified() {
+            self.polls().notify();
+        }
+        result
+    }
+
+    fn handle_client_events(&self) -> KafkaResult<()> {
+        // Events that arrive meanwhile wait for the next poll. Otherwise a slow callback for statistics could keep all records back.
+        for _ in 0..self.core.events.len().max(1) {
+            match self.client.handle_event(|| self.core.statistics(&self.client.native)) {
+                Some(ClientEvent::Commit(result, offsets)) => {
+                    self.context().commit_callback(result, &offsets);
+                }
+                Some(ClientEvent::Failure(error)) if self.core.is_reading() => {
+                    return Err(self
+                        .client
+                        .fatal_error()
+                        .map_or(KafkaError::MessageConsumption(error.code()), |(code, _)| {
+                            KafkaError::MessageConsumptionFatal(code)
+                        }));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn handle_group_events(&self) -> KafkaResult<()> {
+        while !self.is_closing() {
+            match self.core.group_event() {
+                Some(GroupEvent::Rebalance(event)) => self.rebalance(&event),
+                Some(GroupEvent::Failed(error)) => {
+                    let error = engines::membership_error(&self.core.control, error);
+                    if !error.is_fatal() {
+                        return Err(KafkaError::MessageConsumption(self.client.explain(error.into())));
+                    }
+                    self.core.events.explain(error);
+                    break;
+                }
+                _ => break,
+            }
+        }
+        Ok(())
+    }
+
+    fn rebalance(&self, event: &RebalanceEvent) {
+        let (code, partitions) = match event {
+            RebalanceEvent::Assigned(added) => (RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS, added),
+            RebalanceEvent::Revoked(removed) | RebalanceEvent::Lost(removed) => {
+                (RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS, removed)
+            }
+        };
+        // A new partition is read when the program has assigned it.
+        for name in partitions {
+            self.core.group().consumer().pause(name);
+        }
+        self.is_assignment_lost.store(matches!(event, RebalanceEvent::Lost(_)), Ordering::Relaxed);
+        self.context().rebalance(
+            self,
+            code,
+            &mut TopicPartitionList::of(partitions.iter().map(|name| (name.clone(), Offset::Invalid))),
+        );
+        self.is_assignment_lost.store(false, Ordering::Relaxed);
+        if !matches!(event, RebalanceEvent::Assigned(_)) {
+            _ = self
+                .core
+                .change_assignment(|name| partitions.binary_search(name).is_ok(), &TopicPartitionList::new());
+        }
+        self.core.group().complete_rebalance_event(event, true);
+    }
+
+    /// Replaces the assignment, or adds to it.
+    pub(super) fn assign_partitions(&self, added: &TopicPartitionList, replaces: bool) -> KafkaResult<()> {
+        // After `unsubscribe`, the group must take its partitions back before the program can have its own.
+        let is_leaving = || self.core.subscription.lock().is_empty() && self.core.group().is_member();
+        if added.count() > 0 && is_leaving() && !self.callbacks.is_locked() {
+            let left = self.polls().wait(Some(Instant::now() + CLOSE_TIMEOUT), || {
+                _ = self.run_callbacks();
+                (!is_leaving()).then_some(())
+            });
+            left.ok_or_else(|| {
+                KafkaError::Subscription(
+                    "cannot assign partitions: the consumer has not left its group yet".to_owned(),
+                )
+            })?;
+        }
+        self.core.change_assignment(|_| replaces, added)
+    }
+
+    pub(super) fn commit_with(
+        &self,
+        mode: CommitMode,
+        start: impl FnOnce(&Arc<ConsumerCore>) -> StartedCommit,
+    ) -> KafkaResult<()> {
+        self.core.check_group().map_err(KafkaError::ConsumerCommit)?;
+        let (Some(commit), CommitMode::Sync) = (start(&self.core), mode) else { return Ok(()) };
+        let result = self.client.wait(self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT), commit);
+        result
+            .and_then(Result::ok)
+            .unwrap_or(Err(KafkaError::ConsumerCommit(RDKafkaErrorCode::OperationTimedOut)))
+    }
+
+    /// Blocks until Milena's consumer has looked up offsets.
+    pub(super) fn look_up_offsets<T>(
+        &self,
+        timeout: Timeout,
+        call: impl Future<Output = milena::Result<T>>,
+    ) -> KafkaResult<T> {
+        let result =
+            self.client.wait(timeout.deadline(), call).ok_or_else(|| RDKafkaError::timed_out("offsets"));
+        result
+            .and_then(|result| Ok(result?))
+            .map_err(|error| KafkaError::MetadataFetch(self.client.explain(error)))
+    }
+}
+
+impl<C: ConsumerContext> Consumer<C> for BaseConsumer<C> {
+    fn base_consumer(&self) -> &Self {
+        self
+    }
+}
+
+impl<C: ConsumerContext> Drop for BaseConsumer<C> {
+    fn drop(&mut self) {
+        _ = self.close_queue();
+        let timeout = if Handle::try_current().is_ok() { ASYNC_DROP_TIMEOUT } else { CLOSE_TIMEOUT };
+        if let Some(closing) = self.closing.take()
+            && !std::thread::panicking()
+        {
+            self.client.wait(Some(Instant::now() + timeout), closing);
+            _ = self.run_callbacks();
+        }
+    }
+}
+
+/// Iterates over the records and errors of a consumer.
+pub struct Iter<'a, C: ConsumerContext>(&'a BaseConsumer<C>);
+
+impl<'a, C: ConsumerContext> Iterator for Iter<'a, C> {
+    type Item = KafkaResult<BorrowedMessage<'a>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.0.poll(Timeout::Never)
+    }
+}
+
+impl<'a, C: ConsumerContext> IntoIterator for &'a BaseConsumer<C> {
+    type Item = KafkaResult<BorrowedMessage<'a>>;
+    type IntoIter = Iter<'a, C>;
+
+    fn into_iter(self) -> Iter<'a, C> {
+        Iter(self)
+    }
+}
+
+/// The records of one partition. When it is dropped, the consumer's polls return them again.
+pub struct PartitionQueue<C: ConsumerContext> {
+    pub(super) consumer: Arc<BaseConsumer<C>>,
+    pub(super) name: TopicPartition,
+    pub(super) notifier: Arc<Notifier>,
+}
+
+impl<C: ConsumerContext> PartitionQueue<C> {
+    /// Returns the next record or error. None after the timeout.
+    pub fn poll<T: Into<Timeout>>(&self, timeout: T) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+        self.consumer.wait_for_next(Some(&self.name), &self.notifier, timeout.into())
+    }
+
+    /// Sets a function that is called when the empty queue gets records. It runs on any thread, and must not call the consumer.
+    pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
+        self.notifier.set_callback(callback);
+    }
+}
+
+impl<C: ConsumerContext> Drop for PartitionQueue<C> {
+    fn drop(&mut self) {
+        self.consumer.core.queues.lock().join(&self.name);
+    }
+}

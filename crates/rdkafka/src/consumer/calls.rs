@@ -1,0 +1,333 @@
+//! [`Consumer`]: the calls of both consumers.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
+
+use milena::{GroupMetadata, OffsetSpec, TopicPartition, Uuid};
+use milena_core::producer::{ConsumedOffset, TransactionOffsets};
+
+use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext};
+use crate::{
+    Offset, TopicPartitionList,
+    client::Client,
+    error::{KafkaError, KafkaResult, RDKafkaErrorCode},
+    groups::GroupList,
+    message::BorrowedMessage,
+    metadata::Metadata,
+    util::Timeout,
+};
+
+/// Whether a commit blocks until it has its result.
+#[derive(Clone, Copy, Debug)]
+pub enum CommitMode {
+    /// It blocks.
+    Sync,
+    /// Only [`ConsumerContext::commit_callback`] gets the result.
+    Async,
+}
+
+/// How a group moves partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RebalanceProtocol {
+    /// The consumer has not joined a group.
+    None,
+    /// Each rebalance revokes all partitions.
+    Eager,
+    /// A rebalance revokes only the partitions that move.
+    Cooperative,
+}
+
+/// The identity of a member, for the offsets in a transaction.
+pub struct ConsumerGroupMetadata(GroupMetadata);
+
+impl ConsumerGroupMetadata {
+    pub(crate) fn with_offsets(&self, list: &TopicPartitionList) -> TransactionOffsets {
+        let GroupMetadata { group_id, generation, member_id, instance_id, .. } = self.0.clone();
+        let offsets = list.to_commit().into_iter().map(|(partition, next)| ConsumedOffset {
+            partition,
+            topic_id: Uuid::ZERO,
+            offset: next.offset,
+            leader_epoch: None,
+        });
+        TransactionOffsets {
+            group_id,
+            generation,
+            member_id,
+            instance_id,
+            offsets: offsets.collect(),
+            on_commit: Box::new(|_| ()),
+        }
+    }
+}
+
+/// The calls of both consumers. Lookups with a timeout block.
+pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
+    /// Returns the consumer that does the work. A type of the program implements all other methods instead.
+    #[doc(hidden)]
+    fn base_consumer(&self) -> &BaseConsumer<C> {
+        panic!("a `Consumer` of the program must implement all methods")
+    }
+
+    /// Returns the calls that all clients have.
+    fn client(&self) -> &Client<C> {
+        &self.base_consumer().client
+    }
+
+    /// Returns the context.
+    fn context(&self) -> &Arc<C> {
+        self.client().context()
+    }
+
+    /// Returns the member's identity. None without a group.id.
+    fn group_metadata(&self) -> Option<ConsumerGroupMetadata> {
+        let core = &self.base_consumer().core;
+        core.has_group.then(|| ConsumerGroupMetadata(core.control.group_metadata()))
+    }
+
+    /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular expression.
+    fn subscribe(&self, topics: &[&str]) -> KafkaResult<()> {
+        self.base_consumer().core.subscribe(topics)
+    }
+
+    /// Leaves the group. The next poll revokes the partitions.
+    fn unsubscribe(&self) {
+        self.base_consumer().core.unsubscribe();
+    }
+
+    /// Replaces the assignment. A partition without an offset starts at the committed one.
+    fn assign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        self.base_consumer().assign_partitions(partitions, true)
+    }
+
+    /// Removes all partitions.
+    fn unassign(&self) -> KafkaResult<()> {
+        self.assign(&TopicPartitionList::new())
+    }
+
+    /// Adds partitions. Fails if one is assigned.
+    fn incremental_assign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        self.base_consumer().assign_partitions(partitions, false)
+    }
+
+    /// Removes partitions. Fails if one is not assigned.
+    fn incremental_unassign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        let (core, removed) = (&self.base_consumer().core, BTreeSet::from_iter(partitions.partitions()));
+        if !removed.iter().all(|name| core.queues.lock().partitions.contains_key(name)) {
+            return Err(KafkaError::Subscription(RDKafkaErrorCode::InvalidArgument.c_name()));
+        }
+        core.change_assignment(|name| removed.contains(name), &TopicPartitionList::new())
+    }
+
+    /// Continues an assigned partition at an offset. It takes effect at once, also before the first poll.
+    fn seek<T: Into<Timeout>>(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: Offset,
+        _timeout: T,
+    ) -> KafkaResult<()> {
+        offset.to_raw().ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
+        let is_assigned =
+            self.base_consumer().core.queues.lock().seek(&TopicPartition::new(topic, partition), offset);
+        if is_assigned {
+            Ok(())
+        } else {
+            Err(KafkaError::Seek(RDKafkaErrorCode::UnknownPartition.description()))
+        }
+    }
+
+    /// Like [`seek`](Self::seek), for several partitions. The list gets the result of each one.
+    fn seek_partitions<T: Into<Timeout>>(
+        &self,
+        offsets: TopicPartitionList,
+        _timeout: T,
+    ) -> KafkaResult<TopicPartitionList> {
+        let mut queues = self.base_consumer().core.queues.lock();
+        offsets.update(|name, value| {
+            value.error = (!queues.seek(name, value.offset)).then_some(RDKafkaErrorCode::UnknownPartition);
+        });
+        Ok(offsets)
+    }
+
+    /// Commits these offsets as they are. Each is the offset of the next record to handle.
+    fn commit(&self, offsets: &TopicPartitionList, mode: CommitMode) -> KafkaResult<()> {
+        self.base_consumer().commit_with(mode, |core| core.commit(offsets.to_commit()))
+    }
+
+    /// Commits the stored offsets. It is no error if there are none.
+    fn commit_consumer_state(&self, mode: CommitMode) -> KafkaResult<()> {
+        self.base_consumer().commit_with(mode, |core| core.commit_stored(&core.queues.lock(), |_| true))
+    }
+
+    /// Commits the offset after this record.
+    fn commit_message(&self, message: &BorrowedMessage<'_>, mode: CommitMode) -> KafkaResult<()> {
+        self.base_consumer().commit_with(mode, |core| core.commit([message.next_offset()].into()))
+    }
+
+    /// Stores `offset + 1` for the next commit.
+    fn store_offset(&self, topic: &str, partition: i32, offset: i64) -> KafkaResult<()> {
+        let next = offset
+            .checked_add(1)
+            .filter(|next| *next >= 0)
+            .ok_or(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument))?;
+        self.base_consumer().core.store((TopicPartition::new(topic, partition), next.into()))
+    }
+
+    /// Stores the offset after this record for the next commit.
+    fn store_offset_from_message(&self, message: &BorrowedMessage<'_>) -> KafkaResult<()> {
+        self.base_consumer().core.store(message.next_offset())
+    }
+
+    /// Stores these offsets as they are for the next commit.
+    fn store_offsets(&self, offsets: &TopicPartitionList) -> KafkaResult<()> {
+        self.base_consumer().core.store_list(offsets)
+    }
+
+    /// Returns the subscribed topics.
+    fn subscription(&self) -> KafkaResult<TopicPartitionList> {
+        Ok(self
+            .base_consumer()
+            .core
+            .subscription
+            .lock()
+            .iter()
+            .map(|topic| (topic.clone(), -1, Offset::Invalid))
+            .collect())
+    }
+
+    /// Returns the assigned partitions with their start offsets.
+    fn assignment(&self) -> KafkaResult<TopicPartitionList> {
+        let core = &self.base_consumer().core;
+        core.check_group().map(|()| core.assignment()).map_err(KafkaError::MetadataFetch)
+    }
+
+    /// In a callback: whether the revoked partitions may already belong to other members.
+    fn assignment_lost(&self) -> bool {
+        self.base_consumer().is_assignment_lost.load(Ordering::Relaxed)
+    }
+
+    /// Looks up the committed offsets of the assigned partitions.
+    fn committed<T: Into<Timeout>>(&self, timeout: T) -> KafkaResult<TopicPartitionList> {
+        self.committed_offsets(self.assignment()?, timeout)
+    }
+
+    /// Looks up the committed offsets of these partitions, after the commits in progress.
+    fn committed_offsets<T: Into<Timeout>>(
+        &self,
+        partitions: TopicPartitionList,
+        timeout: T,
+    ) -> KafkaResult<TopicPartitionList> {
+        let core = &self.base_consumer().core;
+        core.check_group().map_err(KafkaError::MetadataFetch)?;
+        let committed = self.base_consumer().look_up_offsets(timeout.into(), async {
+            core.commits.closed().await;
+            core.control.committed_with_metadata(partitions.partitions().cloned()).await
+        })?;
+        Ok(partitions.with_committed(&committed))
+    }
+
+    /// Like [`offsets_for_times`](Self::offsets_for_times), with one time for all assigned partitions.
+    fn offsets_for_timestamp<T: Into<Timeout>>(
+        &self,
+        timestamp: i64,
+        timeout: T,
+    ) -> KafkaResult<TopicPartitionList> {
+        let mut times = self.assignment()?;
+        times.set_all_offsets(Offset::Offset(timestamp))?;
+        self.offsets_for_times(times, timeout)
+    }
+
+    /// Replaces each time in the list with the first offset at or after it, or with [`Offset::End`]. Sends one request per broker.
+    ///
+    /// [`Offset::Beginning`] and [`Offset::End`] look up the watermarks.
+    fn offsets_for_times<T: Into<Timeout>>(
+        &self,
+        times: TopicPartitionList,
+        timeout: T,
+    ) -> KafkaResult<TopicPartitionList> {
+        let (native, timeout) = (&self.client().native, timeout.into());
+        let specs = times.offsets().map(|(name, time)| {
+            (
+                name.clone(),
+                match time {
+                    Offset::Beginning => OffsetSpec::Earliest,
+                    Offset::Offset(millis) => OffsetSpec::AtTimestamp(millis),
+                    _ => OffsetSpec::Latest,
+                },
+            )
+        });
+        let level = self.base_consumer().core.group().config().consumer.isolation_level;
+        let found = self.base_consumer().look_up_offsets(timeout, async {
+            native
+                .admin()?
+                .list_offsets(specs)
+                .isolation_level(level)
+                .timeout(timeout.duration())
+                .await?
+                .all()
+        })?;
+        let mut found = found.into_iter();
+        times.update(|_, value| value.offset = found.next().flatten().map_or(Offset::End, Offset::Offset));
+        Ok(times)
+    }
+
+    /// Returns the offset after the last record that the program has read, for each assigned partition.
+    fn position(&self) -> KafkaResult<TopicPartitionList> {
+        let list = self.assignment()?;
+        let queues = self.base_consumer().core.queues.lock();
+        list.update(|name, value| {
+            value.offset = Offset::or_invalid(
+                queues.partitions.get(name).and_then(|partition| partition.offsets.position),
+            );
+        });
+        Ok(list)
+    }
+
+    /// Like [`Client::fetch_metadata`].
+    fn fetch_metadata<T: Into<Timeout>>(&self, topic: Option<&str>, timeout: T) -> KafkaResult<Metadata> {
+        self.client().fetch_metadata(topic, timeout)
+    }
+
+    /// Like [`Client::fetch_watermarks`].
+    fn fetch_watermarks<T: Into<Timeout>>(
+        &self,
+        topic: &str,
+        partition: i32,
+        timeout: T,
+    ) -> KafkaResult<(i64, i64)> {
+        self.client().fetch_watermarks(topic, partition, timeout)
+    }
+
+    /// Like [`Client::fetch_group_list`].
+    fn fetch_group_list<T: Into<Timeout>>(&self, group: Option<&str>, timeout: T) -> KafkaResult<GroupList> {
+        self.client().fetch_group_list(group, timeout)
+    }
+
+    /// Stops returning the records of assigned partitions.
+    fn pause(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        partitions
+            .partitions()
+            .for_each(|name| self.base_consumer().core.queues.lock().set_paused(name, true));
+        Ok(())
+    }
+
+    /// Continues paused partitions at their positions.
+    fn resume(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        partitions
+            .partitions()
+            .for_each(|name| self.base_consumer().core.queues.lock().set_paused(name, false));
+        Ok(())
+    }
+
+    /// Returns how the group moves partitions.
+    fn rebalance_protocol(&self) -> RebalanceProtocol {
+        let config = &self.client().native.config;
+        match (config.text("group.protocol"), config.text("partition.assignment.strategy").trim()) {
+            _ if !self.base_consumer().core.is_managed() => RebalanceProtocol::None,
+            ("consumer", _) | (_, "cooperative-sticky") => RebalanceProtocol::Cooperative,
+            _ => RebalanceProtocol::Eager,
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! [`ConsumerCore`]: a consumer without its context. It has the subscription and the assignment, and runs the timers.
+
+use std::{
+    collections::BTreeSet,
+    future::poll_fn,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use milena::{ErrorCode, GroupConsumer, GroupControl, MetadataWatch, TopicPartition, engines};
+use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
+use parking_lot::Mutex;
+use regex_lite::Regex;
+use tokio::{runtime::Handle, sync::watch};
+
+use super::{
+    partition::{ConsumedPartition, ReadResult},
+    queues::FetchQueues,
+};
+use crate::{
+    Statistics, TopicPartitionList,
+    client::{ClientEvent, EventQueue, NativeClient},
+    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
+    notifier::Notifier,
+    statistics::ConsumerGroup,
+};
+
+/// While the queues are full, a partition that is not read for this time loses its records.
+const EVICTION_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct ConsumerCore {
+    pub(super) control: GroupControl,
+    metadata: MetadataWatch,
+    pub(super) queues: Mutex<FetchQueues>,
+    pub(super) subscription: Mutex<Vec<String>>,
+    pub(super) events: Arc<EventQueue>,
+    pub(super) runtime: Handle,
+    /// Each commit holds a receiver until it has its result.
+    pub(super) commits: watch::Sender<()>,
+    pub(super) has_group: bool,
+    pub(super) commits_automatically: bool,
+    /// Whether the program has polled since the last check.
+    has_polled: AtomicBool,
+}
+
+impl ConsumerCore {
+    pub(super) fn start(consumer: &GroupConsumer, client: &NativeClient) -> Arc<Self> {
+        let (config, control) = (&client.config, consumer.control());
+        let queues = Mutex::new(FetchQueues::new(engines::group_core(&control).consumer(), client));
+        let core = Arc::new(Self {
+            control,
+            metadata: consumer.metadata(),
+            queues,
+            subscription: Mutex::default(),
+            events: Arc::clone(&client.events),
+            runtime: client.runtime.clone(),
+            commits: watch::Sender::new(()),
+            has_group: config.given("group.id").is_some(),
+            commits_automatically: config.flag("enable.auto.commit"),
+            has_polled: AtomicBool::new(false),
+        });
+        _ = client.group.set(consumer.control());
+        client.start_events(core.group().consumer().metadata());
+        if !config.flag("allow.auto.create.topics") {
+            client.spawn(Arc::clone(&core).report_missing_topics());
+        }
+        let (committer, checker) = (Arc::clone(&core), Arc::clone(&core));
+        client.repeat(config.millis("auto.commit.interval.ms"), move || {
+            committer.auto_commit(&committer.queues.lock(), |_| true);
+        });
+        client.repeat(config.millis("max.poll.interval.ms") / 4, move || checker.check_polls());
+        core.events.notifier.notify();
+        core
+    }
+
+    pub(super) fn group(&self) -> &GroupHandle {
+        engines::group_core(&self.control)
+    }
+
+    pub(super) fn check_group(&self) -> Result<(), RDKafkaErrorCode> {
+        if self.has_group { Ok(()) } else { Err(RDKafkaErrorCode::UnknownGroup) }
+    }
+
+    /// Restarts max.poll.interval.ms, and lets a rebalance continue. It is too slow to be called for each record.
+    pub(super) fn note_poll(&self) {
+        self.group().begin_poll(None);
+        self.group().end_poll(engines::now(&self.control));
+    }
+
+    /// Notes the recent polls. Wakes the waiting ones, so that they count at the next check.
+    fn check_polls(&self) {
+        if self.has_polled.swap(false, Ordering::Relaxed) {
+            self.note_poll();
+        }
+        self.events.notifier.notify();
+    }
+
+    /// Takes the next record of a partition queue, or of the main queue.
+    pub(super) fn pop(&self, split: Option<&TopicPartition>) -> Option<ReadResult> {
+        self.has_polled.store(true, Ordering::Relaxed);
+        let mut queues = self.queues.lock();
+        if let Some(name) = split {
+            return Some(queues.pop(name)?.0);
+        }
+        loop {
+            let next = queues.pop_main();
+            if next.is_some() || queues.distributor.is_some() || !queues.fill() {
+                return next;
+            }
+            self.note_poll();
+        }
+    }
+
+    /// Returns the next rebalance or error of the group. Otherwise that will wake the main queue.
+    pub(super) fn group_event(&self) -> Option<GroupEvent> {
+        let waker = Waker::from(Arc::clone(&self.events.notifier));
+        let event = self.group().poll_membership(&mut Context::from_waker(&waker));
+        self.note_poll();
+        let Poll::Ready(event) = event else { return None };
+        event
+    }
+
+    /// From now on a task fills the queues, so that each one gets its records without polls of the others.
+    pub(super) fn start_distributor(self: &Arc<Self>, client: &NativeClient) {
+        let (core, notifier) = (Arc::clone(self), Arc::<Notifier>::default());
+        match &mut self.queues.lock().distributor {
+            Some(_) => return,
+            none => *none = Some(Arc::clone(&notifier).into()),
+        }
+        client.spawn(async move {
+            loop {
+                let notified = poll_fn(|cx| notifier.poll(cx, || notifier.take_notification().then_some(())));
+                if !core.distribute() {
+                    notified.await;
+                } else if tokio::time::timeout(EVICTION_INTERVAL, notified).await.is_err() {
+                    core.queues.lock().evict_idle();
+                }
+                // The thread also serves other clients.
+                tokio::task::yield_now().await;
+            }
+        });
+    }
+
+    /// Fills the queues. Returns whether they are full.
+    fn distribute(&self) -> bool {
+        let mut queues = self.queues.lock();
+        while !queues.is_full() && queues.fill() {
+            self.note_poll();
+        }
+        queues.is_full()
+    }
+
+    async fn report_missing_topics(self: Arc<Self>) {
+        let mut reported = BTreeSet::new();
+
+        loop {
+            let (changed, view) = (self.group().consumer().metadata().listen(), self.metadata.view());
+            let is_missing = |topic: &&String| {
+                view.topic_errors.get(topic.as_str()) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+            };
+            let missing: BTreeSet<_> = self.subscription.lock().iter().filter(is_missing).cloned().collect();
+            for topic in missing.difference(&reported) {
+                self.events.push(ClientEvent::Failure(RDKafkaError::new(
+                    RDKafkaErrorCode::UnknownTopicOrPartition,
+                    format!("the subscribed topic `{topic}` does not exist"),
+                )));
+            }
+            reported = missing;
+            changed.await;
+        }
+    }
+
+    /// Whether the group assigns the partitions.
+    pub(super) fn is_managed(&self) -> bool {
+        !self.subscription.lock().is_empty() || self.group().is_member()
+    }
+
+    pub(super) fn is_reading(&self) -> bool {
+        self.is_managed() || !self.queues.lock().partitions.is_empty()
+    }
+
+    pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str]) -> KafkaResult<()> {
+        self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
+        let selection = selection_of(topics).map_err(KafkaError::Subscription)?;
+        if !self.is_managed() {
+            self.change_assignment(|_| true, &TopicPartitionList::new())?;
+        }
+        *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
+        self.group().select(Some(selection));
+        self.note_poll();
+        Ok(())
+    }
+
+    pub(super) fn unsubscribe(&self) {
+        if self.is_managed() {
+            self.subscription.lock().clear();
+            self.group().select(None);
+        }
+    }
+
+    pub(super) fn assignment(&self) -> TopicPartitionList {
+        TopicPartitionList::of(
+            self.queues.lock().partitions.iter().map(|(name, partition)| (name.clone(), partition.start)),
+        )
+    }
+
+    /// Removes partitions after their last auto-commit, and then adds others.
+    ///
+    /// In a group, Milena's consumer has all partitions of the member. Those that the program has not assigned stay paused there.
+    pub(super) fn change_assignment(
+        self: &Arc<Self>,
+        is_removed: impl Fn(&TopicPartition) -> bool,
+        added: &TopicPartitionList,
+    ) -> KafkaResult<()> {
+        self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
+        let (is_managed, core) = (self.is_managed(), self.group().consumer());
+        let queues = &mut *self.queues.lock();
+        if added.partitions().any(|name| queues.partitions.contains_key(name) && !is_removed(name)) {
+            return Err(KafkaError::Subscription(RDKafkaErrorCode::Conflict.c_name()));
+        }
+        self.auto_commit(queues, &is_removed);
+        for name in Vec::from_iter(queues.partitions.keys().filter(|name| is_removed(name)).cloned()) {
+            queues.remove(&name);
+            core.pause(&name);
+        }
+        let added = Vec::from_iter(added.offsets().filter(|(name, _)| name.partition >= 0));
+        queues
+            .partitions
+            .extend(added.iter().map(|&(name, start)| (name.clone(), ConsumedPartition::new(start))));
+        if !is_managed {
+            core.assign(
+                queues
+                    .partitions
+                    .iter()
+                    .map(|(name, partition)| (name.clone(), partition.start.to_start()))
+                    .collect(),
+            );
+        }
+        for (name, start) in added {
+            // A partition may be lost while its callback runs. The next callback then revokes it.
+            if !(core.seek(name, start.to_start()) && core.resume(name)) {
+                self.events.push(ClientEvent::Reason(format!(
+                    "{name} is not read, because the group has not assigned it to this member"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn statistics(&self, client: &NativeClient) -> Statistics {
+        let metrics = self.control.metrics();
+        let mut statistics = client.statistics(&self.metadata, &metrics);
+        let queues = self.queues.lock();
+        for (name, partition) in &queues.partitions {
+            if let Some(out) = statistics.partition_mut(name) {
+                partition.describe(self.group().consumer().position_in_log(name), out);
+            }
+        }
+        let join_state = match (self.group().is_member(), self.control.group_metadata().generation) {
+            (false, _) => "init",
+            (true, ..=0) => "wait-join",
+            (true, _) => "steady",
+        };
+        let is_up = statistics.brokers.values().any(|broker| broker.state == "UP");
+        statistics.cgrp = self.has_group.then(|| ConsumerGroup {
+            state: if is_up { "up" } else { "query-coord" }.to_owned(),
+            join_state: join_state.to_owned(),
+            rebalance_age: (metrics.get("last-rebalance-seconds-ago").unwrap_or(0.0).max(0.0) * 1e3) as i64,
+            rebalance_cnt: metrics.get("rebalance-total").unwrap_or(0.0) as i64,
+            assignment_size: queues.partitions.len() as i32,
+            ..Default::default()
+        });
+        statistics
+    }
+}
+
+/// A name that starts with `^` is a regular expression.
+fn selection_of(topics: &[&str]) -> Result<TopicSelection, String> {
+    if topics.is_empty() || topics.contains(&"") {
+        return Err("a subscription needs topics, and their names must not be empty".to_owned());
+    }
+    let names: BTreeSet<Arc<str>> = topics.iter().map(|&topic| topic.into()).collect();
+    let patterns = topics.iter().filter(|topic| topic.starts_with('^')).map(|pattern| {
+        Regex::new(pattern).map_err(|error| format!("invalid topic pattern `{pattern}`: {error}"))
+    });
+    let patterns = patterns.collect::<Result<Vec<_>, _>>()?;
+    if patterns.is_empty() {
+        return Ok(TopicSelection::Names(names));
+    }
+    Ok(TopicSelection::Matching(Arc::new(move |topic| {
+        names.contains(topic) || patterns.iter().any(|pattern| pattern.is_match(topic))
+    })))
+}

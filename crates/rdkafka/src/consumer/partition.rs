@@ -1,0 +1,167 @@
+//! [`ConsumedPartition`]: the unread records and the offsets of an assigned partition.
+
+use std::{collections::VecDeque, iter::Peekable};
+
+use milena::{ConsumerRecord, OffsetAndMetadata, engines::FetchedRecords};
+use milena_core::consumer::FetchedBatches;
+
+use crate::{Offset, statistics::Partition, topic_partition_list::NO_OFFSET};
+
+/// What a queue returns instead of a record.
+pub(super) enum ReadStop {
+    End(i32),
+    Failed(milena::Error),
+}
+
+pub(super) type ReadResult = Result<ConsumerRecord, ReadStop>;
+enum UnreadItem {
+    Records(Box<UnreadFetch>),
+    Stop(ReadStop),
+}
+
+struct UnreadFetch {
+    records: Peekable<FetchedRecords>,
+    from: i64,
+    until: i64,
+    bytes: usize,
+}
+
+#[derive(Default)]
+pub(super) struct ConsumedOffsets {
+    /// The offset after the last record or marker that the program has passed.
+    pub(super) position: Option<i64>,
+    pub(super) stored: Option<OffsetAndMetadata>,
+    /// The last successful commit.
+    pub(super) committed: Option<i64>,
+    /// The last stored offset that needs no commit.
+    pub(super) settled: Option<i64>,
+    /// Where the end of the partition was last reported.
+    pub(super) end: Option<i64>,
+}
+
+pub(super) struct ConsumedPartition {
+    /// The offset in the assignment.
+    pub(super) start: Offset,
+    pub(super) offsets: ConsumedOffsets,
+    unread: VecDeque<UnreadItem>,
+    pub(super) unread_bytes: usize,
+    /// Whether the program has paused it.
+    pub(super) is_paused: bool,
+    /// Whether fetching is paused until the program has read more.
+    pub(super) is_throttled: bool,
+    /// Whether the program has read a record since the last check.
+    pub(super) was_read: bool,
+    /// Whether it is in the list of the main queue.
+    pub(super) is_listed: bool,
+    /// The records and bytes that the program has read.
+    totals: (u64, u64),
+}
+
+impl ConsumedPartition {
+    pub(super) fn new(start: Offset) -> Self {
+        let start = if start == Offset::Invalid { Offset::Stored } else { start };
+        Self {
+            start,
+            offsets: ConsumedOffsets::default(),
+            unread: VecDeque::new(),
+            unread_bytes: 0,
+            is_paused: false,
+            is_throttled: false,
+            was_read: true,
+            is_listed: false,
+            totals: (0, 0),
+        }
+    }
+
+    pub(super) fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    pub(super) fn push_records(&mut self, fetched: FetchedBatches) {
+        let (from, until, bytes) = (fetched.from, fetched.next_offset, fetched.size());
+        self.unread_bytes += bytes;
+        self.unread.push_back(UnreadItem::Records(Box::new(UnreadFetch {
+            records: FetchedRecords::new(fetched).peekable(),
+            from,
+            until,
+            bytes,
+        })));
+    }
+
+    pub(super) fn push_error(&mut self, error: milena::Error) {
+        self.unread.push_back(UnreadItem::Stop(ReadStop::Failed(error)));
+    }
+
+    /// Reports the end of the partition, once for each offset.
+    pub(super) fn push_end(&mut self, partition: i32, offset: i64) {
+        if self.offsets.end.replace(offset) != Some(offset) {
+            self.unread.push_back(UnreadItem::Stop(ReadStop::End(partition)));
+        }
+    }
+
+    /// Takes the next record. After the last one of a fetch, the position passes the transaction markers behind it.
+    pub(super) fn pop(&mut self, stores_offsets: bool) -> Option<ReadResult> {
+        self.was_read = true;
+        while let UnreadItem::Records(fetch) = self.unread.front_mut()? {
+            let (next, mut leader_epoch) = (fetch.records.next(), None);
+            if let Some(Ok(record)) = &next {
+                (fetch.from, leader_epoch) = (record.offset + 1, record.leader_epoch);
+                self.totals = (
+                    self.totals.0 + 1,
+                    self.totals.1 + record.value.as_ref().map_or(0, |value| value.len() as u64),
+                );
+            }
+            let mut position = fetch.from;
+            if fetch.records.peek().is_none() {
+                // The markers may be of a later leader.
+                leader_epoch = leader_epoch.filter(|_| position == fetch.until);
+                position = fetch.until;
+                self.unread_bytes -= fetch.bytes;
+                self.unread.pop_front();
+            }
+            self.offsets.position = Some(position);
+            if stores_offsets {
+                self.offsets.stored = Some(OffsetAndMetadata::from(position).leader_epoch(leader_epoch));
+            }
+            if let Some(next) = next {
+                return Some(next.map_err(ReadStop::Failed));
+            }
+        }
+        let UnreadItem::Stop(stop) = self.unread.pop_front()? else { return None };
+        Some(Err(stop))
+    }
+
+    fn fetches(&self) -> impl Iterator<Item = &UnreadFetch> {
+        self.unread.iter().filter_map(|item| match item {
+            UnreadItem::Records(fetch) => Some(&**fetch),
+            UnreadItem::Stop(_) => None,
+        })
+    }
+
+    /// Drops the unread records. Returns the offset of the first one.
+    pub(super) fn clear(&mut self) -> Option<i64> {
+        let first = self.fetches().next().map(|fetch| fetch.from);
+        (self.unread, self.unread_bytes, self.offsets.end) = Default::default();
+        first
+    }
+
+    /// `in_log` has the first offset of the log, the next one to fetch, and the end.
+    pub(super) fn describe(&self, in_log: Option<[i64; 3]>, out: &mut Partition) {
+        let ConsumedOffsets { position, committed, end, .. } = self.offsets;
+        let stored = self.offsets.stored.as_ref().map(|stored| stored.offset);
+        [out.app_offset, out.stored_offset, out.committed_offset, out.eof_offset] =
+            [position, stored, committed, end].map(|offset| offset.unwrap_or(NO_OFFSET));
+        out.desired = true;
+        out.fetch_state = if in_log.is_some() { "active" } else { "offset-wait" }.to_owned();
+        out.fetchq_cnt = self.fetches().map(|fetch| fetch.until - fetch.from).sum();
+        out.fetchq_size = self.unread_bytes as u64;
+        (out.rxmsgs, out.rxbytes) = self.totals;
+        out.msgs = out.rxmsgs;
+        if let Some([low, next, high]) = in_log {
+            [out.lo_offset, out.next_offset, out.hi_offset, out.ls_offset] = [low, next, high, high];
+            let unread_from = next - out.fetchq_cnt;
+            [out.consumer_lag, out.consumer_lag_stored] =
+                [committed, stored].map(|offset| (high - offset.unwrap_or(unread_from)).max(0));
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! [`FetchQueues`]: the main queue and the partition queues of a consumer.
+//!
+//! Without partition queues, a poll takes one fetch at a time from Milena's consumer. With them, a task distributes the fetches.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use milena::{StartAt, TopicPartition, engines};
+use milena_core::consumer::{ConsumerHandle, PartitionError};
+
+use super::partition::{ConsumedPartition, ReadResult};
+use crate::{Offset, client::NativeClient, notifier::Notifier};
+
+pub(super) struct FetchQueues {
+    core: ConsumerHandle,
+    pub(super) partitions: BTreeMap<TopicPartition, ConsumedPartition>,
+    /// The partitions that may have records for the main queue.
+    ready: VecDeque<TopicPartition>,
+    /// The partition queues with the number of their handles. They outlive assignments.
+    split: BTreeMap<TopicPartition, (Arc<Notifier>, usize)>,
+    /// Wakes the readers of the main queue.
+    main: Waker,
+    /// Wakes the task that distributes fetches, if there is one.
+    pub(super) distributor: Option<Waker>,
+    bytes: usize,
+    /// Half of queued.max.messages.kbytes. Milena's consumer has the other half.
+    limit: usize,
+    stores_offsets: bool,
+    reports_ends: bool,
+}
+
+impl FetchQueues {
+    pub(super) fn new(core: &ConsumerHandle, client: &NativeClient) -> Self {
+        let (limit, reports_ends) = (
+            client.config.number("queued.max.messages.kbytes") * 1024 / 2,
+            client.config.flag("enable.partition.eof"),
+        );
+        core.limit_unread(limit);
+        if reports_ends {
+            core.report_ends();
+        }
+        Self {
+            core: core.clone(),
+            partitions: BTreeMap::new(),
+            ready: VecDeque::new(),
+            split: BTreeMap::new(),
+            main: Arc::clone(&client.events.notifier).into(),
+            distributor: None,
+            bytes: 0,
+            limit,
+            stores_offsets: client.config.flag("enable.auto.offset.store"),
+            reports_ends,
+        }
+    }
+
+    /// Takes the next record of the main queue.
+    pub(super) fn pop_main(&mut self) -> Option<ReadResult> {
+        while let Some(name) = self.ready.pop_front() {
+            let next = if self.split.contains_key(&name) { None } else { self.pop(&name) };
+            match next {
+                // A partition keeps its turn for a whole fetch, so that only one batch is decompressed at a time.
+                Some((_, false)) => self.ready.push_front(name),
+                Some((_, true)) => self.ready.push_back(name),
+                None => self
+                    .partitions
+                    .get_mut(&name)
+                    .into_iter()
+                    .for_each(|partition| partition.is_listed = false),
+            }
+            if let Some((result, _)) = next {
+                return Some(result);
+            }
+        }
+        None
+    }
+
+    /// Takes the next record of a partition, and whether it has ended a fetch.
+    pub(super) fn pop(&mut self, name: &TopicPartition) -> Option<(ReadResult, bool)> {
+        let count = self.partitions.len();
+        let partition = self.partitions.get_mut(name).filter(|partition| !partition.is_paused)?;
+        let before = partition.unread_bytes;
+        let next = partition.pop(self.stores_offsets);
+        if partition.is_throttled && partition.unread_bytes <= self.limit / count / 2 {
+            partition.is_throttled = false;
+            self.core.resume(name);
+        }
+        let freed = before - partition.unread_bytes;
+        self.release(freed);
+        Some((next?, freed > 0))
+    }
+
+    fn release(&mut self, bytes: usize) {
+        let was_full = self.is_full();
+        self.bytes -= bytes;
+        if was_full && !self.is_full() {
+            self.distributor.iter().for_each(Waker::wake_by_ref);
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= self.limit
+    }
+
+    /// Moves one fetch or error from Milena's consumer to its queue. Returns false if there is none.
+    pub(super) fn fill(&mut self) -> bool {
+        let mut cx = Context::from_waker(self.distributor.as_ref().unwrap_or(&self.main));
+        let Poll::Ready(Some(outcome)) = self.core.poll_next(&mut cx) else { return false };
+        let name = outcome.as_ref().map_or_else(|(name, _)| name, |fetched| &fetched.partition).clone();
+        let count = self.partitions.len();
+        let Some(partition) = self.partitions.get_mut(&name) else { return true };
+        let had_unread = partition.has_unread();
+        match outcome {
+            Ok(fetched) => {
+                self.bytes += fetched.size();
+                partition.push_records(fetched);
+            }
+            Err((_, PartitionError::EndReached { offset })) => partition.push_end(name.partition, offset),
+            Err((_, error)) => partition.push_error(engines::partition_error(&name, error)),
+        }
+        // A slow reader must leave room for the other partitions.
+        if had_unread && partition.unread_bytes > self.limit / count {
+            partition.is_throttled = true;
+            self.core.pause(&name);
+        }
+        if !had_unread && partition.has_unread() {
+            self.wake_reader(&name);
+        }
+        true
+    }
+
+    fn wake_reader(&mut self, name: &TopicPartition) {
+        if let Some((notifier, _)) = self.split.get(name) {
+            return notifier.notify();
+        }
+        if self
+            .partitions
+            .get_mut(name)
+            .is_some_and(|partition| !std::mem::replace(&mut partition.is_listed, true))
+        {
+            self.ready.push_back(name.clone());
+        }
+        self.main.wake_by_ref();
+    }
+
+    /// Makes room by dropping the records of partitions that were not read since the last call. Their next poll fetches them again.
+    pub(super) fn evict_idle(&mut self) {
+        let idle = self
+            .partitions
+            .iter_mut()
+            .filter_map(|(name, partition)| (!std::mem::take(&mut partition.was_read)).then(|| name.clone()));
+        for name in idle.collect::<Vec<_>>() {
+            if self.is_full() {
+                self.evict(&name);
+            }
+        }
+    }
+
+    fn evict(&mut self, name: &TopicPartition) {
+        let Some(partition) = self.partitions.get_mut(name).filter(|partition| partition.unread_bytes > 0)
+        else {
+            return;
+        };
+        let bytes = partition.unread_bytes;
+        partition.is_throttled = true;
+        self.core.pause(name);
+        if let Some(first) = partition.clear() {
+            self.core.seek(name, StartAt::Offset(first));
+        }
+        self.release(bytes);
+    }
+
+    pub(super) fn set_paused(&mut self, name: &TopicPartition, is_paused: bool) {
+        let Some(partition) =
+            self.partitions.get_mut(name).filter(|partition| partition.is_paused != is_paused)
+        else {
+            return;
+        };
+        (partition.is_paused, partition.is_throttled) = (is_paused, false);
+        if is_paused {
+            self.core.pause(name);
+            if self.is_full() {
+                self.evict(name);
+            }
+        } else {
+            self.core.resume(name);
+            self.wake_reader(name);
+        }
+    }
+
+    /// Returns false if the partition is not assigned.
+    pub(super) fn seek(&mut self, name: &TopicPartition, offset: Offset) -> bool {
+        let Some(partition) = self.partitions.get_mut(name) else { return false };
+        let (bytes, end) = (partition.unread_bytes, self.core.position_in_log(name).map(|[.., end]| end));
+        partition.clear();
+        partition.offsets.position = None;
+        // In a fetch session, the broker does not mention a partition again while it has no new records.
+        if let Some(end) =
+            end.filter(|end| self.reports_ends && [Offset::End, Offset::Offset(*end)].contains(&offset))
+        {
+            partition.push_end(name.partition, end);
+        }
+        self.release(bytes);
+        self.wake_reader(name);
+        self.core.seek(name, offset.to_start())
+    }
+
+    pub(super) fn remove(&mut self, name: &TopicPartition) {
+        if let Some(removed) = self.partitions.remove(name) {
+            self.release(removed.unread_bytes);
+        }
+    }
+
+    /// Adds a handle of a partition queue.
+    pub(super) fn split(&mut self, name: &TopicPartition) -> Arc<Notifier> {
+        let (notifier, handles) = self.split.entry(name.clone()).or_default();
+        *handles += 1;
+        Arc::clone(notifier)
+    }
+
+    /// Removes a handle of a partition queue. After the last one, the main queue gets the records.
+    pub(super) fn join(&mut self, name: &TopicPartition) {
+        match self.split.get_mut(name) {
+            Some((_, handles @ 2..)) => *handles -= 1,
+            _ => {
+                self.split.remove(name);
+                self.wake_reader(name);
+            }
+        }
+    }
+}

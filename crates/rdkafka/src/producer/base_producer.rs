@@ -1,0 +1,311 @@
+//! The producers with a delivery callback.
+
+#![allow(unsafe_code, reason = "`IntoOpaque` converts values into pointers")]
+
+use std::{
+    future::poll_fn,
+    marker::PhantomData,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::Instant,
+};
+
+use milena::{Record, TopicInfo};
+use milena_core::producer::{TransactionError, TransactionHandle};
+use parking_lot::Mutex;
+
+pub use super::records::BaseRecord;
+use super::{
+    DefaultProducerContext, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer, ProducerContext,
+    PurgeConfig,
+    queue::{CustomPartitioner, ProduceQueue},
+    retained::DeliveryReport,
+    sent::REPORTS_MAX,
+};
+pub use crate::message::DeliveryResult;
+use crate::{
+    ClientConfig, IntoOpaque,
+    client::Client,
+    config::{FromClientConfig, FromClientConfigAndContext},
+    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
+    message::ToBytes,
+    notifier::{Notifier, block_on},
+    types::RDKafkaType,
+    util::Timeout,
+};
+
+/// A producer whose callbacks run in [`poll`](Self::poll). Dropping it fails the records that are not delivered.
+pub struct BaseProducer<
+    C: ProducerContext<Part> = DefaultProducerContext,
+    Part: Partitioner = NoCustomPartitioner,
+> {
+    pub(super) client: Client<C>,
+    pub(super) queue: Arc<ProduceQueue>,
+    /// The thread that runs the callbacks holds this lock, so that they keep their order. No thread waits for it.
+    reports: Mutex<Vec<DeliveryReport>>,
+    reports_successes: bool,
+    partitioner: PhantomData<fn() -> Part>,
+}
+
+impl FromClientConfig for BaseProducer {
+    fn from_config(config: &ClientConfig) -> KafkaResult<Self> {
+        config.create_with_context(DefaultProducerContext)
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> FromClientConfigAndContext<C> for BaseProducer<C, Part> {
+    fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
+        let client =
+            Client::new(config, config.create_native_config()?, RDKafkaType::RD_KAFKA_PRODUCER, context)?;
+        let queue = ProduceQueue::start(&client.native, client.context().get_custom_partitioner().is_some())?;
+        let reports_successes = !client.native.config.flag("delivery.report.only.error");
+        Ok(Self { client, queue, reports: Mutex::default(), reports_successes, partitioner: PhantomData })
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
+    /// Queues a record without waiting. After an error, such as `QueueFull`, the caller gets the record back.
+    pub fn send<'a, K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
+        &self,
+        record: BaseRecord<'a, K, P, C::DeliveryOpaque>,
+    ) -> Result<(), (KafkaError, BaseRecord<'a, K, P, C::DeliveryOpaque>)> {
+        let (mut given, opaque) = record.split();
+        let record = Record {
+            partition: given.partition.filter(|id| *id != PARTITION_UA),
+            timestamp: given.timestamp,
+            key: given.key.map(K::to_bytes),
+            value: given.payload.map(P::to_bytes),
+            ..Record::to(given.topic)
+        };
+        let opaque = opaque.into_ptr();
+        let queued =
+            self.with_partitioner(|custom| self.queue.push(record, &mut given.headers, opaque, custom));
+        // SAFETY: the queue has not taken the pointer.
+        queued.map_err(|code| {
+            (KafkaError::MessageProduction(code), given.with_opaque(unsafe { IntoOpaque::from_ptr(opaque) }))
+        })
+    }
+
+    /// Runs callbacks until the timeout has passed. Without a timeout, returns after the first ones.
+    pub fn poll<T: Into<Timeout>>(&self, timeout: T) {
+        match timeout.into() {
+            timeout if timeout.duration().is_zero() => _ = self.run_callbacks(),
+            timeout => {
+                _ = self.polls().wait(timeout.deadline(), || {
+                    (self.run_callbacks() && timeout == Timeout::Never).then_some(())
+                });
+            }
+        }
+    }
+
+    fn polls(&self) -> &Notifier {
+        &self.client.native.events.notifier
+    }
+
+    fn with_partitioner<T>(&self, call: impl FnOnce(CustomPartitioner<'_>) -> T) -> T {
+        let Some(custom) = self.client.context().get_custom_partitioner() else { return call(None) };
+        call(Some(&|topic: &TopicInfo, key: Option<&[u8]>| {
+            custom.partition(&topic.name, key, topic.partitions.len() as i32, |id| {
+                topic.available.contains(&id)
+            })
+        }))
+    }
+
+    /// Runs the callbacks that are due, unless another thread does. Returns whether there were any.
+    fn run_callbacks(&self) -> bool {
+        if !self.polls().is_notified() {
+            return false;
+        }
+        let Some(mut reports) = self.reports.try_lock() else { return false };
+        self.polls().take_notification();
+        self.with_partitioner(|custom| {
+            if custom.is_some() {
+                self.queue.release_held(custom);
+            }
+        });
+        let (mut has_run, mut has_more) = (false, true);
+        while has_more {
+            self.queue.take_reports(&mut reports);
+            (has_run, has_more) = (has_run || !reports.is_empty(), reports.len() >= REPORTS_MAX);
+            while self.client.handle_event(|| self.queue.statistics(&self.client.native)).is_some() {
+                has_run = true;
+            }
+            for (result, opaque) in reports.drain(..).map(DeliveryReport::into_result) {
+                // SAFETY: `send` has made the pointer of this type, and each record has one report.
+                let opaque = unsafe { C::DeliveryOpaque::from_ptr(opaque) };
+                if self.reports_successes || result.is_err() {
+                    self.client.context().delivery(&result, opaque);
+                }
+            }
+        }
+        self.queue.end_reports();
+        drop(reports);
+        // A thread that was woken meanwhile has not got the lock, and waits again.
+        if self.polls().is_notified() {
+            self.polls().notify();
+        }
+        has_run
+    }
+
+    pub(super) fn flush_until(&self, deadline: Option<Instant>) -> Option<()> {
+        let _without_linger = self.queue.core().flush();
+        block_on(
+            deadline,
+            poll_fn(|cx| {
+                self.polls().register(cx);
+                self.run_callbacks();
+                self.queue.room.poll(cx, || (self.queue.unreported() == 0).then_some(()))
+            }),
+        )
+    }
+
+    fn transactions(&self) -> KafkaResult<&Arc<TransactionHandle>> {
+        self.queue.core().transactions().ok_or_else(|| {
+            KafkaError::Transaction(RDKafkaError::new(
+                RDKafkaErrorCode::NotConfigured,
+                "transactions need a transactional.id",
+            ))
+        })
+    }
+
+    pub(super) fn transact(
+        &self,
+        deadline: Option<Instant>,
+        call: impl AsyncFnOnce(&TransactionHandle) -> Result<(), TransactionError>,
+    ) -> KafkaResult<()> {
+        let error = match self.client.wait(deadline, call(self.transactions()?)) {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(error)) => milena::Error::from(error).into(),
+            None => RDKafkaError::timed_out(&crate::client::lookups::with_failures(
+                "the transaction coordinator",
+                &self.queue.core().metadata().view(),
+            )),
+        };
+        if error.is_fatal() {
+            self.client.native.events.set_fatal(error.code(), error.string());
+        }
+        Err(KafkaError::Transaction(error))
+    }
+
+    pub(super) fn commit(&self, deadline: Option<Instant>) -> KafkaResult<()> {
+        if self.transactions()?.check_open().is_ok() {
+            self.flush_until(deadline).ok_or_else(|| {
+                KafkaError::Transaction(RDKafkaError::timed_out("the records of the transaction"))
+            })?;
+        }
+        self.transact(deadline, async |transactions| transactions.commit().await)
+    }
+
+    pub(super) fn abort(&self, deadline: Option<Instant>) -> KafkaResult<()> {
+        self.transact(deadline, async |transactions| {
+            self.queue.purge(PurgeConfig::default().queue());
+            transactions.abort().await
+        })?;
+        self.flush_until(deadline);
+        Ok(())
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> Producer<C, Part> for BaseProducer<C, Part> {
+    fn base_producer(&self) -> &Self {
+        self
+    }
+
+    fn client(&self) -> &Client<C> {
+        &self.client
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> Drop for BaseProducer<C, Part> {
+    fn drop(&mut self) {
+        self.queue.purge(PurgeConfig::default().queue().inflight());
+        self.queue.close();
+        self.run_callbacks();
+    }
+}
+
+/// A [`BaseProducer`] with a thread that runs its callbacks. Clones are the same producer.
+#[must_use = "dropping the producer fails its records"]
+pub struct ThreadedProducer<C: ProducerContext<Part> + 'static, Part: Partitioner = NoCustomPartitioner> {
+    thread: Arc<CallbackThread>,
+    pub(super) base: Arc<BaseProducer<C, Part>>,
+}
+
+struct CallbackThread {
+    handle: Option<JoinHandle<()>>,
+    is_stopped: Arc<AtomicBool>,
+    polls: Arc<Notifier>,
+}
+
+impl Drop for CallbackThread {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        self.polls.notify();
+        // A callback may drop the last clone.
+        if let Some(handle) = self.handle.take_if(|handle| handle.thread().id() != thread::current().id()) {
+            _ = handle.join();
+        }
+    }
+}
+
+impl FromClientConfig for ThreadedProducer<DefaultProducerContext> {
+    fn from_config(config: &ClientConfig) -> KafkaResult<Self> {
+        config.create_with_context(DefaultProducerContext)
+    }
+}
+
+impl<C: ProducerContext<Part> + 'static, Part: Partitioner + 'static> FromClientConfigAndContext<C>
+    for ThreadedProducer<C, Part>
+{
+    fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
+        let base = Arc::new(BaseProducer::from_config_and_context(config, context)?);
+        let is_stopped = Arc::<AtomicBool>::default();
+        let (producer, must_stop) = (Arc::clone(&base), Arc::clone(&is_stopped));
+        let run = move || {
+            producer.polls().wait(None, || {
+                producer.run_callbacks();
+                must_stop.load(Ordering::SeqCst).then_some(())
+            });
+        };
+        let handle = thread::Builder::new()
+            .name("milena-delivery".to_owned())
+            .spawn(run)
+            .map_err(KafkaError::creation)?;
+        let polls = Arc::clone(&base.client.native.events.notifier);
+        Ok(Self { thread: Arc::new(CallbackThread { handle: Some(handle), is_stopped, polls }), base })
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> ThreadedProducer<C, Part> {
+    /// Like [`BaseProducer::send`].
+    pub fn send<'a, K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
+        &self,
+        record: BaseRecord<'a, K, P, C::DeliveryOpaque>,
+    ) -> Result<(), (KafkaError, BaseRecord<'a, K, P, C::DeliveryOpaque>)> {
+        self.base.send(record)
+    }
+
+    /// Like [`BaseProducer::poll`]. The program need not call it.
+    pub fn poll<T: Into<Timeout>>(&self, timeout: T) {
+        self.base.poll(timeout);
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> Producer<C, Part> for ThreadedProducer<C, Part> {
+    fn base_producer(&self) -> &BaseProducer<C, Part> {
+        &self.base
+    }
+
+    fn client(&self) -> &Client<C> {
+        &self.base.client
+    }
+}
+
+impl<C: ProducerContext<Part>, Part: Partitioner> Clone for ThreadedProducer<C, Part> {
+    fn clone(&self) -> Self {
+        Self { thread: Arc::clone(&self.thread), base: Arc::clone(&self.base) }
+    }
+}

@@ -1,0 +1,110 @@
+//! [`RetainedRecord`]: the copy of a record that its delivery callback gets.
+
+use std::{
+    ffi::c_void,
+    sync::{Arc, atomic::AtomicPtr},
+};
+
+use bytes::{Bytes, BytesMut};
+use milena::{ConsumerRecord, Record};
+
+use crate::{
+    error::{KafkaError, RDKafkaErrorCode},
+    message::{BorrowedMessage, DeliveryResult, OwnedHeaders},
+};
+
+/// The largest block that several records share.
+const BLOCK_MAX: usize = 32 << 10;
+
+/// The memory of a record in its queue and in its batch, without key, value and headers.
+const OVERHEAD: usize = 128;
+
+pub(super) struct RetainedRecord {
+    /// The key, and then the value.
+    bytes: Bytes,
+    key_len: Option<u32>,
+    has_value: bool,
+    pub(super) timestamp: i64,
+    pub(super) headers: Option<OwnedHeaders>,
+    /// Atomic only to be `Send`, like the value that it stands for.
+    opaque: AtomicPtr<c_void>,
+}
+
+impl RetainedRecord {
+    /// Copies a record into the current block of its queue. Blocks grow with the number of `queued` records.
+    pub(super) fn new(
+        record: &Record<'_>,
+        headers: Option<OwnedHeaders>,
+        opaque: *mut c_void,
+        block: &mut BytesMut,
+        queued: usize,
+    ) -> Self {
+        let size = size_of_record(record, None);
+        if block.capacity() < size {
+            *block = BytesMut::with_capacity(size * queued.min(BLOCK_MAX / size).max(1));
+        }
+        block.extend_from_slice(record.key.unwrap_or_default());
+        block.extend_from_slice(record.value.unwrap_or_default());
+        Self {
+            bytes: block.split().freeze(),
+            key_len: record.key.map(|key| key.len() as u32),
+            has_value: record.value.is_some(),
+            timestamp: record.timestamp.unwrap_or(-1),
+            headers,
+            opaque: opaque.into(),
+        }
+    }
+
+    /// Returns the record without its headers.
+    pub(super) fn as_record<'a>(&'a self, topic: &'a str, partition: Option<i32>) -> Record<'a> {
+        let (key, value) = self.bytes.split_at(self.key_len.unwrap_or(0) as usize);
+        Record {
+            partition,
+            timestamp: Some(self.timestamp),
+            key: self.key_len.and(Some(key)),
+            value: self.has_value.then_some(value),
+            ..Record::to(topic)
+        }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.bytes.len() + self.headers.as_ref().map_or(0, OwnedHeaders::size)
+    }
+}
+
+pub(super) fn size_of_record(record: &Record<'_>, headers: Option<&OwnedHeaders>) -> usize {
+    record.key.map_or(0, <[u8]>::len)
+        + record.value.map_or(0, <[u8]>::len)
+        + headers.map_or(0, OwnedHeaders::size)
+}
+
+/// Returns the memory of queued records. Each is there twice: in its batch, and for its callback.
+pub(super) fn memory_of(records: usize, bytes: usize) -> usize {
+    records * OVERHEAD + 2 * bytes
+}
+
+/// A record whose callback is due.
+pub(super) struct DeliveryReport {
+    pub(super) topic: Arc<str>,
+    pub(super) partition: i32,
+    pub(super) offset: Result<i64, RDKafkaErrorCode>,
+    pub(super) record: RetainedRecord,
+}
+
+impl DeliveryReport {
+    /// Returns the arguments of the callback.
+    #[inline]
+    pub(super) fn into_result(self) -> (DeliveryResult<'static>, *mut c_void) {
+        let RetainedRecord { mut bytes, key_len, has_value, timestamp, headers, opaque } = self.record;
+        let mut record = ConsumerRecord::new(self.topic, self.partition, self.offset.unwrap_or(-1));
+        record.key = key_len.map(|len| bytes.split_to(len as usize));
+        record.value = has_value.then_some(bytes);
+        record.timestamp = timestamp;
+        let message = BorrowedMessage::new(record, headers);
+        let result = match self.offset {
+            Ok(_) => Ok(message),
+            Err(code) => Err((KafkaError::MessageProduction(code), message)),
+        };
+        (result, opaque.into_inner())
+    }
+}

@@ -1,0 +1,153 @@
+//! Consumers with assigned partitions.
+
+use std::sync::Arc;
+
+use rdkafka::{
+    Message, Offset,
+    consumer::{CommitMode, Consumer, StreamConsumer},
+    types::{RDKafkaApiKey, RDKafkaRespErr},
+};
+
+use crate::support::*;
+
+#[test]
+fn rdkafka_13_only_store_offset_adds_one() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer =
+        cluster.consumer(1, &[("enable.auto.offset.store", "false"), ("auto.commit.interval.ms", "10")]);
+    next_offset(&consumer);
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
+    assert_eq!(cluster.committed(), Offset::Invalid);
+    consumer.store_offset("t", 0, 2).unwrap();
+    eventually(|| cluster.committed() == Offset::Offset(3));
+    consumer.store_offsets(&list(1, Offset::Offset(5))).unwrap();
+    eventually(|| cluster.committed() == Offset::Offset(5));
+    assert!(consumer.store_offset("t", 1, 0).is_err());
+}
+
+#[test]
+fn rdkafka_14_commits_are_retried_in_order() {
+    let cluster = TestCluster::new(1, 1);
+    let consumer = cluster.consumer(1, &[]);
+    consumer.commit(&list(1, Offset::Invalid), CommitMode::Sync).unwrap();
+    cluster
+        .0
+        .request_errors(RDKafkaApiKey::OffsetCommit, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_COORDINATOR; 2]);
+    for offset in (7..50).rev() {
+        consumer.commit(&list(1, Offset::Offset(offset)), CommitMode::Async).unwrap();
+    }
+    assert_eq!(first_offset(&consumer.committed(LONG).unwrap()), Offset::Offset(7));
+}
+
+#[test]
+fn rdkafka_15_seek_and_pause_take_effect_at_once() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let (consumer, all) = (cluster.consumer(0, &[]), list(1, Offset::End));
+    consumer.assign(&all).unwrap();
+    for offset in [0, 6, 2] {
+        consumer.seek("t", 0, Offset::Offset(offset), LONG).unwrap();
+        assert_eq!(next_offset(&consumer), offset);
+    }
+    consumer.pause(&all).unwrap();
+    assert!(consumer.poll(SHORT).is_none());
+    consumer.resume(&all).unwrap();
+    assert_eq!(next_offset(&consumer), 3);
+}
+
+#[test]
+fn rdkafka_16_one_call_returns_all_watermarks() {
+    let cluster = TestCluster::new(1, 20);
+    cluster.fill(20, 3, 1);
+    assert_eq!(
+        cluster.consumer(0, &[]).offsets_for_times(list(20, Offset::End), LONG),
+        Ok(list(20, Offset::Offset(3)))
+    );
+}
+
+#[test]
+fn rdkafka_17_dropped_queue_returns_its_records() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 3, 1);
+    let consumer = Arc::new(cluster.consumer(1, &[]));
+    let queue = consumer.split_partition_queue("t", 0).unwrap();
+    consumer.assign(&list(1, Offset::Offset(1))).unwrap();
+    assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 1);
+    assert!(consumer.poll(SHORT).is_none());
+    drop(queue);
+    assert_eq!(next_offset(&consumer), 2);
+}
+
+#[test]
+fn rdkafka_17_unread_queue_does_not_stop_the_others() {
+    let cluster = TestCluster::new(1, 3);
+    cluster.fill(3, 50, 1000);
+    let consumer = Arc::new(cluster.consumer(3, &[("queued.max.messages.kbytes", "30")]));
+    for queue in [2, 0, 1].map(|partition| consumer.split_partition_queue("t", partition).unwrap()) {
+        for offset in 0..50 {
+            assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), offset);
+        }
+    }
+}
+
+/// The topic has 12 MB. The bytes from the sockets show how much the consumer holds.
+#[test]
+fn rdkafka_18_slow_consumer_stays_within_its_limit() {
+    let cluster = TestCluster::new(3, 200);
+    cluster.fill(200, 15, 4000);
+    let consumer =
+        cluster.consumer(200, &[("queued.max.messages.kbytes", "1024"), ("statistics.interval.ms", "20")]);
+    let mut received = 0;
+    for read in 1..=50 {
+        next_offset(&consumer);
+        // The slow work of the program.
+        consumer.fetch_watermarks("t", 0, LONG).unwrap();
+        received = consumer.context().statistics.lock().rx_bytes;
+        assert!(received - read * 4000 < 1 << 20, "{received} bytes after {read} records");
+    }
+    assert!(received > 0);
+}
+
+/// The limit is small, so that each stream often waits. No timer wakes a partition stream: a lost wake-up never ends.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
+    let cluster = TestCluster::new(1, 4);
+    cluster.fill(4, 25_000, 1);
+    let config = cluster.config(&[("statistics.interval.ms", "5"), ("queued.max.messages.kbytes", "40")]);
+    let consumer: Arc<StreamConsumer> = Arc::new(config.create().unwrap());
+    let mut readers = tokio::task::JoinSet::new();
+    for partition in 0..4 {
+        let (main, queue) =
+            (Arc::clone(&consumer), consumer.split_partition_queue("t", partition).filter(|_| partition > 0));
+        readers.spawn(async move {
+            for offset in 0..25_000 {
+                let message = match &queue {
+                    Some(queue) => queue.recv().await,
+                    None => main.recv().await,
+                };
+                assert_eq!(
+                    message.map(|message| (message.partition(), message.offset())),
+                    Ok((partition, offset))
+                );
+                tokio::task::yield_now().await;
+            }
+        });
+    }
+    consumer.assign(&list(4, Offset::Beginning)).unwrap();
+    tokio::time::timeout(LONG, readers.join_all()).await.unwrap();
+}
+
+#[test]
+fn rdkafka_11_statistics_have_the_lag() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer = cluster.consumer(1, &[("statistics.interval.ms", "10")]);
+    next_offset(&consumer);
+    consumer.pause(&list(1, Offset::Invalid)).unwrap();
+    *consumer.context().statistics.lock() = Default::default();
+    eventually(|| consumer.poll(SHORT).is_none() && consumer.context().statistics.lock().cgrp.is_some());
+    let statistics = consumer.context().statistics.lock();
+    let partition = &statistics.topics["t"].partitions[&0];
+    assert_eq!((partition.hi_offset, partition.consumer_lag, partition.stored_offset), (9, 8, 1));
+}

@@ -1,0 +1,126 @@
+//! Members of groups.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use rdkafka::{
+    ClientContext, Offset,
+    consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance},
+    error::{KafkaError, RDKafkaErrorCode},
+};
+
+use crate::support::*;
+
+/// Starts partitions at offset 5, and commits when they are revoked.
+#[derive(Default)]
+struct Hooks {
+    empty_assignments: AtomicUsize,
+}
+
+impl ClientContext for Hooks {}
+
+impl ConsumerContext for Hooks {
+    fn pre_rebalance(&self, consumer: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
+        match rebalance {
+            Rebalance::Assign(added) => {
+                self.empty_assignments.fetch_add(usize::from(added.count() == 0), Ordering::SeqCst);
+                added
+                    .elements()
+                    .iter_mut()
+                    .for_each(|partition| partition.set_offset(Offset::Offset(5)).unwrap());
+            }
+            _ => consumer.commit_consumer_state(CommitMode::Sync).unwrap(),
+        }
+    }
+}
+
+fn member<C: ConsumerContext + Default>(
+    cluster: &TestCluster,
+    topic: &str,
+    properties: &[(&str, &str)],
+) -> BaseConsumer<C> {
+    let consumer: BaseConsumer<C> = cluster.config(properties).create_with_context(C::default()).unwrap();
+    consumer.subscribe(&[topic]).unwrap();
+    consumer
+}
+
+#[test]
+fn rdkafka_20_hooks_set_the_start_and_commit() {
+    for protocol in [
+        ("group.protocol", "classic"),
+        ("group.protocol", "consumer"),
+        ("partition.assignment.strategy", "cooperative-sticky"),
+    ] {
+        let cluster = TestCluster::new(1, 1);
+        cluster.fill(1, 9, 1);
+        let consumer = member::<Hooks>(&cluster, "^t$", &[protocol, ("enable.auto.commit", "false")]);
+        assert_eq!(next_offset(&consumer), 5);
+        consumer.unsubscribe();
+        consumer.assign(&list(1, Offset::Stored)).unwrap();
+        assert_eq!(next_offset(&consumer), 6);
+    }
+}
+
+#[test]
+fn rdkafka_20_hook_gets_an_empty_assignment() {
+    let cluster = TestCluster::new(1, 1);
+    let members = [(); 2].map(|()| member::<Hooks>(&cluster, "t", &[]));
+    eventually(|| {
+        members.iter().any(|member| {
+            member.poll(SHORT).is_none() && member.context().empty_assignments.load(Ordering::SeqCst) > 0
+        })
+    });
+}
+
+#[test]
+fn rdkafka_21_drop_commits_and_leaves() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    for offset in 0..2 {
+        assert_eq!(
+            next_offset(&member::<Recorder>(&cluster, "t", &[("session.timeout.ms", "200000")])),
+            offset
+        );
+    }
+}
+
+/// If the drop waited for the slow commit, the context would get its result.
+#[tokio::test]
+async fn rdkafka_21_async_drop_does_not_wait_for_the_broker() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    let consumer = member::<Recorder>(&cluster, "t", &[("auto.commit.interval.ms", "0")]);
+    next_offset(&consumer);
+    cluster.0.broker_round_trip_time(1, Duration::from_secs(2)).unwrap();
+    let context = Arc::clone(consumer.context());
+    drop(consumer);
+    assert!(!context.log.lock().contains("commit result"));
+    cluster.0.broker_round_trip_time(1, Duration::ZERO).unwrap();
+    eventually(|| cluster.committed() == Offset::Offset(1));
+}
+
+#[test]
+fn rdkafka_21_close_ends_without_brokers() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    let consumer = member::<Recorder>(&cluster, "t", &[]);
+    next_offset(&consumer);
+    cluster.0.broker_down(-1).unwrap();
+    consumer.close_queue().unwrap();
+    eventually(|| consumer.poll(SHORT).is_none() && consumer.closed());
+}
+
+#[test]
+fn rdkafka_05_subscription_creates_a_topic_only_if_allowed() {
+    let cluster = TestCluster::new(1, 1);
+    let error = member::<Recorder>(&cluster, "new", &[]).poll(LONG).unwrap().unwrap_err();
+    assert_eq!(error, KafkaError::MessageConsumption(RDKafkaErrorCode::UnknownTopicOrPartition));
+    let consumer =
+        member::<Recorder>(&cluster, "new", &[("allow.auto.create.topics", "true"), ("group.id", "other")]);
+    eventually(|| consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 4);
+}

@@ -1,0 +1,208 @@
+//! The producers and the mock cluster.
+
+use std::{
+    pin::pin,
+    task::{Context, Waker},
+};
+
+use milena::blocking::wait;
+use rdkafka::{
+    Message, Offset,
+    consumer::Consumer,
+    error::{KafkaError, RDKafkaErrorCode as Code},
+    message::{Header, Headers, OwnedHeaders},
+    producer::{FutureProducer, FutureRecord, Producer, PurgeConfig},
+    types::{RDKafkaApiKey, RDKafkaRespErr},
+};
+
+use crate::support::*;
+
+#[test]
+fn rdkafka_06_keys_go_to_the_partitions_of_librdkafka() {
+    let cluster = TestCluster::new(1, 17);
+    let producer: FutureProducer = cluster.config(&[]).create().unwrap();
+    let partition =
+        |key| wait(producer.send(FutureRecord::<str, ()>::to("t").key(key), LONG)).unwrap().partition;
+    assert_eq!(["hejsan", "23456"].map(partition), [14, 7]);
+}
+
+#[test]
+fn callback_and_consumer_get_the_whole_record() {
+    let cluster = TestCluster::new(1, 1);
+    let (producer, consumer) = (cluster.producer(&[]), cluster.consumer(1, &[]));
+    let headers = [Header { key: "a", value: Some(&b"1"[..]) }, Header { key: "a", value: None }];
+    // The first record waits for metadata, and the second one does not.
+    for offset in 0..2 {
+        producer
+            .send(
+                record("value")
+                    .key("key")
+                    .timestamp(7)
+                    .headers(headers.iter().cloned().fold(OwnedHeaders::new(), OwnedHeaders::insert)),
+            )
+            .unwrap();
+        producer.flush(LONG).unwrap();
+        for got in
+            [producer.context().deliveries.lock().remove(0).1, consumer.poll(LONG).unwrap().unwrap().detach()]
+        {
+            assert_eq!(
+                (got.key_view(), got.payload_view(), got.offset(), got.timestamp().to_millis()),
+                (Some(Ok("key")), Some(Ok("value")), offset, Some(7))
+            );
+            assert_eq!(Vec::from_iter(got.headers().unwrap().iter()), headers);
+        }
+    }
+}
+
+#[test]
+fn rdkafka_07_full_queue_returns_the_record_or_waits() {
+    let (cluster, value) = (TestCluster::new(1, 1), [0; 400]);
+    for limit in ["queue.buffering.max.messages", "queue.buffering.max.kbytes"] {
+        let producer: FutureProducer =
+            cluster.config(&[(limit, "1"), ("linger.ms", "200000")]).create().unwrap();
+        let record = || FutureRecord::<(), [u8]>::to("t").payload(&value);
+        producer.send_result(record()).unwrap();
+        let (error, returned) = producer.send_result(record()).err().unwrap();
+        assert_eq!(error, KafkaError::MessageProduction(Code::QueueFull));
+        assert_eq!(wait(producer.send(record(), SHORT)).unwrap_err().0, error);
+        let mut waiting = pin!(producer.send(returned, None));
+        assert!(waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        std::thread::scope(|scope| {
+            let sender = scope.spawn(|| wait(waiting).unwrap());
+            eventually(|| producer.flush(LONG).is_ok() && sender.is_finished());
+        });
+    }
+}
+
+#[test]
+fn rdkafka_08_batch_limits_are_upper_limits() {
+    let cluster = TestCluster::new(1, 1);
+    for limit in ["batch.num.messages", "batch.size"] {
+        let producer = cluster.producer(&[(limit, "1"), ("linger.ms", "200000")]);
+        cluster
+            .0
+            .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_POLICY_VIOLATION]);
+        for value in ["a", "b"] {
+            producer.send(record(value)).unwrap();
+        }
+        producer.flush(LONG).unwrap();
+        assert_eq!(producer.context().errors(), [Some(Code::PolicyViolation), None]);
+    }
+}
+
+#[test]
+fn rdkafka_09_purged_record_is_reported_and_never_sent() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[("linger.ms", "200000")]);
+    for written in 1..=2 {
+        producer.send(record("purged")).unwrap();
+        producer.purge(PurgeConfig::default().queue());
+        producer.send(record("kept")).unwrap();
+        producer.flush(LONG).unwrap();
+        assert_eq!(producer.client().fetch_watermarks("t", 0, LONG), Ok((0, written)));
+    }
+    producer.send(record("dropped")).unwrap();
+    let context = producer.context().clone();
+    drop(producer);
+    let purged = Some(Code::PurgeQueue);
+    assert_eq!(context.errors(), [purged, None, purged, None, purged]);
+}
+
+#[test]
+fn rdkafka_09_record_without_a_broker_times_out() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.0.broker_down(-1).unwrap();
+    let producer = cluster.producer(&[("message.timeout.ms", "50")]);
+    producer.send(record("v")).unwrap();
+    producer.flush(LONG).unwrap();
+    assert_eq!(producer.context().errors(), [Some(Code::MessageTimedOut)]);
+}
+
+#[test]
+fn rdkafka_10_end_is_reported_behind_transaction_markers() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[("transactional.id", "tx")]);
+    let consumer = cluster.consumer(1, &[("enable.partition.eof", "true"), ("enable.auto.commit", "false")]);
+    let assert_end = || assert_eq!(consumer.poll(LONG).unwrap().unwrap_err(), KafkaError::PartitionEOF(0));
+    assert_end();
+    producer.init_transactions(LONG).unwrap();
+    assert_eq!(producer.send(record("early")).unwrap_err().0, KafkaError::MessageProduction(Code::State));
+    producer.begin_transaction().unwrap();
+    producer.send(record("aborted")).unwrap();
+    producer.flush(LONG).unwrap();
+    producer.abort_transaction(LONG).unwrap();
+    assert_end();
+    producer.begin_transaction().unwrap();
+    producer.send(record("committed")).unwrap();
+    producer
+        .send_offsets_to_transaction(&list(1, Offset::Offset(1)), &consumer.group_metadata().unwrap(), LONG)
+        .unwrap();
+    producer.commit_transaction(LONG).unwrap();
+    assert_eq!(next_offset(&consumer), 2);
+    assert_end();
+    assert_eq!(first_offset(&consumer.position().unwrap()), Offset::Offset(4));
+    eventually(|| cluster.committed() == Offset::Offset(1));
+    consumer.seek("t", 0, Offset::End, LONG).unwrap();
+    assert_end();
+    assert!(consumer.poll(SHORT * 20).is_none());
+}
+
+#[test]
+fn rdkafka_11_statistics_follow_the_state_of_the_broker() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[("statistics.interval.ms", "10"), ("reconnect.backoff.max.ms", "100")]);
+    let has = |state: &str, queued, sent| {
+        producer.poll(SHORT);
+        let statistics = producer.context().statistics.lock();
+        (statistics.msg_cnt, statistics.txmsgs) == (queued, sent)
+            && statistics.brokers.values().any(|broker| broker.state == state)
+    };
+    eventually(|| has("UP", 0, 0));
+    cluster.0.broker_down(1).unwrap();
+    producer.send(record("v")).unwrap();
+    eventually(|| has("DOWN", 1, 0));
+    cluster.0.broker_up(1).unwrap();
+    eventually(|| has("UP", 0, 1));
+    assert!(producer.context().log.lock().contains("Global error"));
+}
+
+#[test]
+fn rdkafka_12_mock_cluster_moves_leaders_and_sets_errors() {
+    let producer: FutureProducer = config(&[("test.mock.num.brokers", "2")]).create().unwrap();
+    let cluster = producer.client().mock_cluster().unwrap();
+    let describe = || producer.client().fetch_metadata(Some("t"), LONG).unwrap();
+    cluster.create_topic("t", 1, 1).unwrap();
+    for leader in [1, 2] {
+        cluster.partition_leader("t", 0, Some(leader)).unwrap();
+        eventually(|| describe().topics()[0].partitions()[0].leader() == leader);
+    }
+    let error = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
+    cluster.topic_error("t", error).unwrap();
+    assert_eq!(describe().topics()[0].error(), Some(error));
+}
+
+#[test]
+fn rdkafka_24_last_record_is_found_behind_aborted_ones() {
+    let cluster = TestCluster::new(1, 2);
+    cluster.fill(1, 3, 1);
+    let producer = cluster.producer(&[("transactional.id", "tx")]);
+    producer.init_transactions(LONG).unwrap();
+    producer.begin_transaction().unwrap();
+    for index in 0..80 {
+        producer.send(record("aborted").partition(index % 2)).unwrap();
+    }
+    producer.flush(LONG).unwrap();
+    producer.abort_transaction(LONG).unwrap();
+    eventually(|| producer.client().fetch_watermarks("t", 0, LONG) == Ok((0, 44)));
+    let mut consumer = milena::Consumer::builder(cluster.0.bootstrap_servers())
+        .set("isolation.level", "read_committed")
+        .set("fetch.max.wait.ms", "10")
+        .build()
+        .unwrap();
+    let last = |partition| {
+        wait(consumer.last_record(&milena::TopicPartition::new("t", partition)))
+            .unwrap()
+            .map(|record| record.offset)
+    };
+    assert_eq!([0, 1].map(last), [Some(2), None]);
+}

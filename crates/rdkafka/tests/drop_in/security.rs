@@ -1,0 +1,112 @@
+//! TLS, logins, and the reasons of failed connections.
+
+use std::{error::Error, sync::mpsc};
+
+use milena_broker::EmbeddedCluster;
+use rdkafka::{
+    ClientConfig, ClientContext,
+    client::OAuthToken,
+    consumer::{ConsumerContext, StreamConsumer},
+    producer::{BaseProducer, FutureProducer, Producer},
+    util::current_time_millis,
+};
+
+use crate::support::*;
+
+fn producer(config: &ClientConfig) -> BaseProducer<Recorder> {
+    config.create_with_context(Recorder::default()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn rdkafka_22_failed_lookup_logs_its_reason() {
+    let cluster = EmbeddedCluster::builder().brokers(1).secured().start().await.unwrap();
+    let properties = cluster.client_config();
+    let password = properties.get("sasl.jaas.config").unwrap().split('"').nth(3).unwrap();
+    let config = config(&[
+        ("bootstrap.servers", &cluster.bootstrap()),
+        ("security.protocol", "sasl_ssl"),
+        ("ssl.ca.pem", cluster.ca_pem().unwrap()),
+        ("sasl.mechanisms", "SCRAM-SHA-256"),
+        ("sasl.username", "client"),
+        ("sasl.password", password),
+    ]);
+    assert_eq!(producer(&config).client().fetch_metadata(None, LONG).unwrap().brokers().len(), 1);
+    for (key, value, reason) in [
+        ("sasl.password", "wrong", "credentials"),
+        ("ssl.ca.pem", "", "certificate"),
+        ("security.protocol", "sasl_plaintext", "TLS"),
+        ("bootstrap.servers", "127.0.0.1:1", "refused"),
+        ("broker.address.family", "v6", "no IPv6 address"),
+    ] {
+        let producer = producer(config.clone().set(key, value));
+        eventually(|| {
+            producer.client().fetch_metadata(None, SHORT * 20).is_err()
+                && producer.context().log.lock().contains(reason)
+        });
+    }
+}
+
+#[test]
+fn rdkafka_22_localhost_is_no_error() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[(
+        "bootstrap.servers",
+        &cluster.0.bootstrap_servers().replace("127.0.0.1", "PLAINTEXT://localhost"),
+    )]);
+    producer.send(record("v")).unwrap();
+    producer.flush(LONG).unwrap();
+    assert_eq!(producer.context().errors(), [None]);
+    assert!(!producer.context().log.lock().contains("refused"));
+}
+
+struct Tokens(mpsc::Sender<Option<String>>);
+
+impl ConsumerContext for Tokens {}
+
+impl ClientContext for Tokens {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn generate_oauth_token(&self, config: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
+        self.0.send(config.map(str::to_owned))?;
+        Ok(OAuthToken {
+            token: "token".into(),
+            principal_name: String::new(),
+            lifetime_ms: current_time_millis() + 500,
+        })
+    }
+}
+
+#[test]
+fn rdkafka_23_tokens_are_refreshed_without_a_poll() {
+    let config = config(&[
+        ("bootstrap.servers", "127.0.0.1:1"),
+        ("security.protocol", "sasl_plaintext"),
+        ("sasl.mechanism", "oauthbearer"),
+        ("sasl.oauthbearer.config", "region"),
+    ]);
+    let (of_producer, of_consumer) = (mpsc::channel(), mpsc::channel());
+    let _producer: FutureProducer<_> = config.create_with_context(Tokens(of_producer.0)).unwrap();
+    let _consumer: StreamConsumer<_> = config.create_with_context(Tokens(of_consumer.0)).unwrap();
+    for calls in [&of_producer.1, &of_consumer.1].repeat(2) {
+        assert_eq!(calls.recv_timeout(LONG).unwrap().as_deref(), Some("region"));
+    }
+}
+
+#[test]
+fn oidc_properties_reach_the_token_endpoint() {
+    let config = config(&[
+        ("security.protocol", "sasl_plaintext"),
+        ("sasl.mechanisms", "OAUTHBEARER"),
+        ("sasl.oauthbearer.method", "OIDC"),
+        ("sasl.oauthbearer.client.id", "id"),
+        ("sasl.oauthbearer.client.secret", "secret"),
+        ("sasl.oauthbearer.extensions", "logicalCluster=a, pool=b"),
+    ]);
+    let endpoint = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let _producer = producer(config.clone().set(
+        "sasl.oauthbearer.token.endpoint.url",
+        format!("http://{}/token", endpoint.local_addr().unwrap()),
+    ));
+    let mut request = std::io::BufRead::lines(std::io::BufReader::new(endpoint.accept().unwrap().0));
+    assert!(request.any(|line| line.unwrap().ends_with("Basic aWQ6c2VjcmV0")));
+}
