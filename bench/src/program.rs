@@ -23,6 +23,8 @@ pub enum Client {
     Java,
     /// C, through rdkafka.
     Librdkafka,
+    /// The programs for librdkafka, with Milena's rdkafka package.
+    DropIn,
     /// Pure Rust: krafka.
     Krafka,
 }
@@ -55,6 +57,7 @@ impl Client {
             Self::FranzGo => "franz-go",
             Self::Java => "java",
             Self::Librdkafka => "librdkafka",
+            Self::DropIn => "drop-in",
             Self::Krafka => "krafka",
         }
     }
@@ -74,6 +77,9 @@ impl Client {
             (Self::Milena, ProgramKind::TwoLoops) => return Ok(Program::new(here.join("iso"))),
             (Self::Milena, ProgramKind::Consume) => return Ok(Program::new(here.join("consume"))),
             (Self::Milena, ProgramKind::Transact) => return Ok(Program::new(here.join("transact"))),
+            (Self::DropIn, ProgramKind::Produce) => return Ok(Program::new(here.join("drop-in-produce"))),
+            (Self::DropIn, ProgramKind::Consume) => return Ok(Program::new(here.join("drop-in-consume"))),
+            (Self::DropIn, _) => {}
             (Self::FranzGo, ProgramKind::Transact) => build(&["go", "build", "-o", "fgt", "./transact"])?,
             (Self::FranzGo, ProgramKind::Produce) => build(&["go", "build", "-o", "fg", "."])?,
             (Self::FranzGo, ProgramKind::TwoLoops) => build(&["go", "build", "-o", "fgi", "./iso"])?,
