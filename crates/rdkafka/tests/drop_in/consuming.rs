@@ -20,9 +20,9 @@ fn rdkafka_13_only_store_offset_adds_one() {
     consumer.commit_consumer_state(CommitMode::Sync).unwrap();
     assert_eq!(cluster.committed(), Offset::Invalid);
     consumer.store_offset("t", 0, 2).unwrap();
-    eventually(|| cluster.committed() == Offset::Offset(3));
+    assert_eventually(|| cluster.committed() == Offset::Offset(3));
     consumer.store_offsets(&list(1, Offset::Offset(5))).unwrap();
-    eventually(|| cluster.committed() == Offset::Offset(5));
+    assert_eventually(|| cluster.committed() == Offset::Offset(5));
     assert!(consumer.store_offset("t", 1, 0).is_err());
 }
 
@@ -146,7 +146,9 @@ fn rdkafka_11_statistics_have_the_lag() {
     next_offset(&consumer);
     consumer.pause(&list(1, Offset::Invalid)).unwrap();
     *consumer.context().statistics.lock() = Default::default();
-    eventually(|| consumer.poll(SHORT).is_none() && consumer.context().statistics.lock().cgrp.is_some());
+    assert_eventually(|| {
+        consumer.poll(SHORT).is_none() && consumer.context().statistics.lock().cgrp.is_some()
+    });
     let statistics = consumer.context().statistics.lock();
     let partition = &statistics.topics["t"].partitions[&0];
     assert_eq!((partition.hi_offset, partition.consumer_lag, partition.stored_offset), (9, 8, 1));

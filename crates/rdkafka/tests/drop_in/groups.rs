@@ -70,7 +70,7 @@ fn rdkafka_20_hooks_set_the_start_and_commit() {
 fn rdkafka_20_hook_gets_an_empty_assignment() {
     let cluster = TestCluster::new(1, 1);
     let members = [(); 2].map(|()| member::<Hooks>(&cluster, "t", &[]));
-    eventually(|| {
+    assert_eventually(|| {
         members.iter().any(|member| {
             member.poll(SHORT).is_none() && member.context().empty_assignments.load(Ordering::SeqCst) > 0
         })
@@ -101,7 +101,7 @@ async fn rdkafka_21_async_drop_does_not_wait_for_the_broker() {
     drop(consumer);
     assert!(!context.log.lock().contains("commit result"));
     cluster.0.broker_round_trip_time(1, Duration::ZERO).unwrap();
-    eventually(|| cluster.committed() == Offset::Offset(1));
+    assert_eventually(|| cluster.committed() == Offset::Offset(1));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn rdkafka_21_close_ends_without_brokers() {
     next_offset(&consumer);
     cluster.0.broker_down(-1).unwrap();
     consumer.close_queue().unwrap();
-    eventually(|| consumer.poll(SHORT).is_none() && consumer.closed());
+    assert_eventually(|| consumer.poll(SHORT).is_none() && consumer.closed());
 }
 
 #[test]
@@ -122,5 +122,5 @@ fn rdkafka_05_subscription_creates_a_topic_only_if_allowed() {
     assert_eq!(error, KafkaError::MessageConsumption(RDKafkaErrorCode::UnknownTopicOrPartition));
     let consumer =
         member::<Recorder>(&cluster, "new", &[("allow.auto.create.topics", "true"), ("group.id", "other")]);
-    eventually(|| consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 4);
+    assert_eventually(|| consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 4);
 }

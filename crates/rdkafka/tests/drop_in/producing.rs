@@ -69,7 +69,7 @@ fn rdkafka_07_full_queue_returns_the_record_or_waits() {
         assert!(waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         std::thread::scope(|scope| {
             let sender = scope.spawn(|| wait(waiting).unwrap());
-            eventually(|| producer.flush(LONG).is_ok() && sender.is_finished());
+            assert_eventually(|| producer.flush(LONG).is_ok() && sender.is_finished());
         });
     }
 }
@@ -141,7 +141,7 @@ fn rdkafka_10_end_is_reported_behind_transaction_markers() {
     assert_eq!(next_offset(&consumer), 2);
     assert_end();
     assert_eq!(first_offset(&consumer.position().unwrap()), Offset::Offset(4));
-    eventually(|| cluster.committed() == Offset::Offset(1));
+    assert_eventually(|| cluster.committed() == Offset::Offset(1));
     consumer.seek("t", 0, Offset::End, LONG).unwrap();
     assert_end();
     assert!(consumer.poll(SHORT * 20).is_none());
@@ -157,12 +157,12 @@ fn rdkafka_11_statistics_follow_the_state_of_the_broker() {
         (statistics.msg_cnt, statistics.txmsgs) == (queued, sent)
             && statistics.brokers.values().any(|broker| broker.state == state)
     };
-    eventually(|| has("UP", 0, 0));
+    assert_eventually(|| has("UP", 0, 0));
     cluster.0.broker_down(1).unwrap();
     producer.send(record("v")).unwrap();
-    eventually(|| has("DOWN", 1, 0));
+    assert_eventually(|| has("DOWN", 1, 0));
     cluster.0.broker_up(1).unwrap();
-    eventually(|| has("UP", 0, 1));
+    assert_eventually(|| has("UP", 0, 1));
     assert!(producer.context().log.lock().contains("Global error"));
 }
 
@@ -174,7 +174,7 @@ fn rdkafka_12_mock_cluster_moves_leaders_and_sets_errors() {
     cluster.create_topic("t", 1, 1).unwrap();
     for leader in [1, 2] {
         cluster.partition_leader("t", 0, Some(leader)).unwrap();
-        eventually(|| describe().topics()[0].partitions()[0].leader() == leader);
+        assert_eventually(|| describe().topics()[0].partitions()[0].leader() == leader);
     }
     let error = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
     cluster.topic_error("t", error).unwrap();
@@ -193,7 +193,7 @@ fn rdkafka_24_last_record_is_found_behind_aborted_ones() {
     }
     producer.flush(LONG).unwrap();
     producer.abort_transaction(LONG).unwrap();
-    eventually(|| producer.client().fetch_watermarks("t", 0, LONG) == Ok((0, 44)));
+    assert_eventually(|| producer.client().fetch_watermarks("t", 0, LONG) == Ok((0, 44)));
     let mut consumer = milena::Consumer::builder(cluster.0.bootstrap_servers())
         .set("isolation.level", "read_committed")
         .set("fetch.max.wait.ms", "10")

@@ -113,7 +113,7 @@ fn admin_changes_settings_and_deletes_records() {
         .unwrap()
         .remove(0)
         .unwrap();
-    eventually(|| {
+    assert_eventually(|| {
         !wait(admin.describe_configs(&[topic], &options))
             .unwrap()
             .remove(0)

@@ -39,7 +39,7 @@ async fn rdkafka_22_failed_lookup_logs_its_reason() {
         ("broker.address.family", "v6", "no IPv6 address"),
     ] {
         let producer = producer(config.clone().set(key, value));
-        eventually(|| {
+        assert_eventually(|| {
             producer.client().fetch_metadata(None, SHORT * 20).is_err()
                 && producer.context().log.lock().contains(reason)
         });

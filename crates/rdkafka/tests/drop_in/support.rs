@@ -88,7 +88,7 @@ pub(crate) fn next_offset(consumer: &BaseConsumer<impl ConsumerContext>) -> i64 
 
 /// Repeats a poll or a request until it has the expected result.
 #[track_caller]
-pub(crate) fn eventually(mut condition: impl FnMut() -> bool) {
+pub(crate) fn assert_eventually(mut condition: impl FnMut() -> bool) {
     let started_at = Instant::now();
     while !condition() {
         assert!(started_at.elapsed() < LONG, "the condition is still false");
