@@ -181,8 +181,10 @@ impl Error {
                      it to `earliest` or `latest`"
                 ),
             ),
-            PartitionError::EndReached { .. } => Details::new(ErrorKind::WouldBlock, Fault::Environment, error),
-PartitionError::TopicDeleted => Details::new(
+            PartitionError::EndReached { .. } => {
+                Details::new(ErrorKind::WouldBlock, Fault::Environment, error)
+            }
+            PartitionError::TopicDeleted => Details::new(
                 ErrorKind::UnknownTopic,
                 Fault::Caller,
                 format!("topic {topic} no longer exists: {partition} cannot be read"),

@@ -2,7 +2,7 @@
 
 use std::{fmt, marker::PhantomData, sync::Arc};
 
-use milena_core::consumer::{ConsumerEngine, OffsetReset, group::GroupConfig};
+use milena_core::consumer::{ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig};
 
 use super::{
     GroupConsumer, GroupControl, PartitionSource, RebalanceListener,
@@ -36,6 +36,13 @@ impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
     #[must_use]
     pub fn auto_offset_reset(mut self, reset: OffsetReset) -> Self {
         self.settings.config.consumer.offset_reset = Some(reset);
+        self
+    }
+
+    /// Whether to return records of open and aborted transactions (isolation.level; by default they are returned).
+    #[must_use]
+    pub fn isolation_level(mut self, level: IsolationLevel) -> Self {
+        self.settings.config.consumer.isolation_level = level;
         self
     }
 
