@@ -157,6 +157,9 @@ impl ScenarioRun {
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
+        sim.history().group.is_mixed = sim.plan.group.as_ref().is_some_and(|group| {
+            group.machines.windows(2).any(|pair| pair[0].config.protocol != pair[1].config.protocol)
+        });
         for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.machines)) {
             let (machine, plan, chance) = (Arc::clone(&sim), plan.clone(), self.chance.fork());
             match &sim.plan.transactions {

@@ -39,13 +39,6 @@ pub(crate) async fn run(
     until: Instant,
 ) {
     sim.history().group.clients.insert(client);
-    let protocol = plan.config.protocol;
-    sim.history().group.is_mixed = sim
-        .plan
-        .group
-        .iter()
-        .flat_map(|group| &group.machines)
-        .any(|member_machine| member_machine.config.protocol != protocol);
     loop {
         let longest = secs(chance.pick(&[0, 1, 8])).min(until.saturating_duration_since(Instant::now()));
         sleep(chance.time(ms(1), longest)).await;
