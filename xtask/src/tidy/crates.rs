@@ -253,7 +253,7 @@ mod tests {
             ),
             &mut faults,
         );
-        let wanted = "milena-core depends on milena-storage, but only [\"milena-protocol\"] are allowed";
+        let wanted = "milena-core depends on milena-storage, but only [\"milena-metrics\", \"milena-protocol\"] are allowed";
         assert_eq!(faults, [wanted]);
     }
 }
