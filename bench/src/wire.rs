@@ -8,10 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
-use milena_protocol::messages::{
-    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest, FetchPartition,
-    FetchRequest, FetchTopic, MetadataRequest, MetadataRequestTopic, MetadataResponse,
-};
+use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use milena_protocol::messages::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milena_protocol::records::RecordBatches;
 use milena_protocol::{Decoder, ErrorCode, Message as _, Request, decode_response_header, encode_request};
 

@@ -4,9 +4,8 @@ mod support;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::{
-    DeleteTopicState, DeleteTopicsRequest, FetchPartition, FetchRequest, FetchResponse,
-};
+use milena_protocol::messages::fetch_request::FetchPartition;
+use milena_protocol::messages::{DeleteTopicState, DeleteTopicsRequest, FetchRequest, FetchResponse};
 
 use support::{Client, batch, fetch_request, values};
 

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
-use milena_protocol::messages::{ApiVersionsRequest, FetchPartition, FetchResponse, InitProducerIdRequest};
+use milena_protocol::messages::fetch_request::FetchPartition;
+use milena_protocol::messages::{ApiVersionsRequest, FetchResponse, InitProducerIdRequest};
 use milena_protocol::records::{BatchBuilder, Compression, RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode};
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem};

@@ -46,6 +46,7 @@ const APIS: &[&str] = &[
     "DeleteGroups",
     "DeleteRecords",
     "DeleteShareGroupOffsets",
+    "DeleteShareGroupState",
     "DeleteTopics",
     "DescribeAcls",
     "DescribeClientQuotas",
@@ -69,6 +70,7 @@ const APIS: &[&str] = &[
     "Heartbeat",
     "IncrementalAlterConfigs",
     "InitProducerId",
+    "InitializeShareGroupState",
     "JoinGroup",
     "LeaveGroup",
     "ListConfigResources",
@@ -83,17 +85,23 @@ const APIS: &[&str] = &[
     "OffsetForLeaderEpoch",
     "Produce",
     "PushTelemetry",
+    "ReadShareGroupState",
+    "ReadShareGroupStateSummary",
     "RemoveRaftVoter",
     "RenewDelegationToken",
     "SaslAuthenticate",
     "SaslHandshake",
+    "ShareAcknowledge",
+    "ShareFetch",
     "ShareGroupDescribe",
+    "ShareGroupHeartbeat",
     "StreamsGroupDescribe",
     "SyncGroup",
     "TxnOffsetCommit",
     "UnregisterBroker",
     "UnregisterController",
     "UpdateFeatures",
+    "WriteShareGroupState",
     "WriteTxnMarkers",
 ];
 /// APIs whose schemas are empty in [`KAFKA`]. They come from [`KAFKA_WITH_ZOOKEEPER`].
@@ -109,8 +117,11 @@ const DATA: &[&str] =
     &["ConsumerProtocolAssignment", "ConsumerProtocolSubscription", "RequestHeader", "ResponseHeader"];
 
 /// The records of internal topics whose key and value are generated, by the jar that has their schemas.
-const COORDINATOR_RECORDS: &[(&str, &[&str])] =
-    &[("kafka-group-coordinator", GROUP_RECORDS), ("kafka-transaction-coordinator", &["TransactionLog"])];
+const COORDINATOR_RECORDS: &[(&str, &[&str])] = &[
+    ("kafka-group-coordinator", GROUP_RECORDS),
+    ("kafka-share-coordinator", &["ShareSnapshot", "ShareUpdate"]),
+    ("kafka-transaction-coordinator", &["TransactionLog"]),
+];
 /// The records of `__consumer_offsets`.
 const GROUP_RECORDS: &[&str] = &[
     "ConsumerGroupCurrentMemberAssignment",
@@ -122,6 +133,12 @@ const GROUP_RECORDS: &[&str] = &[
     "ConsumerGroupTargetAssignmentMetadata",
     "GroupMetadata",
     "OffsetCommit",
+    "ShareGroupCurrentMemberAssignment",
+    "ShareGroupMemberMetadata",
+    "ShareGroupMetadata",
+    "ShareGroupStatePartitionMetadata",
+    "ShareGroupTargetAssignmentMember",
+    "ShareGroupTargetAssignmentMetadata",
 ];
 
 const GENERATED: &str = "crates/protocol/src/messages/generated";

@@ -212,7 +212,7 @@ impl Field {
             None => (false, schema.r#type.as_str()),
         };
         let kind = kind(element, &schema.name)?;
-        let default = default(schema, &kind, is_array)?;
+        let default = default(schema, &kind, is_array, nullable)?;
         ensure!(
             !matches!(default, Default::Null) || !nullable.is_empty(),
             "the default is null, but the field cannot be null"
@@ -266,10 +266,15 @@ fn kind(element: &str, field: &str) -> anyhow::Result<Kind> {
     })
 }
 
-fn default(schema: &schema::Field, kind: &Kind, is_array: bool) -> anyhow::Result<Default> {
+fn default(
+    schema: &schema::Field,
+    kind: &Kind,
+    is_array: bool,
+    nullable: Versions,
+) -> anyhow::Result<Default> {
     let text = match &schema.default {
         // The same defaults as in Kafka's generator: null for records, and empty for other fields.
-        None if schema.r#type == "records" && schema.nullable_versions.is_some() => "null".to_owned(),
+        None if schema.r#type == "records" && !nullable.is_empty() => "null".to_owned(),
         None => String::new(),
         Some(serde_json::Value::String(text)) => text.clone(),
         Some(value) => value.to_string(),

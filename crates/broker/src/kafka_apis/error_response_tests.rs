@@ -1,5 +1,6 @@
 //! The error responses of all APIs.
 
+use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::*;
 use milena_protocol::{Decoder, Message, Uuid, encode_request};
 

@@ -17,11 +17,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_protocol::messages::fetch_request::FetchPartition;
 use milena_protocol::messages::fetch_request::ForgottenTopic;
 use milena_protocol::messages::fetch_response::{
     AbortedTransaction, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
-use milena_protocol::messages::{FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse};
+use milena_protocol::messages::{FetchRequest, FetchResponse, FetchableTopicResponse};
 use milena_protocol::{ErrorCode, Frame, Uuid, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::{FetchData, StorageError};

@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::HashMap;
+use milena_protocol::messages::fetch_request::FetchPartition;
 use milena_protocol::messages::fetch_response::PartitionData;
-use milena_protocol::messages::{FetchPartition, FetchRequest, FetchableTopicResponse};
+use milena_protocol::messages::{FetchRequest, FetchableTopicResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
@@ -536,7 +537,7 @@ fn has_records(data: &PartitionData) -> bool {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use milena_protocol::messages::FetchTopic;
+    use milena_protocol::messages::fetch_request::FetchTopic;
     use milena_protocol::messages::fetch_request::ForgottenTopic;
 
     const CONSUMER: FetchClient = FetchClient { by_id: false, follower: None, owner: 0 };

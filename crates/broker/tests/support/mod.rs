@@ -7,12 +7,13 @@ use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use milena_broker::{Broker, BrokerConfig, ListenerConfig};
+use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::produce_response::PartitionProduceResponse;
 use milena_protocol::messages::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, FetchPartition, FetchRequest, FetchTopic,
-    FindCoordinatorRequest, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest,
-    MetadataRequestTopic, MetadataResponse, PartitionProduceData, ProduceRequest, TopicProduceData,
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, FetchRequest, FindCoordinatorRequest,
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic,
+    MetadataResponse, PartitionProduceData, ProduceRequest, TopicProduceData,
 };
 use milena_protocol::records::{BatchBuilder, RecordBatches, Seal};
 use milena_protocol::{

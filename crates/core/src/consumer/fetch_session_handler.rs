@@ -8,7 +8,10 @@ use std::{
 use foldhash::fast::FixedState;
 use milena_protocol::{
     ErrorCode, Uuid,
-    messages::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic},
+    messages::{
+        FetchRequest, FetchResponse,
+        fetch_request::{FetchPartition, FetchTopic, ForgottenTopic},
+    },
 };
 
 use crate::cluster::TopicPartition;

@@ -27,8 +27,9 @@ use milena_core::{
 use milena_protocol::{
     ApiKey, ErrorCode, Uuid,
     messages::{
-        FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse, ListOffsetsRequest,
-        ListOffsetsResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+        FetchRequest, FetchResponse, FetchableTopicResponse, ListOffsetsRequest, ListOffsetsResponse,
+        OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+        fetch_request::FetchPartition,
         fetch_response::PartitionData,
         list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
         offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult},

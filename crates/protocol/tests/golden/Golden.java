@@ -42,8 +42,9 @@ public class Golden {
     static Class<?> type(String name) throws ClassNotFoundException {
         String message = "org.apache.kafka.common.message." + name;
         String group = "org.apache.kafka.coordinator.group.generated." + name;
+        String share = "org.apache.kafka.coordinator.share.generated." + name;
         String transaction = "org.apache.kafka.coordinator.transaction.generated." + name;
-        for (String candidate : new String[] {message + "Data", message, group, transaction}) {
+        for (String candidate : new String[] {message + "Data", message, group, share, transaction}) {
             try {
                 return Class.forName(candidate);
             } catch (ClassNotFoundException e) {

@@ -12,6 +12,7 @@ mod visibility;
 
 use std::sync::Arc;
 
+use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::*;
 use milena_protocol::records::{BatchBuilder, Seal};
 use milena_protocol::{Decoder, ErrorCode, Message, Request, Uuid, decode_response_header, encode_request};

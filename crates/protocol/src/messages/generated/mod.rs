@@ -121,6 +121,10 @@ pub mod delete_records_response;
 pub mod delete_share_group_offsets_request;
 /// `DeleteShareGroupOffsetsResponse`, versions 0.
 pub mod delete_share_group_offsets_response;
+/// `DeleteShareGroupStateRequest`, versions 0.
+pub mod delete_share_group_state_request;
+/// `DeleteShareGroupStateResponse`, versions 0.
+pub mod delete_share_group_state_response;
 /// `DeleteTopicsRequest`, versions 1-6.
 pub mod delete_topics_request;
 /// `DeleteTopicsResponse`, versions 1-6.
@@ -217,6 +221,10 @@ pub mod incremental_alter_configs_response;
 pub mod init_producer_id_request;
 /// `InitProducerIdResponse`, versions 0-6.
 pub mod init_producer_id_response;
+/// `InitializeShareGroupStateRequest`, versions 0.
+pub mod initialize_share_group_state_request;
+/// `InitializeShareGroupStateResponse`, versions 0.
+pub mod initialize_share_group_state_response;
 /// `JoinGroupRequest`, versions 0-9.
 pub mod join_group_request;
 /// `JoinGroupResponse`, versions 0-9.
@@ -281,6 +289,14 @@ pub mod produce_response;
 pub mod push_telemetry_request;
 /// `PushTelemetryResponse`, versions 0.
 pub mod push_telemetry_response;
+/// `ReadShareGroupStateRequest`, versions 0.
+pub mod read_share_group_state_request;
+/// `ReadShareGroupStateResponse`, versions 0.
+pub mod read_share_group_state_response;
+/// `ReadShareGroupStateSummaryRequest`, versions 0-1.
+pub mod read_share_group_state_summary_request;
+/// `ReadShareGroupStateSummaryResponse`, versions 0-1.
+pub mod read_share_group_state_summary_response;
 /// `RemoveRaftVoterRequest`, versions 0.
 pub mod remove_raft_voter_request;
 /// `RemoveRaftVoterResponse`, versions 0.
@@ -301,10 +317,54 @@ pub mod sasl_authenticate_response;
 pub mod sasl_handshake_request;
 /// `SaslHandshakeResponse`, versions 0-1.
 pub mod sasl_handshake_response;
+/// `ShareAcknowledgeRequest`, versions 1-2.
+pub mod share_acknowledge_request;
+/// `ShareAcknowledgeResponse`, versions 1-2.
+pub mod share_acknowledge_response;
+/// `ShareFetchRequest`, versions 1-2.
+pub mod share_fetch_request;
+/// `ShareFetchResponse`, versions 1-2.
+pub mod share_fetch_response;
+/// `ShareGroupCurrentMemberAssignmentKey`, versions 0.
+pub mod share_group_current_member_assignment_key;
+/// `ShareGroupCurrentMemberAssignmentValue`, versions 0.
+pub mod share_group_current_member_assignment_value;
 /// `ShareGroupDescribeRequest`, versions 1.
 pub mod share_group_describe_request;
 /// `ShareGroupDescribeResponse`, versions 1.
 pub mod share_group_describe_response;
+/// `ShareGroupHeartbeatRequest`, versions 1.
+pub mod share_group_heartbeat_request;
+/// `ShareGroupHeartbeatResponse`, versions 1.
+pub mod share_group_heartbeat_response;
+/// `ShareGroupMemberMetadataKey`, versions 0.
+pub mod share_group_member_metadata_key;
+/// `ShareGroupMemberMetadataValue`, versions 0.
+pub mod share_group_member_metadata_value;
+/// `ShareGroupMetadataKey`, versions 0.
+pub mod share_group_metadata_key;
+/// `ShareGroupMetadataValue`, versions 0.
+pub mod share_group_metadata_value;
+/// `ShareGroupStatePartitionMetadataKey`, versions 0.
+pub mod share_group_state_partition_metadata_key;
+/// `ShareGroupStatePartitionMetadataValue`, versions 0.
+pub mod share_group_state_partition_metadata_value;
+/// `ShareGroupTargetAssignmentMemberKey`, versions 0.
+pub mod share_group_target_assignment_member_key;
+/// `ShareGroupTargetAssignmentMemberValue`, versions 0.
+pub mod share_group_target_assignment_member_value;
+/// `ShareGroupTargetAssignmentMetadataKey`, versions 0.
+pub mod share_group_target_assignment_metadata_key;
+/// `ShareGroupTargetAssignmentMetadataValue`, versions 0.
+pub mod share_group_target_assignment_metadata_value;
+/// `ShareSnapshotKey`, versions 0.
+pub mod share_snapshot_key;
+/// `ShareSnapshotValue`, versions 0.
+pub mod share_snapshot_value;
+/// `ShareUpdateKey`, versions 0.
+pub mod share_update_key;
+/// `ShareUpdateValue`, versions 0.
+pub mod share_update_value;
 /// `StopReplicaRequest`, versions 0-4.
 pub mod stop_replica_request;
 /// `StopReplicaResponse`, versions 0-4.
@@ -341,6 +401,10 @@ pub mod update_features_response;
 pub mod update_metadata_request;
 /// `UpdateMetadataResponse`, versions 0-8.
 pub mod update_metadata_response;
+/// `WriteShareGroupStateRequest`, versions 0-1.
+pub mod write_share_group_state_request;
+/// `WriteShareGroupStateResponse`, versions 0-1.
+pub mod write_share_group_state_response;
 /// `WriteTxnMarkersRequest`, versions 1-2.
 pub mod write_txn_markers_request;
 /// `WriteTxnMarkersResponse`, versions 1-2.
@@ -438,6 +502,8 @@ pub use delete_share_group_offsets_request::{
 pub use delete_share_group_offsets_response::{
     DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
+pub use delete_share_group_state_request::{DeleteShareGroupStateRequest, DeleteStateData};
+pub use delete_share_group_state_response::{DeleteShareGroupStateResponse, DeleteStateResult};
 pub use delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 pub use delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
 pub use describe_acls_request::DescribeAclsRequest;
@@ -486,12 +552,12 @@ pub use describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
 };
 pub use elect_leaders_request::ElectLeadersRequest;
-pub use elect_leaders_response::{ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
+pub use elect_leaders_response::{ElectLeadersResponse, ReplicaElectionResult};
 pub use end_txn_request::EndTxnRequest;
 pub use end_txn_response::EndTxnResponse;
 pub use expire_delegation_token_request::ExpireDelegationTokenRequest;
 pub use expire_delegation_token_response::ExpireDelegationTokenResponse;
-pub use fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+pub use fetch_request::FetchRequest;
 pub use fetch_response::{AbortedTransaction, FetchResponse, FetchableTopicResponse, SnapshotId};
 pub use find_coordinator_request::FindCoordinatorRequest;
 pub use find_coordinator_response::{Coordinator, FindCoordinatorResponse};
@@ -505,6 +571,8 @@ pub use incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 pub use incremental_alter_configs_response::IncrementalAlterConfigsResponse;
 pub use init_producer_id_request::InitProducerIdRequest;
 pub use init_producer_id_response::InitProducerIdResponse;
+pub use initialize_share_group_state_request::{InitializeShareGroupStateRequest, InitializeStateData};
+pub use initialize_share_group_state_response::{InitializeShareGroupStateResponse, InitializeStateResult};
 pub use join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 pub use join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
 pub use leader_and_isr_request::{
@@ -564,6 +632,12 @@ pub use produce_response::{
 };
 pub use push_telemetry_request::PushTelemetryRequest;
 pub use push_telemetry_response::PushTelemetryResponse;
+pub use read_share_group_state_request::{ReadShareGroupStateRequest, ReadStateData};
+pub use read_share_group_state_response::{ReadShareGroupStateResponse, ReadStateResult};
+pub use read_share_group_state_summary_request::{ReadShareGroupStateSummaryRequest, ReadStateSummaryData};
+pub use read_share_group_state_summary_response::{
+    ReadShareGroupStateSummaryResponse, ReadStateSummaryResult,
+};
 pub use remove_raft_voter_request::RemoveRaftVoterRequest;
 pub use remove_raft_voter_response::RemoveRaftVoterResponse;
 pub use renew_delegation_token_request::RenewDelegationTokenRequest;
@@ -574,8 +648,30 @@ pub use sasl_authenticate_request::SaslAuthenticateRequest;
 pub use sasl_authenticate_response::SaslAuthenticateResponse;
 pub use sasl_handshake_request::SaslHandshakeRequest;
 pub use sasl_handshake_response::SaslHandshakeResponse;
+pub use share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest};
+pub use share_acknowledge_response::{ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse};
+pub use share_fetch_request::ShareFetchRequest;
+pub use share_fetch_response::{AcquiredRecords, ShareFetchResponse, ShareFetchableTopicResponse};
+pub use share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey;
+pub use share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue;
 pub use share_group_describe_request::ShareGroupDescribeRequest;
 pub use share_group_describe_response::ShareGroupDescribeResponse;
+pub use share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+pub use share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+pub use share_group_member_metadata_key::ShareGroupMemberMetadataKey;
+pub use share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+pub use share_group_metadata_key::ShareGroupMetadataKey;
+pub use share_group_metadata_value::ShareGroupMetadataValue;
+pub use share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;
+pub use share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue;
+pub use share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey;
+pub use share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue;
+pub use share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
+pub use share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
+pub use share_snapshot_key::ShareSnapshotKey;
+pub use share_snapshot_value::ShareSnapshotValue;
+pub use share_update_key::ShareUpdateKey;
+pub use share_update_value::ShareUpdateValue;
 pub use stop_replica_request::{
     StopReplicaPartitionState, StopReplicaPartitionV0, StopReplicaRequest, StopReplicaTopicState,
     StopReplicaTopicV1,
@@ -608,6 +704,8 @@ pub use update_metadata_request::{
     UpdateMetadataTopicState,
 };
 pub use update_metadata_response::UpdateMetadataResponse;
+pub use write_share_group_state_request::{WriteShareGroupStateRequest, WriteStateData};
+pub use write_share_group_state_response::{WriteShareGroupStateResponse, WriteStateResult};
 pub use write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 pub use write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -679,6 +777,8 @@ macro_rules! for_each_message {
         (delete_records_response DeleteRecordsResponse)
         (delete_share_group_offsets_request DeleteShareGroupOffsetsRequest)
         (delete_share_group_offsets_response DeleteShareGroupOffsetsResponse)
+        (delete_share_group_state_request DeleteShareGroupStateRequest)
+        (delete_share_group_state_response DeleteShareGroupStateResponse)
         (delete_topics_request DeleteTopicsRequest)
         (delete_topics_response DeleteTopicsResponse)
         (describe_acls_request DescribeAclsRequest)
@@ -727,6 +827,8 @@ macro_rules! for_each_message {
         (incremental_alter_configs_response IncrementalAlterConfigsResponse)
         (init_producer_id_request InitProducerIdRequest)
         (init_producer_id_response InitProducerIdResponse)
+        (initialize_share_group_state_request InitializeShareGroupStateRequest)
+        (initialize_share_group_state_response InitializeShareGroupStateResponse)
         (join_group_request JoinGroupRequest)
         (join_group_response JoinGroupResponse)
         (leader_and_isr_request LeaderAndIsrRequest)
@@ -759,6 +861,10 @@ macro_rules! for_each_message {
         (produce_response ProduceResponse)
         (push_telemetry_request PushTelemetryRequest)
         (push_telemetry_response PushTelemetryResponse)
+        (read_share_group_state_request ReadShareGroupStateRequest)
+        (read_share_group_state_response ReadShareGroupStateResponse)
+        (read_share_group_state_summary_request ReadShareGroupStateSummaryRequest)
+        (read_share_group_state_summary_response ReadShareGroupStateSummaryResponse)
         (remove_raft_voter_request RemoveRaftVoterRequest)
         (remove_raft_voter_response RemoveRaftVoterResponse)
         (renew_delegation_token_request RenewDelegationTokenRequest)
@@ -769,8 +875,30 @@ macro_rules! for_each_message {
         (sasl_authenticate_response SaslAuthenticateResponse)
         (sasl_handshake_request SaslHandshakeRequest)
         (sasl_handshake_response SaslHandshakeResponse)
+        (share_acknowledge_request ShareAcknowledgeRequest)
+        (share_acknowledge_response ShareAcknowledgeResponse)
+        (share_fetch_request ShareFetchRequest)
+        (share_fetch_response ShareFetchResponse)
+        (share_group_current_member_assignment_key ShareGroupCurrentMemberAssignmentKey)
+        (share_group_current_member_assignment_value ShareGroupCurrentMemberAssignmentValue)
         (share_group_describe_request ShareGroupDescribeRequest)
         (share_group_describe_response ShareGroupDescribeResponse)
+        (share_group_heartbeat_request ShareGroupHeartbeatRequest)
+        (share_group_heartbeat_response ShareGroupHeartbeatResponse)
+        (share_group_member_metadata_key ShareGroupMemberMetadataKey)
+        (share_group_member_metadata_value ShareGroupMemberMetadataValue)
+        (share_group_metadata_key ShareGroupMetadataKey)
+        (share_group_metadata_value ShareGroupMetadataValue)
+        (share_group_state_partition_metadata_key ShareGroupStatePartitionMetadataKey)
+        (share_group_state_partition_metadata_value ShareGroupStatePartitionMetadataValue)
+        (share_group_target_assignment_member_key ShareGroupTargetAssignmentMemberKey)
+        (share_group_target_assignment_member_value ShareGroupTargetAssignmentMemberValue)
+        (share_group_target_assignment_metadata_key ShareGroupTargetAssignmentMetadataKey)
+        (share_group_target_assignment_metadata_value ShareGroupTargetAssignmentMetadataValue)
+        (share_snapshot_key ShareSnapshotKey)
+        (share_snapshot_value ShareSnapshotValue)
+        (share_update_key ShareUpdateKey)
+        (share_update_value ShareUpdateValue)
         (stop_replica_request StopReplicaRequest)
         (stop_replica_response StopReplicaResponse)
         (streams_group_describe_request StreamsGroupDescribeRequest)
@@ -789,6 +917,8 @@ macro_rules! for_each_message {
         (update_features_response UpdateFeaturesResponse)
         (update_metadata_request UpdateMetadataRequest)
         (update_metadata_response UpdateMetadataResponse)
+        (write_share_group_state_request WriteShareGroupStateRequest)
+        (write_share_group_state_response WriteShareGroupStateResponse)
         (write_txn_markers_request WriteTxnMarkersRequest)
         (write_txn_markers_response WriteTxnMarkersResponse)
          }
@@ -822,6 +952,7 @@ macro_rules! for_each_request {
         (DeleteGroups DeleteGroupsRequest)
         (DeleteRecords DeleteRecordsRequest)
         (DeleteShareGroupOffsets DeleteShareGroupOffsetsRequest)
+        (DeleteShareGroupState DeleteShareGroupStateRequest)
         (DeleteTopics DeleteTopicsRequest)
         (DescribeAcls DescribeAclsRequest)
         (DescribeClientQuotas DescribeClientQuotasRequest)
@@ -845,6 +976,7 @@ macro_rules! for_each_request {
         (Heartbeat HeartbeatRequest)
         (IncrementalAlterConfigs IncrementalAlterConfigsRequest)
         (InitProducerId InitProducerIdRequest)
+        (InitializeShareGroupState InitializeShareGroupStateRequest)
         (JoinGroup JoinGroupRequest)
         (LeaderAndIsr LeaderAndIsrRequest)
         (LeaveGroup LeaveGroupRequest)
@@ -860,11 +992,16 @@ macro_rules! for_each_request {
         (OffsetForLeaderEpoch OffsetForLeaderEpochRequest)
         (Produce ProduceRequest)
         (PushTelemetry PushTelemetryRequest)
+        (ReadShareGroupState ReadShareGroupStateRequest)
+        (ReadShareGroupStateSummary ReadShareGroupStateSummaryRequest)
         (RemoveRaftVoter RemoveRaftVoterRequest)
         (RenewDelegationToken RenewDelegationTokenRequest)
         (SaslAuthenticate SaslAuthenticateRequest)
         (SaslHandshake SaslHandshakeRequest)
+        (ShareAcknowledge ShareAcknowledgeRequest)
+        (ShareFetch ShareFetchRequest)
         (ShareGroupDescribe ShareGroupDescribeRequest)
+        (ShareGroupHeartbeat ShareGroupHeartbeatRequest)
         (StopReplica StopReplicaRequest)
         (StreamsGroupDescribe StreamsGroupDescribeRequest)
         (SyncGroup SyncGroupRequest)
@@ -873,6 +1010,7 @@ macro_rules! for_each_request {
         (UnregisterController UnregisterControllerRequest)
         (UpdateFeatures UpdateFeaturesRequest)
         (UpdateMetadata UpdateMetadataRequest)
+        (WriteShareGroupState WriteShareGroupStateRequest)
         (WriteTxnMarkers WriteTxnMarkersRequest)
          }
     };

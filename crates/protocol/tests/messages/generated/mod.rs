@@ -1450,6 +1450,65 @@ impl Fill for messages::delete_share_group_offsets_response::DeleteShareGroupOff
     }
 }
 
+impl Fill for messages::delete_share_group_state_request::DeleteShareGroupStateRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::delete_share_group_state_request::DeleteStateData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::delete_share_group_state_request::DeleteStateData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::delete_share_group_state_request::PartitionData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::delete_share_group_state_request::PartitionData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::delete_share_group_state_response::DeleteShareGroupStateResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            results: random.vec(|random| {
+                messages::delete_share_group_state_response::DeleteStateResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::delete_share_group_state_response::DeleteStateResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::delete_share_group_state_response::PartitionResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::delete_share_group_state_response::PartitionResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            partition: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
 impl Fill for messages::delete_topics_request::DeleteTopicsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -2752,6 +2811,65 @@ impl Fill for messages::init_producer_id_response::InitProducerIdResponse {
     }
 }
 
+impl Fill for messages::initialize_share_group_state_request::InitializeShareGroupStateRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::initialize_share_group_state_request::InitializeStateData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::initialize_share_group_state_request::InitializeStateData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::initialize_share_group_state_request::PartitionData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::initialize_share_group_state_request::PartitionData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition: random.int() as i32, state_epoch: random.int() as i32, start_offset: random.int() }
+    }
+}
+
+impl Fill for messages::initialize_share_group_state_response::InitializeShareGroupStateResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            results: random.vec(|random| {
+                messages::initialize_share_group_state_response::InitializeStateResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::initialize_share_group_state_response::InitializeStateResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::initialize_share_group_state_response::PartitionResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::initialize_share_group_state_response::PartitionResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            partition: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
+    }
+}
+
 impl Fill for messages::join_group_request::JoinGroupRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
@@ -3767,6 +3885,143 @@ impl Fill for messages::push_telemetry_response::PushTelemetryResponse {
     }
 }
 
+impl Fill for messages::read_share_group_state_request::ReadShareGroupStateRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random
+                .vec(|random| messages::read_share_group_state_request::ReadStateData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_request::ReadStateData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random
+                .vec(|random| messages::read_share_group_state_request::PartitionData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_request::PartitionData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition: random.int() as i32, leader_epoch: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::read_share_group_state_response::ReadShareGroupStateResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            results: random.vec(|random| {
+                messages::read_share_group_state_response::ReadStateResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_response::ReadStateResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::read_share_group_state_response::PartitionResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_response::PartitionResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            state_epoch: random.int() as i32,
+            start_offset: random.int(),
+            state_batches: random
+                .vec(|random| messages::read_share_group_state_response::StateBatch::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_response::StateBatch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            delivery_state: random.int() as i8,
+            delivery_count: random.int() as i16,
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::read_share_group_state_summary_request::ReadStateSummaryData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_summary_request::ReadStateSummaryData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::read_share_group_state_summary_request::PartitionData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_summary_request::PartitionData {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { partition: random.int() as i32, leader_epoch: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::read_share_group_state_summary_response::ReadShareGroupStateSummaryResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            results: random.vec(|random| {
+                messages::read_share_group_state_summary_response::ReadStateSummaryResult::fill(
+                    random, version,
+                )
+            }),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_summary_response::ReadStateSummaryResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::read_share_group_state_summary_response::PartitionResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::read_share_group_state_summary_response::PartitionResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            state_epoch: random.int() as i32,
+            leader_epoch: random.int() as i32,
+            start_offset: random.int(),
+            delivery_complete_count: if version == 1 { random.int() as i32 } else { -1 },
+        }
+    }
+}
+
 impl Fill for messages::remove_raft_voter_request::RemoveRaftVoterRequest {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self {
@@ -3849,6 +4104,251 @@ impl Fill for messages::sasl_handshake_response::SaslHandshakeResponse {
     }
 }
 
+impl Fill for messages::share_acknowledge_request::ShareAcknowledgeRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.option(|random| random.string()),
+            member_id: random.option(|random| random.string()),
+            share_session_epoch: random.int() as i32,
+            is_renew_ack: if version == 2 { random.bool() } else { false },
+            topics: random
+                .vec(|random| messages::share_acknowledge_request::AcknowledgeTopic::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_request::AcknowledgeTopic {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::share_acknowledge_request::AcknowledgePartition::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_request::AcknowledgePartition {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            acknowledgement_batches: random.vec(|random| {
+                messages::share_acknowledge_request::AcknowledgementBatch::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_request::AcknowledgementBatch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            acknowledge_types: random.vec(|random| random.int() as i8),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_response::ShareAcknowledgeResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            acquisition_lock_timeout_ms: if version == 2 { random.int() as i32 } else { 0 },
+            responses: random.vec(|random| {
+                messages::share_acknowledge_response::ShareAcknowledgeTopicResponse::fill(random, version)
+            }),
+            node_endpoints: random
+                .vec(|random| messages::share_acknowledge_response::NodeEndpoint::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_response::ShareAcknowledgeTopicResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random
+                .vec(|random| messages::share_acknowledge_response::PartitionData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_response::PartitionData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            current_leader: messages::share_acknowledge_response::LeaderIdAndEpoch::fill(random, version),
+        }
+    }
+}
+
+impl Fill for messages::share_acknowledge_response::LeaderIdAndEpoch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { leader_id: random.int() as i32, leader_epoch: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::share_acknowledge_response::NodeEndpoint {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            node_id: random.int() as i32,
+            host: random.string(),
+            port: random.int() as i32,
+            rack: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_request::ShareFetchRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.option(|random| random.string()),
+            member_id: random.option(|random| random.string()),
+            share_session_epoch: random.int() as i32,
+            max_wait_ms: random.int() as i32,
+            min_bytes: random.int() as i32,
+            max_bytes: random.int() as i32,
+            max_records: random.int() as i32,
+            batch_size: random.int() as i32,
+            share_acquire_mode: if version == 2 { random.int() as i8 } else { 0 },
+            is_renew_ack: if version == 2 { random.bool() } else { false },
+            topics: random.vec(|random| messages::share_fetch_request::FetchTopic::fill(random, version)),
+            forgotten_topics_data: random
+                .vec(|random| messages::share_fetch_request::ForgottenTopic::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_request::FetchTopic {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random
+                .vec(|random| messages::share_fetch_request::FetchPartition::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_request::FetchPartition {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            acknowledgement_batches: random
+                .vec(|random| messages::share_fetch_request::AcknowledgementBatch::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_request::AcknowledgementBatch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            acknowledge_types: random.vec(|random| random.int() as i8),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_request::ForgottenTopic {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
+impl Fill for messages::share_fetch_response::ShareFetchResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            acquisition_lock_timeout_ms: random.int() as i32,
+            responses: random.vec(|random| {
+                messages::share_fetch_response::ShareFetchableTopicResponse::fill(random, version)
+            }),
+            node_endpoints: random
+                .vec(|random| messages::share_fetch_response::NodeEndpoint::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_response::ShareFetchableTopicResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random
+                .vec(|random| messages::share_fetch_response::PartitionData::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_response::PartitionData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition_index: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            acknowledge_error_code: ErrorCode(random.int() as i16),
+            acknowledge_error_message: random.option(|random| random.string()),
+            current_leader: messages::share_fetch_response::LeaderIdAndEpoch::fill(random, version),
+            records: Bytes::from(random.payload()),
+            acquired_records: random
+                .vec(|random| messages::share_fetch_response::AcquiredRecords::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_fetch_response::LeaderIdAndEpoch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { leader_id: random.int() as i32, leader_epoch: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::share_fetch_response::AcquiredRecords {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { first_offset: random.int(), last_offset: random.int(), delivery_count: random.int() as i16 }
+    }
+}
+
+impl Fill for messages::share_fetch_response::NodeEndpoint {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            node_id: random.int() as i32,
+            host: random.string(),
+            port: random.int() as i32,
+            rack: random.option(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string(), member_id: random.string() }
+    }
+}
+
+impl Fill for messages::share_group_current_member_assignment_value::ShareGroupCurrentMemberAssignmentValue {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            member_epoch: random.int() as i32,
+            previous_member_epoch: random.int() as i32,
+            state: random.int() as i8,
+            assigned_partitions: random.vec(|random| {
+                messages::share_group_current_member_assignment_value::TopicPartitions::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::share_group_current_member_assignment_value::TopicPartitions {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
 impl Fill for messages::share_group_describe_request::ShareGroupDescribeRequest {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { group_ids: random.vec(|random| random.string()), include_authorized_operations: random.bool() }
@@ -3912,6 +4412,219 @@ impl Fill for messages::share_group_describe_response::Assignment {
             topic_partitions: random.vec(|random| {
                 messages::share_group_describe_response::TopicPartitions::fill(random, version)
             }),
+        }
+    }
+}
+
+impl Fill for messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            member_id: random.string(),
+            member_epoch: random.int() as i32,
+            rack_id: random.option(|random| random.string()),
+            subscribed_topic_names: random.option(|random| random.vec(|random| random.string())),
+        }
+    }
+}
+
+impl Fill for messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            throttle_time_ms: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+            member_id: random.option(|random| random.string()),
+            member_epoch: random.int() as i32,
+            heartbeat_interval_ms: random.int() as i32,
+            assignment: random
+                .option(|random| messages::share_group_heartbeat_response::Assignment::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_group_heartbeat_response::Assignment {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_partitions: random.vec(|random| {
+                messages::share_group_heartbeat_response::TopicPartitions::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::share_group_heartbeat_response::TopicPartitions {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
+impl Fill for messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string(), member_id: random.string() }
+    }
+}
+
+impl Fill for messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            rack_id: random.option(|random| random.string()),
+            client_id: random.string(),
+            client_host: random.string(),
+            subscribed_topic_names: random.vec(|random| random.string()),
+        }
+    }
+}
+
+impl Fill for messages::share_group_metadata_key::ShareGroupMetadataKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string() }
+    }
+}
+
+impl Fill for messages::share_group_metadata_value::ShareGroupMetadataValue {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { epoch: random.int() as i32, metadata_hash: random.int() }
+    }
+}
+
+impl Fill for messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string() }
+    }
+}
+
+impl Fill for messages::share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            initializing_topics: random.vec(|random| {
+                messages::share_group_state_partition_metadata_value::TopicPartitionsInfo::fill(
+                    random, version,
+                )
+            }),
+            initialized_topics: random.vec(|random| {
+                messages::share_group_state_partition_metadata_value::TopicPartitionsInfo::fill(
+                    random, version,
+                )
+            }),
+            deleting_topics: random.vec(|random| {
+                messages::share_group_state_partition_metadata_value::TopicInfo::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::share_group_state_partition_metadata_value::TopicPartitionsInfo {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            topic_name: random.string(),
+            partitions: random.vec(|random| random.int() as i32),
+        }
+    }
+}
+
+impl Fill for messages::share_group_state_partition_metadata_value::TopicInfo {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_id: Uuid(random.bytes()), topic_name: random.string() }
+    }
+}
+
+impl Fill for messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string(), member_id: random.string() }
+    }
+}
+
+impl Fill for messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_partitions: random.vec(|random| {
+                messages::share_group_target_assignment_member_value::TopicPartition::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::share_group_target_assignment_member_value::TopicPartition {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+    }
+}
+
+impl Fill for messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string() }
+    }
+}
+
+impl Fill
+    for messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue
+{
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { assignment_epoch: random.int() as i32, assignment_timestamp: random.int() }
+    }
+}
+
+impl Fill for messages::share_snapshot_key::ShareSnapshotKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string(), topic_id: Uuid(random.bytes()), partition: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::share_snapshot_value::ShareSnapshotValue {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            snapshot_epoch: random.int() as i32,
+            state_epoch: random.int() as i32,
+            leader_epoch: random.int() as i32,
+            start_offset: random.int(),
+            delivery_complete_count: random.int() as i32,
+            create_timestamp: random.int(),
+            write_timestamp: random.int(),
+            state_batches: random
+                .vec(|random| messages::share_snapshot_value::StateBatch::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_snapshot_value::StateBatch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            delivery_state: random.int() as i8,
+            delivery_count: random.int() as i16,
+        }
+    }
+}
+
+impl Fill for messages::share_update_key::ShareUpdateKey {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self { group_id: random.string(), topic_id: Uuid(random.bytes()), partition: random.int() as i32 }
+    }
+}
+
+impl Fill for messages::share_update_value::ShareUpdateValue {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            snapshot_epoch: random.int() as i32,
+            leader_epoch: random.int() as i32,
+            start_offset: random.int(),
+            delivery_complete_count: random.int() as i32,
+            state_batches: random
+                .vec(|random| messages::share_update_value::StateBatch::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::share_update_value::StateBatch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            delivery_state: random.int() as i8,
+            delivery_count: random.int() as i16,
         }
     }
 }
@@ -4513,6 +5226,84 @@ impl Fill for messages::update_metadata_request::UpdateMetadataPartitionState {
 impl Fill for messages::update_metadata_response::UpdateMetadataResponse {
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { error_code: ErrorCode(random.int() as i16) }
+    }
+}
+
+impl Fill for messages::write_share_group_state_request::WriteShareGroupStateRequest {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            group_id: random.string(),
+            topics: random.vec(|random| {
+                messages::write_share_group_state_request::WriteStateData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::write_share_group_state_request::WriteStateData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::write_share_group_state_request::PartitionData::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::write_share_group_state_request::PartitionData {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            partition: random.int() as i32,
+            state_epoch: random.int() as i32,
+            leader_epoch: random.int() as i32,
+            start_offset: random.int(),
+            delivery_complete_count: if version == 1 { random.int() as i32 } else { -1 },
+            state_batches: random
+                .vec(|random| messages::write_share_group_state_request::StateBatch::fill(random, version)),
+        }
+    }
+}
+
+impl Fill for messages::write_share_group_state_request::StateBatch {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            delivery_state: random.int() as i8,
+            delivery_count: random.int() as i16,
+        }
+    }
+}
+
+impl Fill for messages::write_share_group_state_response::WriteShareGroupStateResponse {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            results: random.vec(|random| {
+                messages::write_share_group_state_response::WriteStateResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::write_share_group_state_response::WriteStateResult {
+    fn fill(random: &mut Random, version: i16) -> Self {
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| {
+                messages::write_share_group_state_response::PartitionResult::fill(random, version)
+            }),
+        }
+    }
+}
+
+impl Fill for messages::write_share_group_state_response::PartitionResult {
+    fn fill(random: &mut Random, _version: i16) -> Self {
+        Self {
+            partition: random.int() as i32,
+            error_code: ErrorCode(random.int() as i16),
+            error_message: random.option(|random| random.string()),
+        }
     }
 }
 
