@@ -7,11 +7,12 @@ use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::TopicPartition;
 
-use super::{RequestContext, auto_create};
+use super::RequestContext;
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode};
 use crate::metadata_cache::OFFSETS_TOPIC;
+use crate::node::auto_create;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 4);
 

@@ -8,9 +8,10 @@ use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordin
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, auto_create, each};
+use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::node::auto_create;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
 

@@ -17,13 +17,13 @@ use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataR
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::auto_create::create;
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::validate_topic_name;
 use crate::metadata_cache::{
     MetadataSnapshot, NO_LEADER, OFFSETS_TOPIC, PartitionMetadata, TopicMetadata, is_internal_topic,
 };
+use crate::node::auto_create::create;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 13);
 

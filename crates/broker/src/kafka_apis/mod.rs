@@ -18,7 +18,6 @@ mod alter_user_scram_credentials;
 mod api_response;
 mod api_row;
 mod api_versions;
-mod auto_create;
 mod config_helper;
 mod config_resource;
 mod consumer_group_describe;

@@ -6,11 +6,13 @@
 //! - `data_dir`: the locked data directory with the broker's address.
 //! - `background_tasks`: retention, compaction, checkpoints, replication.
 //! - `transactions`: the requests between transaction coordinators and leaders.
+//! - `auto_create`: creates topics that do not exist yet.
 //! - `broker_metrics`: the snapshot of the metrics.
 //! - `membership`: the broker's session with the registry.
 //! - `log_dir_failure`: takes the partitions offline when the disk fails, and online again.
 //! - `controlled_shutdown`: moves the leaderships to other brokers before a stop.
 
+pub(crate) mod auto_create;
 mod background_tasks;
 mod broker_metrics;
 mod context;

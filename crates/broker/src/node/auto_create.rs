@@ -7,9 +7,9 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
+use super::context::BrokerContext;
 use crate::control_plane::controller::CreateTopic;
 use crate::metadata_cache::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
-use crate::node::BrokerContext;
 use crate::tasks::random_uuid;
 
 /// Timeout of the controller's CreateTopics.
@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const VERSION: i16 = 7;
 
 /// Creates topics with the controller's default settings. Returns an error code for each.
-pub(super) async fn create(node: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
+pub(crate) async fn create(node: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
     if node.controller.is_active() {
         return create_on_this_broker(node, names).await;
     }
