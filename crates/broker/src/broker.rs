@@ -278,6 +278,8 @@ impl Broker {
         node.groups.runtime().stop();
         node.transactions.runtime().stop();
         sockets.shutdown(DRAIN_TIMEOUT).await;
+        // After the sockets, because the last acknowledgements still need it.
+        node.share_coordinator.stop();
         drop(background);
         let is_member = membership.is_some();
         drop(membership);

@@ -1,5 +1,6 @@
 //! Consumer groups over real sockets.
 
+mod share_groups;
 mod support;
 
 #[allow(clippy::unwrap_used)]

@@ -4,13 +4,13 @@
 
 mod support;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::messages::*;
 use milena_protocol::records::{RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode, Request};
-use support::{Client, SOON, fetch_request, produce_request, sealed};
+use support::{Client, SOON, eventually, fetch_request, produce_request, sealed};
 
 /// The hash codes of `y` and `g` are 121 and 103, and both topics have 6 partitions.
 const COORDINATOR: (&str, i32) = ("__transaction_state", 1);
@@ -25,18 +25,6 @@ struct Producer {
     is_v2: bool,
     id: i64,
     epoch: i16,
-}
-
-async fn eventually<T>(mut poll: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let mut ticks = tokio::time::interval(Duration::from_millis(5));
-    let started_at = Instant::now();
-    loop {
-        match poll().await {
-            Ok(result) => return result,
-            Err(last) => assert!(started_at.elapsed() < SOON, "{last}"),
-        }
-        ticks.tick().await;
-    }
 }
 
 impl Producer {

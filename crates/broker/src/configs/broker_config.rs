@@ -11,6 +11,7 @@ use milena_storage::{FsyncPolicy, LogConfig};
 use super::authorizer_config::AuthorizerConfig;
 use super::group_configs::GroupConfig;
 use super::security_config::SecurityConfig;
+use super::share_config::ShareConfig;
 use super::telemetry_config::TelemetryReceiver;
 use super::transaction_config::TransactionConfig;
 use crate::BrokerError;
@@ -221,6 +222,7 @@ impl BrokerConfig {
             ));
         }
         self.groups.consumer.validate()?;
+        ShareConfig::new(&self.stored).validate(&BTreeMap::new()).map_err(BrokerError::InvalidConfig)?;
         let (partitions, factor) = (self.offsets_topic_num_partitions, self.offsets_topic_replication_factor);
         if partitions < 1 || factor < 1 {
             return invalid(format!(

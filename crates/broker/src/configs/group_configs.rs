@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::dynamic_settings::SettingValues;
+use super::share_config::{BOUNDED_SHARE_SETTINGS, ShareConfig};
 use super::snapshot::SharedConfigs;
 use super::stored_settings::SettingScope;
 use crate::BrokerError;
@@ -225,12 +226,14 @@ impl GroupSetting {
         &GROUP_SETTINGS
     }
 
-    /// Checks the overrides of a group.
+    /// Checks the overrides of a group. [`ShareConfig::validate`] checks the limits of share groups.
     ///
     /// # Errors
     /// The message for an unknown name, for a value that is not within the broker's limits, or for heartbeats that cannot keep a session.
     pub(crate) fn validate(overrides: &SettingValues, config: &GroupConfig) -> Result<(), String> {
-        for (name, value) in overrides {
+        for (name, value) in
+            overrides.iter().filter(|(name, _)| !BOUNDED_SHARE_SETTINGS.contains(&name.as_str()))
+        {
             if let Some(stored) = SettingScope::Group.stored_setting(name) {
                 stored.check(value)?;
                 continue;
@@ -261,10 +264,11 @@ fn parse(value: &str) -> Option<Duration> {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GroupConfigs {
     pub(crate) broker: GroupConfig,
+    pub(crate) share: ShareConfig,
     pub(crate) overrides: SharedConfigs,
 }
 
-/// The times that apply to one group of the consumer protocol.
+/// The times that apply to one consumer group or share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConsumerGroupTimes {
     pub(crate) session_timeout: Duration,
@@ -275,13 +279,22 @@ pub(crate) struct ConsumerGroupTimes {
 impl GroupConfigs {
     #[cfg(test)]
     pub(crate) fn new(broker: GroupConfig) -> Self {
-        Self { broker, overrides: SharedConfigs::default() }
+        Self { broker, ..Self::default() }
     }
 
     /// Replaces the overrides of a group without a registry.
     #[cfg(test)]
     pub(crate) fn set(&self, group_id: &str, configs: &SettingValues) {
         self.overrides.set(&super::SettingResource::Group(group_id.to_owned()), configs);
+    }
+
+    pub(crate) fn share_times(&self, group_id: &str) -> ConsumerGroupTimes {
+        let settings = self.share.of_group(&self.overrides, group_id);
+        ConsumerGroupTimes {
+            session_timeout: settings.session_timeout,
+            heartbeat_interval: settings.heartbeat_interval,
+            assignment_interval: settings.assignment_interval,
+        }
     }
 
     /// The times for a group. An override outside of the broker's limits is moved to the nearest one.

@@ -2,6 +2,7 @@
 //!
 //! - `broker_config`: [`BrokerConfig`], the configuration of a broker.
 //! - `group_configs`: the settings of groups, and their overrides for individual groups.
+//! - `share_config`: the settings of share groups.
 //! - `transaction_config`: the settings of transactions.
 //! - `listeners`, `security_config`: the addresses of the listeners, and their TLS and SASL.
 //! - `settings`: the table of broker settings for `server.properties` and DescribeConfigs.
@@ -27,6 +28,7 @@ mod quota_index;
 mod scram_users;
 mod security_config;
 mod settings;
+mod share_config;
 mod snapshot;
 mod stored_settings;
 mod telemetry_config;
@@ -43,13 +45,16 @@ pub(crate) use dynamic_settings::{DynamicSettings, SettingResource, SettingValue
 pub use group_configs::{
     BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy, GroupConfig,
 };
-pub(crate) use group_configs::{GroupConfigs, GroupSetting};
+pub(crate) use group_configs::{ConsumerGroupTimes, GroupConfigs, GroupSetting};
 pub use loggers::on_log_levels;
 pub(crate) use loggers::{LOG_LEVELS, LogLevels};
 pub(crate) use quota_index::{ClientQuotaEntity, QuotaEntityType, QuotaType};
 pub use security_config::SecurityConfig;
 pub(crate) use security_config::{is_secret_setting, split_listener_prefix};
 pub(crate) use settings::BrokerSetting;
+pub(crate) use share_config::{
+    BOUNDED_SHARE_SETTINGS, ShareConfig, ShareGroupSettings, ShareOffsetReset, ShareStateTopicConfig,
+};
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
 pub(crate) use stored_settings::SettingScope;
 pub(crate) use telemetry_config::ClientSubscription;

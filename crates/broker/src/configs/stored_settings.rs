@@ -1,7 +1,7 @@
 //! [`StoredSetting`]: Kafka's settings that are checked and stored as text.
 //!
-//! Replication throttles and client metrics are read from that text. The others have no effect: they tune threads, buffers, KRaft, tiered
-//! storage, or share and streams groups. They are accepted so that files and scripts for Kafka work. Where ignoring a value would
+//! Replication throttles, client metrics and share groups read that text. The others have no effect: they tune threads, buffers, KRaft,
+//! tiered storage, or streams groups. They are accepted so that files and scripts for Kafka work. Where ignoring a value would
 //! mislead, as with a policy class, only the default is accepted.
 
 use std::sync::LazyLock;
@@ -19,6 +19,34 @@ const CLIENT_SELECTORS: [&str; 6] = [
     "client_software_version",
     "client_source_address",
     "client_source_port",
+];
+
+/// The descriptions of the settings of share groups, by the end of their names.
+const SHARE_DOCS: &[(&str, &str)] = &[
+    ("acknowledge.enable", "Whether members can renew the locks of records."),
+    ("assignment.interval.ms", "Shortest time in milliseconds between two assignments of a group."),
+    ("auto.create.topics.enable", "Whether the broker creates missing dead-letter topics."),
+    ("auto.offset.reset", "Where the group starts in a partition that it has not read yet."),
+    ("copy.record.enable", "Whether dead letters have the key and the value of their record."),
+    ("delivery.count.limit", "How often a record is delivered before it is archived."),
+    ("group.enable", "Whether share groups can use this topic for dead letters."),
+    ("heartbeat.interval.ms", "Milliseconds between two heartbeats of a member."),
+    ("isolation.level", "Whether the group gets records of open and aborted transactions."),
+    ("max.record.locks", "Records that a group can have in flight in one partition."),
+    ("max.share.sessions", "Share sessions that a broker may have."),
+    ("max.size", "Members that a share group may have."),
+    ("min.isr", "min.insync.replicas of __share_group_state, at most the number of its replicas."),
+    ("num.partitions", "Number of partitions of __share_group_state."),
+    ("per.snapshot", "Updates of a share partition between two snapshots."),
+    ("prune.interval.ms", "Milliseconds between two deletions of old records of __share_group_state."),
+    ("record.lock.duration.ms", "Milliseconds after which an unacknowledged record is delivered again."),
+    ("replication.factor", "Replication factor of __share_group_state, at most the number of brokers."),
+    ("segment.bytes", "Segment size of __share_group_state."),
+    ("session.timeout.ms", "Milliseconds after which a member without a heartbeat is removed."),
+    ("share.version", "The level of the feature share.version."),
+    ("topic.name", "The topic for rejected records, and for records that have reached the delivery limit."),
+    ("topic.name.prefix", "The prefix that dead-letter topics must have."),
+    ("write.timeout.ms", "Milliseconds that an acknowledgement waits for the in-sync replicas."),
 ];
 
 /// The kind of resource that has a setting.
@@ -99,7 +127,12 @@ impl StoredSetting {
                 "The throttled replicas, as a list of PARTITION:BROKER, or * for all."
             }
             _ if self.allowed == "=" => "This broker supports only the default.",
-            _ => "Has no effect in this broker.",
+            name => SHARE_DOCS
+                .iter()
+                .find(|(end, _)| {
+                    name.ends_with(end) && (name.contains("share.") || name.starts_with("errors."))
+                })
+                .map_or("Has no effect in this broker.", |(_, doc)| doc),
         }
     }
 

@@ -38,6 +38,11 @@ impl ApiResponse for SaslHandshakeResponse {}
 impl ApiResponse for StopReplicaResponse {}
 impl ApiResponse for UpdateMetadataResponse {}
 impl ApiResponse for WriteTxnMarkersResponse {}
+impl ApiResponse for InitializeShareGroupStateResponse {}
+impl ApiResponse for ReadShareGroupStateResponse {}
+impl ApiResponse for WriteShareGroupStateResponse {}
+impl ApiResponse for DeleteShareGroupStateResponse {}
+impl ApiResponse for ReadShareGroupStateSummaryResponse {}
 
 /// Implements [`ApiResponse`] for responses with `throttle_time_ms`. `.field` is the error message, `[field]` a list whose entries have one.
 macro_rules! throttled {
@@ -67,6 +72,7 @@ throttled! {
     AlterPartitionReassignmentsResponse.error_message,
     AlterPartitionResponse,
     AlterReplicaLogDirsResponse,
+    AlterShareGroupOffsetsResponse.error_message,
     AlterUserScramCredentialsResponse[results],
     ApiVersionsResponse,
     ConsumerGroupDescribeResponse,
@@ -78,6 +84,7 @@ throttled! {
     DeleteAclsResponse[filter_results],
     DeleteGroupsResponse,
     DeleteRecordsResponse,
+    DeleteShareGroupOffsetsResponse.error_message,
     DeleteTopicsResponse,
     DescribeAclsResponse.error_message,
     DescribeClientQuotasResponse.error_message,
@@ -87,8 +94,9 @@ throttled! {
     DescribeGroupsResponse,
     DescribeLogDirsResponse,
     DescribeProducersResponse,
-    DescribeTransactionsResponse,
+    DescribeShareGroupOffsetsResponse,
     DescribeTopicPartitionsResponse,
+    DescribeTransactionsResponse,
     DescribeUserScramCredentialsResponse.error_message,
     EndTxnResponse,
     ExpireDelegationTokenResponse,
@@ -114,6 +122,10 @@ throttled! {
     PushTelemetryResponse,
     RemoveRaftVoterResponse.error_message,
     RenewDelegationTokenResponse,
+    ShareAcknowledgeResponse.error_message,
+    ShareFetchResponse.error_message,
+    ShareGroupDescribeResponse,
+    ShareGroupHeartbeatResponse.error_message,
     SyncGroupResponse,
     TxnOffsetCommitResponse,
     UnregisterBrokerResponse.error_message,

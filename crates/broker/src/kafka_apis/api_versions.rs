@@ -11,8 +11,8 @@ use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 
 use super::{APIS, RequestContext, each, init_producer_id};
-use crate::configs::BrokerConfig;
 use crate::network::{CloseReason, Reply};
+use crate::node::BrokerContext;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
 
@@ -40,7 +40,7 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
         context.session.software.get_or_init(|| (format!("{name:.100}"), format!("{version:.100}")));
     }
     let config = &context.node.config;
-    let features = features(config);
+    let features = features(&context.node);
     let mut api_keys = each(APIS, |row| match row.api {
         ApiKey::InitProducerId if !config.transactions.two_phase_commit => {
             listed(row.api, init_producer_id::STABLE_VERSIONS)
@@ -71,8 +71,12 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
 }
 
 /// The enabled features with their levels. Level 1 of group.version is the consumer protocol (KIP-848).
-pub(super) fn features(config: &BrokerConfig) -> Vec<(&'static str, i16)> {
-    let all = [("group.version", 1), ("transaction.version", config.transactions.version)];
+pub(super) fn features(node: &BrokerContext) -> Vec<(&'static str, i16)> {
+    let all = [
+        ("group.version", 1),
+        ("share.version", node.shares.config.version),
+        ("transaction.version", node.config.transactions.version),
+    ];
     all.into_iter().filter(|(_, level)| *level > 0).collect()
 }
 

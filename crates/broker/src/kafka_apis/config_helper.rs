@@ -9,8 +9,8 @@ use milena_storage::{ConfigKey, ConfigType};
 
 use super::each;
 use crate::configs::{
-    BrokerConfig, BrokerSetting, ConfigSnapshot, GroupSetting, LOG_LEVELS, SettingResource, SettingScope,
-    SettingValues, UpdateMode, broker_name, is_secret_setting, log_key,
+    BOUNDED_SHARE_SETTINGS, BrokerConfig, BrokerSetting, ConfigSnapshot, GroupSetting, LOG_LEVELS,
+    SettingResource, SettingScope, SettingValues, UpdateMode, broker_name, is_secret_setting, log_key,
 };
 use crate::node::BrokerContext;
 
@@ -61,9 +61,10 @@ impl<'a> ConfigHelper<'a> {
         let SettingResource::Group(_) = resource else {
             return overridden(stored_defaults(SettingScope::ClientMetrics), own, DYNAMIC_CLIENT_METRICS);
         };
-        let inherited = GroupSetting::all().iter().map(|setting| Entry {
+        let names = GroupSetting::all().iter().map(|setting| setting.name).chain(BOUNDED_SHARE_SETTINGS);
+        let inherited = names.map(|name| Entry {
             config_type: type_code(ConfigType::Int),
-            ..self.inherit(setting.name, &format!("group.{}", setting.name))
+            ..self.inherit(name, &format!("group.{name}"))
         });
         overridden(inherited.chain(stored_defaults(SettingScope::Group)), own, DYNAMIC_GROUP)
     }

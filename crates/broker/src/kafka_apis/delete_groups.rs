@@ -2,6 +2,8 @@
 //!
 //! All fields are supported.
 
+use std::sync::Arc;
+
 use milena_protocol::messages::delete_groups_response::DeletableGroupResult;
 use milena_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
@@ -11,6 +13,7 @@ use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
+use crate::node::share_groups::delete_share_group;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
 
@@ -27,10 +30,15 @@ pub(super) async fn handle(
         };
         answers.push((group_id, answer));
     }
+    let node = Arc::clone(&context.node);
     Ok(context.reply_later(async move {
         let mut results = Vec::with_capacity(answers.len());
         for (group_id, answer) in answers {
-            let error_code = answer.receive().await.err().unwrap_or(ErrorCode::NONE);
+            let deleted = match answer.receive().await {
+                Err(ErrorCode::GROUP_ID_NOT_FOUND) => delete_share_group(&node, &group_id).await,
+                deleted => deleted,
+            };
+            let error_code = deleted.err().unwrap_or(ErrorCode::NONE);
             results.push(DeletableGroupResult { group_id, error_code, ..Default::default() });
         }
         DeleteGroupsResponse { results, ..Default::default() }

@@ -40,6 +40,7 @@ error_counts! {
     AlterPartitionReassignmentsResponse: error_code, responses.partitions.error_code;
     AlterPartitionResponse: error_code, topics.partitions.error_code;
     AlterReplicaLogDirsResponse: results.partitions.error_code;
+    AlterShareGroupOffsetsResponse: error_code, responses.partitions.error_code;
     AlterUserScramCredentialsResponse: results.error_code;
     ApiVersionsResponse: error_code;
     ConsumerGroupDescribeResponse: groups.error_code;
@@ -52,6 +53,8 @@ error_counts! {
     DeleteAclsResponse: filter_results.error_code, filter_results.matching_acls.error_code;
     DeleteGroupsResponse: results.error_code;
     DeleteRecordsResponse: topics.partitions.error_code;
+    DeleteShareGroupOffsetsResponse: error_code, responses.error_code;
+    DeleteShareGroupStateResponse: results.partitions.error_code;
     DeleteTopicsResponse: responses.error_code;
     DescribeAclsResponse: error_code;
     DescribeClientQuotasResponse: error_code;
@@ -62,6 +65,7 @@ error_counts! {
     DescribeLogDirsResponse: error_code, results.error_code;
     DescribeProducersResponse: topics.partitions.error_code;
     DescribeQuorumResponse: error_code, topics.partitions.error_code;
+    DescribeShareGroupOffsetsResponse: groups.error_code, groups.topics.partitions.error_code;
     DescribeTopicPartitionsResponse: topics.error_code, topics.partitions.error_code;
     DescribeTransactionsResponse: transaction_states.error_code;
     DescribeUserScramCredentialsResponse: error_code, results.error_code;
@@ -74,6 +78,7 @@ error_counts! {
     HeartbeatResponse: error_code;
     IncrementalAlterConfigsResponse: responses.error_code;
     InitProducerIdResponse: error_code;
+    InitializeShareGroupStateResponse: results.partitions.error_code;
     JoinGroupResponse: error_code;
     LeaderAndIsrResponse: error_code, partition_errors.error_code, topics.partition_errors.error_code;
     LeaveGroupResponse: error_code, members.error_code;
@@ -89,10 +94,16 @@ error_counts! {
     OffsetForLeaderEpochResponse: topics.partitions.error_code;
     ProduceResponse: responses.partition_responses.error_code;
     PushTelemetryResponse: error_code;
+    ReadShareGroupStateResponse: results.partitions.error_code;
+    ReadShareGroupStateSummaryResponse: results.partitions.error_code;
     RemoveRaftVoterResponse: error_code;
     RenewDelegationTokenResponse: error_code;
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;
+    ShareAcknowledgeResponse: error_code, responses.partitions.error_code;
+    ShareFetchResponse: error_code, responses.partitions.error_code;
+    ShareGroupDescribeResponse: groups.error_code;
+    ShareGroupHeartbeatResponse: error_code;
     StopReplicaResponse: error_code, partition_errors.error_code;
     SyncGroupResponse: error_code;
     TxnOffsetCommitResponse: topics.partitions.error_code;
@@ -100,5 +111,6 @@ error_counts! {
     UnregisterControllerResponse: error_code;
     UpdateFeaturesResponse: error_code, results.error_code;
     UpdateMetadataResponse: error_code;
+    WriteShareGroupStateResponse: results.partitions.error_code;
     WriteTxnMarkersResponse: markers.topics.partitions.error_code;
 }

@@ -44,11 +44,11 @@ use crate::tasks::{MemoryReservation, blocking, random_uuid};
 pub(super) const VERSIONS: VersionRange = VersionRange::new(4, 18);
 
 /// The broker's `fetch.max.bytes`: upper limit of a response, whatever the client requests.
-const FETCH_MAX_BYTES: usize = 55 * 1024 * 1024;
+pub(super) const FETCH_MAX_BYTES: usize = 55 * 1024 * 1024;
 /// A copy of this size is faster than a switch to another thread.
 const SMALL_READ_BYTES: u64 = 128 * 1024;
 /// Upper limit for `max_wait_ms`. Clients use 500 ms; a request with years must not occupy the broker for that long.
-const MAX_WAIT: Duration = Duration::from_mins(5);
+pub(super) const MAX_WAIT: Duration = Duration::from_mins(5);
 const TOPIC_ID_VERSION: i16 = 13;
 const READ_COMMITTED: i8 = 1;
 /// The first version with `replica_state`: replica id and broker epoch (KIP-903).

@@ -1,8 +1,7 @@
 //! FindCoordinator (key 10), versions 0 to 6.
 //!
-//! Supported: consumer groups and transactions. The coordinator is the leader of the id's partition of `__consumer_offsets` or
-//! `__transaction_state`. The first request creates that topic. Not supported: share groups. The answer is UNSUPPORTED_VERSION, because
-//! clients would repeat a retriable error without end.
+//! The coordinator is the leader of the key's partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state`. The first
+//! request creates that topic. An unknown key type gets UNSUPPORTED_VERSION, because clients would repeat a retriable error without end.
 
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 use milena_protocol::{ErrorCode, VersionRange};
@@ -10,13 +9,15 @@ use milena_security::acl::AclOperation;
 
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
-use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::coordinator::share::SharePartitionKey;
+use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::node::auto_create;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
 
 pub(super) async fn handle(
     context: &RequestContext,
@@ -27,7 +28,10 @@ pub(super) async fn handle(
         topic_of(request.key_type).filter(|topic| context.node.metadata_cache.load().topic(topic).is_none());
     let keys =
         if context.version() >= 4 { &request.coordinator_keys } else { std::slice::from_ref(&request.key) };
-    let is_allowed = |key: &String| rights.allows(AclOperation::Describe, resource(key, request.key_type));
+    let is_allowed = |key: &String| {
+        let (operation, resource) = needed_right(key, request.key_type);
+        rights.allows(operation, resource)
+    };
     if let Some(topic) = missing
         && keys.iter().any(is_allowed)
     {
@@ -57,12 +61,17 @@ fn topic_of(key_type: i8) -> Option<&'static str> {
     match key_type {
         GROUP => Some(OFFSETS_TOPIC),
         TRANSACTION => Some(TRANSACTION_STATE_TOPIC),
+        SHARE => Some(SHARE_STATE_TOPIC),
         _ => None,
     }
 }
 
-fn resource(key: &str, key_type: i8) -> Resource<'_> {
-    if key_type == TRANSACTION { Resource::TransactionalId(key) } else { Resource::Group(key) }
+fn needed_right(key: &str, key_type: i8) -> (AclOperation, Resource<'_>) {
+    match key_type {
+        TRANSACTION => (AclOperation::Describe, Resource::TransactionalId(key)),
+        SHARE => (AclOperation::ClusterAction, Resource::Cluster),
+        _ => (AclOperation::Describe, Resource::Group(key)),
+    }
 }
 
 fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) -> Coordinator {
@@ -74,7 +83,8 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         error_message: Some(message.to_owned()),
         ..Default::default()
     };
-    if let Err(denied) = rights.authorize(AclOperation::Describe, resource(&key, key_type)) {
+    let (operation, resource) = needed_right(&key, key_type);
+    if let Err(denied) = rights.authorize(operation, resource) {
         return no_coordinator(key.clone(), denied.code(), &denied.to_string());
     }
     let Some(topic) = topic_of(key_type) else {
@@ -86,6 +96,14 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
     };
     let partition = match key_type {
         TRANSACTION => context.node.transactions.runtime().partition_for(&key),
+        SHARE if SharePartitionKey::parse(&key).is_none() => {
+            return no_coordinator(
+                key,
+                ErrorCode::INVALID_REQUEST,
+                "The key must be GROUP:TOPIC_ID:PARTITION.",
+            );
+        }
+        SHARE => context.node.share_coordinator.partition_for(&key),
         _ => context.node.groups.runtime().partition_for(&key),
     };
     let snapshot = context.node.metadata_cache.load();

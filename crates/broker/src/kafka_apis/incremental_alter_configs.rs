@@ -128,6 +128,7 @@ async fn alter_named(
         return Ok(Vec::new());
     }
     let limits = context.node.config.groups.clone();
+    let share_limits = context.node.shares.config.clone();
     let alter = move |settings: &mut DynamicSettings| {
         let alter_one = |(resource, changes)| {
             let is_group = matches!(resource, SettingResource::Group(_));
@@ -137,6 +138,7 @@ async fn alter_named(
             })?;
             if is_group {
                 GroupSetting::validate(&next, &limits)
+                    .and_then(|()| share_limits.validate(&next))
                     .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
             } else {
                 validate_subscription(&next)?;

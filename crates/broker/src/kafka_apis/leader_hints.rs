@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_protocol::ErrorCode;
+use milena_protocol::{ErrorCode, Uuid};
 
 use super::RequestContext;
 use crate::metadata_cache::NO_LEADER;
@@ -58,6 +58,23 @@ impl<'a> LeaderHints<'a> {
             Some((id, LeaderEndpoint { host, port: i32::from(endpoint.port), rack }))
         }));
         Some((id, epoch))
+    }
+
+    /// Groups results by topic id. `build` gets the partition's number, its result, and its leader and leader epoch or (−1, −1).
+    pub(super) fn by_topic<T, P, const N: usize>(
+        &mut self,
+        results: impl IntoIterator<Item = ((Uuid, i32), T)>,
+        errors: impl Fn(&T) -> [ErrorCode; N],
+        build: impl Fn(i32, T, (i32, i32)) -> P,
+    ) -> BTreeMap<Uuid, Vec<P>> {
+        let (mut topics, context) = (BTreeMap::<_, Vec<_>>::new(), self.context);
+        for ((id, number), result) in results {
+            let leader = errors(&result)
+                .into_iter()
+                .find_map(|error| self.leader(error, || context.topic_name(id).ok(), number));
+            topics.entry(id).or_default().push(build(number, result, leader.unwrap_or((NO_LEADER, -1))));
+        }
+        topics
     }
 
     /// The endpoints of all returned leaders, sorted by broker id.

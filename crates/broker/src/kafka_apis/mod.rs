@@ -14,6 +14,7 @@ mod alter_configs;
 mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_share_group_offsets;
 mod alter_user_scram_credentials;
 mod api_response;
 mod api_row;
@@ -31,6 +32,7 @@ mod delegation_tokens;
 mod delete_acls;
 mod delete_groups;
 mod delete_records;
+mod delete_share_group_offsets;
 mod delete_topics;
 mod describe_acls;
 mod describe_client_quotas;
@@ -40,6 +42,7 @@ mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
+mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
@@ -79,6 +82,12 @@ mod raft_voters;
 mod rights_tests;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod share_acknowledge;
+mod share_fetch;
+mod share_group_describe;
+mod share_group_heartbeat;
+mod share_group_state;
+mod share_requests;
 mod stop_replica;
 mod sync_group;
 mod throttling;
@@ -144,6 +153,48 @@ static APIS: &[ApiRow] = &[
         replies,
         [rights],
         consumer_group_describe::error_response
+    ),
+    row!(ShareGroupHeartbeatRequest, share_group_heartbeat, waits, [Read on group, rights], error_code),
+    row!(
+        ShareGroupDescribeRequest,
+        share_group_describe,
+        waits,
+        [rights],
+        share_group_describe::error_response
+    ),
+    row!(ShareFetchRequest, share_fetch, replies, [rights], error_code),
+    row!(ShareAcknowledgeRequest, share_acknowledge, replies, [rights], error_code),
+    row!(
+        DescribeShareGroupOffsetsRequest,
+        describe_share_group_offsets,
+        waits,
+        [rights],
+        describe_share_group_offsets::error_response
+    ),
+    row!(AlterShareGroupOffsetsRequest, alter_share_group_offsets, waits, [Read on group, rights], error_code),
+    row!(DeleteShareGroupOffsetsRequest, delete_share_group_offsets, waits, [Delete on group, rights], error_code),
+    row!(
+        InitializeShareGroupStateRequest,
+        share_group_state,
+        waits,
+        [brokers],
+        share_group_state::error_response
+    ),
+    row!(ReadShareGroupStateRequest, share_group_state, waits, [brokers], share_group_state::error_response),
+    row!(WriteShareGroupStateRequest, share_group_state, waits, [brokers], share_group_state::error_response),
+    row!(
+        DeleteShareGroupStateRequest,
+        share_group_state,
+        waits,
+        [brokers],
+        share_group_state::error_response
+    ),
+    row!(
+        ReadShareGroupStateSummaryRequest,
+        share_group_state,
+        waits,
+        [brokers],
+        share_group_state::error_response
     ),
     row!(DescribeGroupsRequest, describe_groups, replies, [rights], describe_groups::error_response),
     row!(ListGroupsRequest, list_groups, waits, [rights], error_code),
@@ -299,6 +350,7 @@ impl KafkaApis {
             ApiKey::OffsetFetch
             | ApiKey::DescribeGroups
             | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ShareGroupDescribe
             | ApiKey::ListGroups
             | ApiKey::ListTransactions
             | ApiKey::DeleteAcls => true,

@@ -12,11 +12,11 @@ use arc_swap::{ArcSwap, Guard};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-pub(crate) use snapshot::TRANSACTION_STATE_TOPIC;
 pub use snapshot::{
     BrokerEndpoint, BrokerInfo, MetadataSnapshot, NO_LEADER, OFFSETS_TOPIC, PartitionMetadata, TopicMetadata,
     is_internal_topic,
 };
+pub(crate) use snapshot::{SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 pub use update::{LEADER_DURING_DELETE, MetadataUpdate, PartitionUpdate, StaleControllerEpoch, TopicUpdate};
 
 /// The state of the cluster as one broker knows it.

@@ -14,10 +14,12 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The topic of the transaction coordinators (`Topic.TRANSACTION_STATE_TOPIC_NAME`).
 pub(crate) const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+/// The topic of the share coordinators (`Topic.SHARE_GROUP_STATE_TOPIC_NAME`).
+pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// Whether Kafka uses the topic for its own records (`Topic.isInternal`).
 pub fn is_internal_topic(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | "__share_group_state")
+    matches!(name, OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | SHARE_STATE_TOPIC)
 }
 
 /// The state of the cluster at one moment.

@@ -164,6 +164,7 @@ impl<'a> Connection<'a> {
         replies: mpsc::Sender<QueuedReply>,
     ) -> Result<(), ConnectionEnd> {
         let mut stopping = self.shared.stopping.clone();
+        let _reading = self.session.reading.subscribe();
         // The memory for a large request that is being received.
         let mut request_memory: Option<RequestMemory> = None;
         // When the last large request was complete. The buffer still has its size.

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::faults::ClientActivity;
@@ -25,6 +26,8 @@ pub(crate) struct ConnectionSession {
     pub(crate) mute: ConnectionMute,
     /// Name and version of the client's library (KIP-511). Clones share them.
     pub(crate) software: Arc<OnceLock<(String, String)>>,
+    /// Has a receiver as long as the broker reads requests from the connection.
+    pub(crate) reading: watch::Sender<()>,
 }
 
 impl ConnectionSession {
@@ -38,6 +41,7 @@ impl ConnectionSession {
             is_broker: false,
             mute: ConnectionMute::default(),
             software: Arc::default(),
+            reading: watch::Sender::default(),
         }
     }
 }

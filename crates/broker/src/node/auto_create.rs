@@ -9,7 +9,7 @@ use milena_protocol::messages::{CreatableTopic, CreatableTopicConfig, CreateTopi
 
 use super::context::BrokerContext;
 use crate::control_plane::controller::CreateTopic;
-use crate::metadata_cache::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::metadata_cache::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::tasks::random_uuid;
 
 /// Timeout of the controller's CreateTopics.
@@ -18,10 +18,19 @@ const VERSION: i16 = 7;
 
 /// Creates topics with the controller's default settings. Returns an error code for each.
 pub(crate) async fn create(node: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
+    create_with(node, names.iter().map(|name| wanted(node, name)).collect()).await
+}
+
+/// Creates topics with their own settings.
+pub(super) async fn create_with(
+    node: &BrokerContext,
+    topics: Vec<CreatableTopic>,
+) -> Vec<(String, ErrorCode)> {
+    let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
     if node.controller.is_active() {
-        return create_on_this_broker(node, names).await;
+        return names.into_iter().zip(create_on_this_broker(node, topics).await).collect();
     }
-    match create_on_controller(node, &names).await {
+    match create_on_controller(node, topics).await {
         Ok(answers) => answers,
         Err(error) => {
             tracing::warn!(%error, "cannot send CreateTopics to the controller: the client tries again");
@@ -31,31 +40,28 @@ pub(crate) async fn create(node: &BrokerContext, names: Vec<String>) -> Vec<(Str
     }
 }
 
-async fn create_on_this_broker(node: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
-    let wanted = names.iter().map(|name| {
-        let topic = wanted(node, name);
-        CreateTopic {
-            name: topic.name,
-            id: random_uuid(),
-            num_partitions: topic.num_partitions,
-            replication_factor: topic.replication_factor,
-            assignments: Vec::new(),
-            configs: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
-        }
+async fn create_on_this_broker(node: &BrokerContext, topics: Vec<CreatableTopic>) -> Vec<ErrorCode> {
+    let wanted = topics.into_iter().map(|topic| CreateTopic {
+        name: topic.name,
+        id: random_uuid(),
+        num_partitions: topic.num_partitions,
+        replication_factor: topic.replication_factor,
+        assignments: Vec::new(),
+        configs: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
     });
     let results = node.controller.create_topics(wanted.collect(), false, TIMEOUT).await;
     let code = |result: Result<_, crate::control_plane::controller::ControllerError>| {
         result.map_or_else(|error| error.code, |_created| ErrorCode::NONE)
     };
-    names.into_iter().zip(results.into_iter().map(code)).collect()
+    results.into_iter().map(code).collect()
 }
 
 async fn create_on_controller(
     node: &BrokerContext,
-    names: &[String],
+    topics: Vec<CreatableTopic>,
 ) -> io::Result<Vec<(String, ErrorCode)>> {
     let request = CreateTopicsRequest {
-        topics: names.iter().map(|name| wanted(node, name)).collect(),
+        topics,
         timeout_ms: i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX),
         ..Default::default()
     };
@@ -63,7 +69,7 @@ async fn create_on_controller(
     Ok(response.topics.into_iter().map(|topic| (topic.name, topic.error_code)).collect())
 }
 
-fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
+pub(super) fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
     let mut topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,
@@ -71,6 +77,7 @@ fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
         ..Default::default()
     };
     let (config, transactions) = (&node.config, &node.config.transactions);
+    let shares = &node.shares.config.state_topic;
     let (partitions, replicas, segment_bytes) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
@@ -82,6 +89,7 @@ fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
             transactions.state_log_replication_factor,
             transactions.state_log_segment_bytes,
         ),
+        SHARE_STATE_TOPIC => (shares.num_partitions, shares.replication_factor, shares.segment_bytes),
         _ => return topic,
     };
     let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
@@ -94,10 +102,19 @@ fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
     let mut set = |name: &str, value: &dyn ToString| {
         topic.configs.push(CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) });
     };
-    set("cleanup.policy", &"compact");
+    let min_isr = if name == SHARE_STATE_TOPIC {
+        // An update does not replace the one before it. The share coordinator deletes old records itself.
+        set("cleanup.policy", &"delete");
+        set("retention.ms", &-1);
+        set("retention.bytes", &-1);
+        shares.min_isr
+    } else {
+        set("cleanup.policy", &"compact");
+        transactions.state_log_min_isr
+    };
     set("segment.bytes", &segment_bytes);
-    if name == TRANSACTION_STATE_TOPIC {
-        set("min.insync.replicas", &transactions.state_log_min_isr.min(topic.replication_factor));
+    if name != OFFSETS_TOPIC {
+        set("min.insync.replicas", &min_isr.min(topic.replication_factor));
         set("unclean.leader.election.enable", &false);
     }
     topic

@@ -9,14 +9,15 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::context::BrokerContext;
 use super::log_dir_failure::LogDirFailureHandler;
-use super::transactions;
+use super::{share_groups, transactions};
 use crate::replica_manager::{Replication, ReplicationDeps};
-use crate::tasks::{MAX_TIMEOUT, blocking};
+use crate::tasks::{MAX_TIMEOUT, TaskSet, blocking};
 
 /// The tasks. They end on drop.
 #[derive(Debug)]
 pub(crate) struct Background {
     tasks: Vec<JoinHandle<()>>,
+    request_tasks: Arc<TaskSet>,
     _replication: Replication,
 }
 
@@ -53,6 +54,9 @@ impl Background {
         tasks.push(node.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
         tasks.push(node.gate.spawn(transactions::send_markers(Arc::clone(node))));
         tasks.push(node.gate.spawn(transactions::report_hanging(Arc::clone(node))));
+        let shares = Arc::clone(node);
+        tasks.push(node.gate.spawn(async move { shares.share_coordinator.run().await }));
+        tasks.push(node.gate.spawn(share_groups::prune_state_topic(Arc::clone(node))));
         if node.config.auto_leader_rebalance {
             tasks.push(node.gate.spawn(node.controller.clone().run_timeouts()));
         }
@@ -70,12 +74,13 @@ impl Background {
             gate: node.gate.clone(),
             connector: node.connector.clone(),
         });
-        Self { tasks, _replication }
+        Self { tasks, request_tasks: Arc::clone(&node.request_tasks), _replication }
     }
 }
 
 impl Drop for Background {
     fn drop(&mut self) {
+        self.request_tasks.stop();
         for task in &self.tasks {
             task.abort();
         }

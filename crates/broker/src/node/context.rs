@@ -17,6 +17,8 @@ use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::Controller;
 use crate::control_plane::registry::ClusterRegistry;
 use crate::coordinator::group::GroupCoordinator;
+use crate::coordinator::runtime::CoordinatorRuntime;
+use crate::coordinator::share::ShareShard;
 use crate::coordinator::transaction::{MarkerFence, ProducerIdManager, TransactionCoordinator};
 use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
@@ -24,7 +26,8 @@ use crate::metrics::BrokerCounters;
 use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool, SharedListenerSecurity};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
-use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate};
+use crate::share_partition::SharePartitionManager;
+use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate, TaskSet};
 
 /// Timeout for a request to the controller.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -57,6 +60,11 @@ pub(crate) struct BrokerContext {
     pub(crate) groups: GroupCoordinator,
     pub(crate) transactions: TransactionCoordinator,
     pub(crate) transaction_channels: TransactionChannels,
+    pub(crate) share_coordinator: CoordinatorRuntime<ShareShard>,
+    pub(crate) shares: SharePartitionManager,
+    /// The connections for the requests that brokers send on behalf of share groups.
+    pub(super) share_channels: ConnectionPool,
+    pub(crate) request_tasks: Arc<TaskSet>,
     /// Memory for the records of fetch responses, until they are written to the socket.
     pub(crate) fetch_memory: Arc<ClientMemory>,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache>>,

@@ -6,6 +6,7 @@
 //! - `data_dir`: the locked data directory with the broker's address.
 //! - `background_tasks`: retention, compaction, checkpoints, replication.
 //! - `transactions`: the requests between transaction coordinators and leaders.
+//! - `share_groups`: the requests to share coordinators, and dead-letter queues.
 //! - `auto_create`: creates topics that do not exist yet.
 //! - `broker_metrics`: the snapshot of the metrics.
 //! - `membership`: the broker's session with the registry.
@@ -21,6 +22,7 @@ mod data_dir;
 mod log_dir_failure;
 mod membership;
 mod reconfiguration;
+pub(crate) mod share_groups;
 mod startup;
 pub(crate) mod transactions;
 

@@ -13,7 +13,7 @@ use super::context::{BrokerContext, LARGE_READS, TransactionChannels};
 use super::data_dir::{DataDir, LOGS};
 use crate::BrokerError;
 use crate::authorizer::Authorizer;
-use crate::configs::{BrokerConfig, GroupConfigs, SharedConfigs};
+use crate::configs::{BrokerConfig, GroupConfigs, ShareConfig, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::{ControlTransport, Controller, ControllerConfig, LeaderRebalance};
 use crate::control_plane::registry::{
@@ -21,7 +21,7 @@ use crate::control_plane::registry::{
     SINGLE_BROKER_REGISTRY_FILE,
 };
 use crate::coordinator::group::GroupCoordinator;
-use crate::coordinator::runtime::RuntimeDeps;
+use crate::coordinator::runtime::{CoordinatorRuntime, RuntimeDeps};
 use crate::coordinator::transaction::{
     MarkerFence, ProducerIdManager, TransactionCoordinator, TransactionShardConfig,
 };
@@ -29,7 +29,8 @@ use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
 use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool};
 use crate::replica_manager::{ReplicaManager, rename_stray_logs};
-use crate::tasks::{ClientMemory, Clock, DiskReserve, MAX_TIMEOUT, TaskGate, random_uuid};
+use crate::share_partition::SharePartitionManager;
+use crate::tasks::{ClientMemory, Clock, DiskReserve, MAX_TIMEOUT, TaskGate, TaskSet, random_uuid};
 
 /// The file with the cluster id of a log directory (`MetaPropertiesEnsemble.META_PROPERTIES_NAME`).
 const META_PROPERTIES: &str = "meta.properties";
@@ -103,18 +104,25 @@ pub(crate) fn create_context(
             return Err(BrokerError::Log("cannot save the controller's state".to_owned()));
         }
     }
+    let share = ShareConfig::new(&config.stored);
     let deps = RuntimeDeps {
         replica_manager: replica_manager.clone(),
         metadata_cache: metadata_cache.clone(),
         registry: registry.clone(),
         clock: clock.clone(),
         gate: gate.clone(),
-        config: Arc::new(GroupConfigs { broker: config.groups.clone(), overrides: configs.clone() }),
+        config: Arc::new(GroupConfigs {
+            broker: config.groups.clone(),
+            share: share.clone(),
+            overrides: configs.clone(),
+        }),
         write_timeout: config.groups.offsets_commit_timeout.min(MAX_TIMEOUT),
     };
     let (decided, receiver) = mpsc::unbounded_channel();
     let shard_config = TransactionShardConfig { broker: config.transactions.clone(), decided };
     let transactions = TransactionCoordinator::new(deps.with_config(shard_config), receiver);
+    let share_deps =
+        RuntimeDeps { write_timeout: share.write_timeout, ..deps.with_config(share.state_topic.clone()) };
     let groups = GroupCoordinator::new(deps);
     let pool = || ConnectionPool::new(connector.clone(), config.inter_broker_listener());
     let transaction_channels =
@@ -126,6 +134,10 @@ pub(crate) fn create_context(
     }
     let fetch_memory = ClientMemory::new(config.fetch_memory);
     Ok(BrokerContext {
+        share_coordinator: CoordinatorRuntime::new(share_deps),
+        shares: SharePartitionManager::new(share, configs.clone()),
+        share_channels: pool(),
+        request_tasks: Arc::new(TaskSet::new(gate.clone())),
         authorizer: Authorizer::new(config.authorizer.clone(), configs.clone()),
         quotas: ClientQuotaManager::new(&config.socket, configs.clone()),
         config,

@@ -46,7 +46,7 @@ pub(crate) use log_dir::rename_stray_logs;
 pub(crate) use partition::{
     AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, error_code,
 };
-pub(crate) use purgatory::{Waiter, WaiterRegistration};
+pub(crate) use purgatory::{Waiter, WaiterRegistration, Watchers};
 use replica::ReplicationState;
 pub(crate) use replication::{Replication, ReplicationDeps};
 use replication_queues::{ReplicationInbox, ReplicationQueues};

@@ -52,14 +52,14 @@ impl Waiter {
 /// The waiters of one partition (Kafka: `Watchers`). A wake-up removes an entry until its waiter takes the change. So unused fetch sessions
 /// do not slow down appends.
 #[derive(Debug, Default)]
-pub(super) struct Watchers {
+pub(crate) struct Watchers {
     entries: Mutex<Vec<Arc<WatchEntry>>>,
     /// `entries.len()`, so that an append without waiters takes no lock.
     count: AtomicUsize,
 }
 
 impl Watchers {
-    pub(super) fn register(self: &Arc<Self>, waiter: &Arc<Waiter>, index: usize) -> WaiterRegistration {
+    pub(crate) fn register(self: &Arc<Self>, waiter: &Arc<Waiter>, index: usize) -> WaiterRegistration {
         let (waiter, list) = (waiter.clone(), self.clone());
         let entry = Arc::new(WatchEntry { waiter, index, list, is_listed: AtomicBool::new(false) });
         Self::add(&entry);
@@ -74,7 +74,7 @@ impl Watchers {
         entry.list.count.store(entries.len(), Ordering::SeqCst);
     }
 
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         if self.count.load(Ordering::SeqCst) == 0 {
             return;
         }

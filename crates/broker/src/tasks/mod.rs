@@ -1,6 +1,7 @@
 //! The resources of the process that a broker uses: tasks, clock, blocking threads, memory and disk limits.
 //!
 //! - `task_gate`: spawns the tasks of a broker, and can pause them.
+//! - `task_set`: tasks that requests start.
 //! - `clock`: the wall clock.
 //! - `blocking`: threads for work that waits for a disk.
 //! - `boxed`: boxed futures and streams.
@@ -18,6 +19,7 @@ mod disk_reserve;
 pub(crate) mod open_files;
 mod random_uuid;
 mod task_gate;
+mod task_set;
 mod volume;
 #[cfg(feature = "simulation")]
 pub(crate) mod world;
@@ -29,4 +31,5 @@ pub(crate) use clock::{Clock, MAX_TIMEOUT};
 pub(crate) use disk_reserve::{DiskReserve, is_disk_full};
 pub(crate) use random_uuid::random_uuid;
 pub(crate) use task_gate::TaskGate;
+pub(crate) use task_set::TaskSet;
 pub(crate) use volume::volume_bytes;

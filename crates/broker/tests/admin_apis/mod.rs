@@ -115,12 +115,14 @@ async fn admin_34_alter_configs_removes_the_other_settings() {
 async fn admin_40_all_apis_of_clients_are_announced() {
     let (_broker, mut client) = start(&[]).await;
     let announced = client.call(0, &ApiVersionsRequest::default()).await.api_keys;
-    for key in (0..=3).chain(8..=51).chain([55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 80, 81, 94]) {
+    for key in
+        (0..=3).chain(8..=51).chain(74..=81).chain([55, 57, 60, 61, 64, 65, 66, 68, 69, 90, 91, 92, 94])
+    {
         let api = ApiKey::from_i16(key).unwrap();
         let newest = announced.iter().find(|one| one.api_key == key).map(|one| one.max_version);
         assert!(newest >= Some(api.stable_versions().max), "{api:?}: {newest:?}");
     }
-    assert!(!announced.iter().any(|one| matches!(one.api_key, 76..=79 | 83..=93)));
+    assert!(!announced.iter().any(|one| matches!(one.api_key, 88 | 89 | 93)));
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use milena_broker::{Broker, BrokerConfig, ListenerConfig};
@@ -24,6 +24,18 @@ use tokio::net::TcpStream;
 
 /// A timeout for operations that complete quickly, so that a failed test does not hang.
 pub const SOON: Duration = Duration::from_secs(90);
+
+pub async fn eventually<T>(mut poll: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let mut ticks = tokio::time::interval(Duration::from_millis(5));
+    let started_at = Instant::now();
+    loop {
+        match poll().await {
+            Ok(result) => return result,
+            Err(last) => assert!(started_at.elapsed() < SOON, "{last}"),
+        }
+        ticks.tick().await;
+    }
+}
 
 pub async fn start(dir: &Path) -> Broker {
     Broker::start(BrokerConfig::new(dir)).await.unwrap()

@@ -20,8 +20,10 @@ pub(crate) struct GroupShard;
 pub(crate) struct GroupTransient {
     /// The classic groups that have members, or member ids that may still join.
     pub(super) classic: HashMap<String, ClassicGroup>,
-    /// The consumer groups that have members.
+    /// The consumer groups and share groups that have members.
     pub(super) consumer: HashMap<String, ConsumerGroupSessions>,
+    /// The share groups for which a `ShareStateChange` is running, with the time after which it counts as lost.
+    pub(super) share_changes: HashMap<String, Instant>,
     pub(super) memory: GroupMemory,
     /// When silent members were last removed.
     pub(super) silent_removed_at: Option<Instant>,

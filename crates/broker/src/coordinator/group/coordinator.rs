@@ -8,7 +8,7 @@ use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValu
 
 use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
 use super::consumer_membership::{self, ConsumerHeartbeat};
-use super::context::GroupShard;
+use super::context::{GroupContext, GroupShard};
 use super::description::{GroupDescription, GroupListing};
 use super::offsets::{self, FetchedOffsets, TopicPartitions};
 use super::{listing, membership};
@@ -81,6 +81,22 @@ impl GroupCoordinator {
         let key = OperationKey::Shared(group_id.clone());
         self.runtime
             .submit_by_key(key, |context, to| consumer_membership::describe(context, to, group_id))
+            .await
+    }
+
+    /// Runs an operation of `share_members` or `share_state`.
+    pub(crate) async fn submit_to_share_group<T: Send + 'static>(
+        &self,
+        group_id: &str,
+        operation: impl FnOnce(&mut GroupContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> PendingAnswer<T> {
+        let group_id = group_id.to_owned();
+        let key = OperationKey::Exclusive(group_id.clone());
+        self.runtime
+            .submit_by_key(key, move |context, to| {
+                let answer = operation(context, &group_id);
+                context.answer(to, answer);
+            })
             .await
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupListing {
     pub(crate) group_id: String,
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     pub(crate) group_type: &'static str,
     pub(crate) state: &'static str,
     pub(crate) protocol_type: String,

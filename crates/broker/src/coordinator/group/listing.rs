@@ -10,15 +10,18 @@ const EMPTY: &str = "Empty";
 /// The types of groups.
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
+const SHARE: &str = "share";
 
 /// Lists all groups of this partition, those without members too.
 pub(super) fn list(context: &mut GroupContext<'_>, to: Responder<Vec<GroupListing>>) {
     let stored = context.state.groups.iter().filter(|(id, _)| !context.transient.classic.contains_key(*id));
-    let stored = stored.map(|(id, group)| GroupListing {
-        group_id: id.clone(),
-        group_type: if group.consumer.is_some() { CONSUMER } else { CLASSIC },
-        state: group.consumer.as_ref().map_or(EMPTY, |group| group.state_name()),
-        protocol_type: protocol_type(group),
+    let stored = stored.map(|(id, group)| {
+        let (group_type, state) = match (&group.consumer, &group.share) {
+            (Some(group), _) => (CONSUMER, group.state_name()),
+            (_, Some(group)) => (SHARE, group.state_name()),
+            _ => (CLASSIC, EMPTY),
+        };
+        GroupListing { group_id: id.clone(), group_type, state, protocol_type: protocol_type(group) }
     });
     let live_classic = context.transient.classic.iter().map(|(id, group)| GroupListing {
         group_id: id.clone(),
@@ -35,6 +38,7 @@ fn protocol_type(group: &GroupState) -> String {
     match (&group.consumer, &group.classic) {
         (Some(_), _) => CONSUMER_PROTOCOL_TYPE.to_owned(),
         (None, Some(classic)) => classic.protocol_type.clone(),
+        (None, None) if group.share.is_some() => SHARE.to_owned(),
         (None, None) => String::new(),
     }
 }
@@ -47,7 +51,7 @@ pub(super) fn describe(
 ) {
     let description = match context.transient.classic.get(group_id) {
         Some(group) => Some(group.describe()),
-        None if context.state.consumer(group_id).is_some() => None,
+        None if context.state.membership(group_id).is_some() => None,
         None => context.state.groups.get(group_id).map(|group| GroupDescription {
             state: EMPTY,
             protocol_type: protocol_type(group),

@@ -19,6 +19,9 @@ pub(super) fn join(
         return context.answer(to, Err(error));
     }
     match context.state.consumer(&join.group_id) {
+        None if context.state.share(&join.group_id).is_some() => {
+            context.answer(to, Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+        }
         Some(group) if !group.members.is_empty() => {
             let answer = classic_members::join(context, group, &join, new_id);
             context.answer(to, answer);

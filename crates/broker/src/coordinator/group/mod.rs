@@ -11,6 +11,7 @@
 //! - `context`: what an operation can read and change.
 //! - `classic`: the state machine of groups of the classic protocol.
 //! - `consumer`: the state and the assignors of groups of the consumer protocol (KIP-848).
+//! - `share`: the state, the records and the assignor of share groups (KIP-932).
 //! - `consumer_protocol`: the subscriptions and assignments of classic consumers.
 //! - `records`, `state`: the records, and the state that they build.
 //! - `description`: groups as clients see them.
@@ -33,6 +34,7 @@ mod records;
 #[cfg(test)]
 mod request_tests;
 mod shard;
+mod share;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -40,8 +42,10 @@ mod tests;
 pub(crate) use classic::{
     JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
 };
-pub(crate) use consumer::compile_pattern;
-pub(crate) use consumer_membership::ConsumerHeartbeat;
+pub(crate) use consumer::{TopicIdPartition, compile_pattern};
+pub(crate) use consumer_membership::{
+    ConsumerHeartbeat, ShareHeartbeat, ShareStateChange, share_members, share_state,
+};
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use description::GroupDescription;
 pub(crate) use offsets::FetchedOffsets;

@@ -43,6 +43,7 @@ pub(super) fn commit(
     let has_no_member =
         committer.generation < 0 && committer.member_id.is_empty() && committer.instance_id.is_none();
     let checked = match context.state.consumer(group) {
+        None if context.state.share(group).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         // Producers from before KIP-447 send only the group id.
         _ if transaction.is_some() && has_no_member && !group.is_empty() => Ok(()),
         Some(group) => {
@@ -129,7 +130,7 @@ pub(super) fn delete_offsets(
     group_id: &str,
     topics: TopicPartitions,
 ) {
-    let Some(group) = context.state.groups.get(group_id) else {
+    let Some(group) = context.state.groups.get(group_id).filter(|group| group.share.is_none()) else {
         let is_known = context.transient.classic.contains_key(group_id);
         let error = if is_known { ErrorCode::NONE } else { ErrorCode::GROUP_ID_NOT_FOUND };
         let none = topics.into_iter().map(|(topic, _)| (topic, ErrorCode::NONE)).collect();
@@ -163,9 +164,9 @@ pub(super) fn delete_offsets(
     context.answer(to, Ok(answers));
 }
 
-/// Deletes a group that has no members, with its offsets.
+/// Deletes a group that has no members, with its offsets. A share group is not found.
 pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, group_id: &str) {
-    let known = context.state.groups.get(group_id);
+    let known = context.state.groups.get(group_id).filter(|group| group.share.is_none());
     if context.transient.has_members(group_id) || known.is_some_and(GroupState::has_consumer_members) {
         return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP));
     }

@@ -12,6 +12,8 @@ use milena_protocol::messages::{
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey};
 
 use super::consumer::{ConsumerGroupRecord, ConsumerMember, by_topic, of_topic};
+use super::share::ShareGroupRecord;
+use super::share::records::{decode_share, encode_share};
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
 
@@ -32,6 +34,8 @@ pub(crate) enum GroupRecord {
     Classic(GroupMetadataKey, Option<GroupMetadataValue>),
     /// A part of the consumer group with this id.
     Consumer(String, ConsumerGroupRecord),
+    /// A part of the share group with this id.
+    Share(String, ShareGroupRecord),
 }
 
 impl GroupRecord {
@@ -46,6 +50,7 @@ impl CoordinatorRecord for GroupRecord {
             Self::Offset(key, value) => encode(key, value.as_ref(), OFFSET_VERSION),
             Self::Classic(key, value) => encode(key, value.as_ref(), GROUP_METADATA_VERSION),
             Self::Consumer(group_id, record) => encode_consumer(group_id.clone(), record),
+            Self::Share(group_id, record) => encode_share(group_id.clone(), record),
         }
     }
 
@@ -65,7 +70,10 @@ impl CoordinatorRecord for GroupRecord {
                 }
                 Some(Self::Classic(key, value))
             }
-            record_type => decode_consumer(record_type, &mut key, value)?,
+            record_type => match decode_share(record_type, &mut key, value.clone())? {
+                Some((group_id, record)) => Some(Self::Share(group_id, record)),
+                None => decode_consumer(record_type, &mut key, value)?,
+            },
         })
     }
 }

@@ -9,6 +9,7 @@ use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommi
 use super::consumer::ConsumerGroup;
 use super::pending_offsets::PendingOffsets;
 use super::records::GroupRecord;
+use super::share::ShareGroup;
 
 /// The memory limit for the groups of one partition of `__consumer_offsets`. Above it, new groups and new offsets are refused. It
 /// is lower in tests. Kafka has no limit.
@@ -37,6 +38,8 @@ pub(crate) struct GroupState {
     pub(super) classic: Option<GroupMetadataValue>,
     /// A group is a classic group or a consumer group. One batch replaces one with the other.
     pub(super) consumer: Option<Box<ConsumerGroup>>,
+    /// A share group has nothing else, and never changes its type.
+    pub(super) share: Option<Box<ShareGroup>>,
     pub(super) offsets: GroupOffsets,
 }
 
@@ -63,6 +66,15 @@ impl GroupShardState {
 
     pub(super) fn consumer(&self, group_id: &str) -> Option<&ConsumerGroup> {
         self.groups.get(group_id)?.consumer.as_deref()
+    }
+
+    pub(super) fn share(&self, group_id: &str) -> Option<&ShareGroup> {
+        self.groups.get(group_id)?.share.as_deref()
+    }
+
+    /// Returns the members of a consumer group or a share group.
+    pub(super) fn membership(&self, group_id: &str) -> Option<&ConsumerGroup> {
+        self.consumer(group_id).or_else(|| Some(&self.share(group_id)?.membership))
     }
 
     pub(super) fn offset(&self, group_id: &str, topic: &str, partition: i32) -> Option<&OffsetCommitValue> {
@@ -109,16 +121,20 @@ impl GroupShardState {
                 self.remove_if_empty(&key.group);
             }
             GroupRecord::Consumer(group_id, record) => {
-                let slot = &mut self.group(group_id.clone()).consumer;
-                let group = slot.get_or_insert_default();
-                let before = group.bytes();
-                group.replay(record);
-                let after = group.bytes();
-                if after == 0 {
-                    *slot = None;
-                    self.remove_if_empty(&group_id);
-                }
-                self.bytes = self.bytes + after - before;
+                self.change_part(
+                    &group_id,
+                    |group| &mut group.consumer,
+                    ConsumerGroup::bytes,
+                    |group| group.replay(record),
+                );
+            }
+            GroupRecord::Share(group_id, record) => {
+                self.change_part(
+                    &group_id,
+                    |group| &mut group.share,
+                    ShareGroup::bytes,
+                    |group| group.replay(record),
+                );
             }
             GroupRecord::Offset(key, Some(value)) => {
                 let mut bytes = offset_bytes(&value);
@@ -148,6 +164,26 @@ impl GroupShardState {
         }
     }
 
+    /// Changes a part of a group that exists as long as it has records.
+    fn change_part<T: Default>(
+        &mut self,
+        group_id: &str,
+        slot: fn(&mut GroupState) -> &mut Option<Box<T>>,
+        bytes: fn(&T) -> usize,
+        change: impl FnOnce(&mut T),
+    ) {
+        let slot = slot(self.group(group_id.to_owned()));
+        let part = slot.get_or_insert_default();
+        let before = bytes(part);
+        change(part);
+        let after = bytes(part);
+        if after == 0 {
+            *slot = None;
+            self.remove_if_empty(group_id);
+        }
+        self.bytes = self.bytes + after - before;
+    }
+
     fn group(&mut self, group_id: String) -> &mut GroupState {
         match self.groups.entry(group_id) {
             Entry::Occupied(group) => group.into_mut(),
@@ -161,7 +197,10 @@ impl GroupShardState {
 
     fn remove_if_empty(&mut self, group_id: &str) {
         let is_empty = |group: &GroupState| {
-            group.classic.is_none() && group.consumer.is_none() && group.offsets.is_empty()
+            group.classic.is_none()
+                && group.consumer.is_none()
+                && group.share.is_none()
+                && group.offsets.is_empty()
         };
         if self.groups.get(group_id).is_some_and(is_empty) {
             self.groups.remove(group_id);

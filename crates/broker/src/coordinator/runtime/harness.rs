@@ -18,6 +18,7 @@ use super::shard::{Environment, Operation};
 use super::turn::{Decision, LoadedShard};
 use super::{CoordinatorShard, OperationKey, PendingAnswer, Responder, ShardContext};
 use crate::cluster_state::ClusterState;
+use crate::metadata_cache::SHARE_STATE_TOPIC;
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -236,11 +237,11 @@ where
         self.log.push(batches);
     }
 
-    /// Returns the state that a compacted log gives, with or without its tombstones. A log with transactions is not compacted.
+    /// Returns the state that a compacted log gives, with or without its tombstones. Transactions and share state are not compacted.
     fn compacted(&self, without_tombstones: bool) -> S::State {
         let mut loading = Loading::<S>::default();
         let batches = || self.log.iter().cloned().flat_map(RecordBatches::new).map(Result::unwrap);
-        if batches().any(|batch| batch.header().has_producer_id()) {
+        if S::TOPIC == SHARE_STATE_TOPIC || batches().any(|batch| batch.header().has_producer_id()) {
             batches().for_each(|batch| loading.replay(&batch).unwrap());
             return loading.state;
         }

@@ -6,6 +6,7 @@ use std::ops::RangeBounds;
 use milena_security::acl::{AclPermission, ResourceType};
 
 use super::*;
+use crate::coordinator::share::StateRequest;
 use crate::kafka_apis::{APIS, row_of};
 
 struct RightsTable {
@@ -59,8 +60,12 @@ impl RightsTable {
     }
 
     async fn is_for_brokers<R: Request>(&mut self) {
+        self.refuses_clients(R::default()).await;
+    }
+
+    async fn refuses_clients<R: Request>(&mut self, request: R) {
         for version in served::<R>() {
-            let response = self.ask(version, &R::default(), everything()).await;
+            let response = self.ask(version, &request, everything()).await;
             assert!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), "{response}");
         }
     }
@@ -90,6 +95,7 @@ async fn security_49_each_version_of_each_api_needs_its_rights() {
     Box::pin(transactions(&mut table)).await;
     Box::pin(topics(&mut table)).await;
     Box::pin(offsets(&mut table)).await;
+    Box::pin(share_groups(&mut table)).await;
     Box::pin(groups(&mut table)).await;
     Box::pin(cluster(&mut table)).await;
     assert!(table.unchecked.is_empty(), "add these APIs to the table: {:?}", table.unchecked);
@@ -273,6 +279,78 @@ async fn groups(table: &mut RightsTable) {
     table.needs(.., join_consumer_group(&["t"]), &[on_group(Read), on_topic(Describe, "t")]).await;
     let description = message!(ConsumerGroupDescribeRequest { group_ids: vec!["g".into()] });
     table.needs(.., description, &[on_group(Describe), on_topic(Describe, "t")]).await;
+}
+
+async fn share_groups(table: &mut RightsTable) {
+    let on_queue = |operation| AclBinding::allow("User:alice", operation, ResourcePattern::group("q"));
+    let (id, read) = (topic_id(&table.broker, "t"), [on_queue(Read), on_topic(Read, "t")]);
+    let describe = [on_queue(Describe), on_topic(Describe, "t")];
+    let topic =
+        AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions: vec![Default::default()] };
+    table.needs(.., AlterShareGroupOffsetsRequest { group_id: "q".into(), topics: vec![topic] }, &read).await;
+    let offsets = |topics| DescribeShareGroupOffsetsRequest {
+        groups: vec![DescribeShareGroupOffsetsRequestGroup { group_id: "q".into(), topics }],
+    };
+    let topic = DescribeShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions: vec![0] };
+    table.needs(.., offsets(Some(vec![topic])), &describe).await;
+    assert!(table.ask(1, &offsets(None), [on_queue(Describe)]).await.contains("topics: []"));
+    let topics = vec![DeleteShareGroupOffsetsRequestTopic { topic_name: "t".into() }];
+    table
+        .needs(
+            ..,
+            DeleteShareGroupOffsetsRequest { group_id: "q".into(), topics },
+            &[on_queue(Delete), on_topic(Read, "t")],
+        )
+        .await;
+
+    let join = message!(ShareGroupHeartbeatRequest {
+        group_id: "q".into(),
+        member_id: "m".into(),
+        subscribed_topic_names: Some(vec!["t".into()])
+    });
+    table.needs(.., join, &[on_queue(Read), on_topic(Describe, "t")]).await;
+    table.needs(.., message!(ShareGroupDescribeRequest { group_ids: vec!["q".into()] }), &describe).await;
+    let topic = share_fetch_request::FetchTopic { topic_id: id, partitions: vec![Default::default()] };
+    table
+        .needs(
+            ..,
+            message!(ShareFetchRequest {
+                group_id: Some("q".into()),
+                member_id: Some("m".into()),
+                max_records: 1,
+                topics: vec![topic]
+            }),
+            &read,
+        )
+        .await;
+    let topic =
+        share_acknowledge_request::AcknowledgeTopic { topic_id: id, partitions: vec![Default::default()] };
+    let acknowledge = message!(ShareAcknowledgeRequest {
+        group_id: Some("q".into()),
+        member_id: Some("n".into()),
+        share_session_epoch: 1,
+        topics: vec![topic]
+    });
+    table.needs(.., acknowledge.clone(), &read[..1]).await;
+    table.broker.node().shares.open_session(("q".into(), "n".into())).unwrap();
+    assert!(table.ask(2, &acknowledge, [on_queue(Read)]).await.contains("TOPIC_AUTHORIZATION_FAILED"));
+
+    table
+        .needs(
+            6..,
+            message!(FindCoordinatorRequest { coordinator_keys: vec!["q".into()], key_type: 2 }),
+            &[on_cluster(ClusterAction)],
+        )
+        .await;
+    table.refuses_clients(state_request::<InitializeShareGroupStateRequest>()).await;
+    table.refuses_clients(state_request::<ReadShareGroupStateRequest>()).await;
+    table.refuses_clients(state_request::<WriteShareGroupStateRequest>()).await;
+    table.refuses_clients(state_request::<DeleteShareGroupStateRequest>()).await;
+    table.refuses_clients(state_request::<ReadShareGroupStateSummaryRequest>()).await;
+}
+
+fn state_request<R: StateRequest>() -> R {
+    R::from_parts("q", vec![Default::default()])
 }
 
 async fn cluster(table: &mut RightsTable) {

@@ -46,6 +46,15 @@ impl CurrentAssignment {
         }
     }
 
+    /// The assignment of a member of a share group, which never revokes partitions or waits for them.
+    pub(crate) fn shared(
+        epoch: i32,
+        previous_epoch: i32,
+        assigned: impl Iterator<Item = TopicIdPartition>,
+    ) -> Self {
+        Self { epoch, previous_epoch, assigned: assigned.zip(repeat(0)).collect(), ..Self::empty() }
+    }
+
     /// Returns the assigned partitions and those to revoke.
     pub(crate) fn held(&self) -> impl Iterator<Item = &TopicIdPartition> {
         self.assigned.keys().chain(self.revoking.keys())

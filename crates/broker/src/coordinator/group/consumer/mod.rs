@@ -18,6 +18,7 @@ mod sessions;
 pub(super) use assignors::{Subscriber, assign};
 pub(super) use current_assignment::{CurrentAssignment, ReconciliationState};
 pub(super) use group::{ConsumerGroup, ConsumerGroupRecord, ConsumerMember, INITIAL_EPOCH, pattern_of};
+pub(crate) use partitions::TopicIdPartition;
 pub(super) use partitions::{OwnedPartitions, PartitionSet, by_topic, of_topic};
 pub(crate) use pattern::compile_pattern;
 pub(super) use sessions::{ConsumerGroupSessions, MemberDeadlines, SeenCluster};

@@ -20,6 +20,8 @@ pub(crate) struct ConsumerGroupSessions {
     pub(crate) resolved_acls: u64,
     /// Whether a blocking thread is resolving the patterns.
     pub(crate) is_resolving: bool,
+    /// Whether this coordinator has made sure that the partitions of a share group have their state.
+    pub(crate) has_share_state: bool,
 }
 
 /// When a member is removed.

@@ -14,12 +14,23 @@ pub(super) fn find_group<'a>(
     context: &GroupContext<'a>,
     group_id: &str,
 ) -> Result<&'a ConsumerGroup, GroupRefusal> {
-    context.state.consumer(group_id).ok_or_else(|| {
-        let exists =
-            context.state.groups.contains_key(group_id) || context.transient.classic.contains_key(group_id);
-        let reason = if exists { "is not a consumer group" } else { "not found" };
-        GroupRefusal::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id:.200} {reason}."))
-    })
+    context.state.consumer(group_id).ok_or_else(|| group_not_found(context, group_id, "consumer"))
+}
+
+/// Whether a group of any type has this id.
+pub(super) fn is_id_in_use(context: &GroupContext<'_>, group_id: &str) -> bool {
+    context.state.groups.contains_key(group_id)
+        || context.transient.classic.contains_key(group_id)
+        || !context.state.pending.partitions(group_id).is_empty()
+}
+
+pub(super) fn group_not_found(context: &GroupContext<'_>, group_id: &str, group_type: &str) -> GroupRefusal {
+    let message = if is_id_in_use(context, group_id) {
+        format!("Group {group_id:.200} is not a {group_type} group.")
+    } else {
+        format!("Group {group_id:.200} not found.")
+    };
+    GroupRefusal::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
 }
 
 /// Returns the member with this id. An instance id must belong to it.

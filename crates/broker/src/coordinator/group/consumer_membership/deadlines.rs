@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::configs::ConsumerGroupTimes;
 use crate::coordinator::group::consumer::{ConsumerMember, MemberDeadlines};
 use crate::coordinator::group::context::{GroupContext, GroupTimer};
 use crate::tasks::MAX_TIMEOUT;
@@ -16,6 +17,13 @@ pub(super) enum RebalanceTimeout {
     Keep,
 }
 
+pub(super) fn times_of(context: &GroupContext<'_>, group_id: &str) -> ConsumerGroupTimes {
+    match context.state.share(group_id) {
+        Some(_) => context.config.share_times(group_id),
+        None => context.config.consumer_times(group_id),
+    }
+}
+
 /// Begins a new session timeout for a member.
 pub(super) fn renew_session(
     context: &mut GroupContext<'_>,
@@ -27,7 +35,7 @@ pub(super) fn renew_session(
     let after = |millis: i32| now + Duration::from_millis(u64::try_from(millis).unwrap_or(0));
     let session = match &member.classic_member_metadata {
         Some(classic) => after(classic.session_timeout_ms),
-        None => now + context.config.consumer_times(group_id).session_timeout.min(MAX_TIMEOUT),
+        None => now + times_of(context, group_id).session_timeout.min(MAX_TIMEOUT),
     };
     let deadlines = &mut context.transient.consumer.entry(group_id.to_owned()).or_default().deadlines;
     let running = deadlines.get(member_id).and_then(|before| before.rebalance);
@@ -47,7 +55,7 @@ pub(super) fn renew_session(
 
 /// Gives all members of a loaded or upgraded group their full timeouts.
 pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
-    let Some(group) = context.state.consumer(group_id) else { return };
+    let Some(group) = context.state.membership(group_id) else { return };
     for (id, member) in &group.members {
         let is_revoking = !group.current(id).revoking.is_empty();
         let rebalance = if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };

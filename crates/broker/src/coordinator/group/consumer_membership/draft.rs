@@ -1,4 +1,4 @@
-//! [`GroupDraft`]: a consumer group while an operation changes it.
+//! [`GroupDraft`]: a consumer group or a share group while an operation changes it.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMetadataValue};
 
-use super::deadlines::start_sessions;
+use super::deadlines::{start_sessions, times_of};
 use super::downgrade::try_downgrade;
 use super::requests::{GroupRefusal, JOIN_EPOCH};
 use super::topics::{is_hash_unchecked, metadata_hash, topic_sizes};
@@ -19,6 +19,7 @@ use crate::coordinator::group::consumer::{
 };
 use crate::coordinator::group::context::{GroupContext, GroupTimer};
 use crate::coordinator::group::records::GroupRecord;
+use crate::coordinator::group::share::{ShareGroupRecord, ShareTopic, ShareTopics, simple_assignor};
 use crate::coordinator::group::state::MAX_STATE_BYTES;
 use crate::tasks::MAX_TIMEOUT;
 
@@ -31,16 +32,27 @@ pub(super) struct GroupDraft<'a> {
     records: Vec<ConsumerGroupRecord>,
     /// Whether members or subscriptions have changed, so that the group needs a new epoch.
     pub(super) needs_epoch: bool,
+    /// None for a consumer group.
+    pub(super) share_topics: Option<&'a ShareTopics>,
 }
 
 impl<'a> GroupDraft<'a> {
     pub(super) fn of(id: &'a str, group: &'a ConsumerGroup) -> Self {
-        Self { id, group: Cow::Borrowed(group), records: Vec::new(), needs_epoch: false }
+        Self { id, group: Cow::Borrowed(group), records: Vec::new(), needs_epoch: false, share_topics: None }
+    }
+
+    pub(super) fn of_any_type<'c: 'a>(
+        context: &GroupContext<'c>,
+        id: &'a str,
+        group: &'a ConsumerGroup,
+    ) -> Self {
+        Self { share_topics: context.state.share(id).map(|group| &group.topics), ..Self::of(id, group) }
     }
 
     /// Creates a group without members. It replaces a classic group with this id.
     pub(super) fn create(id: &'a str, epoch: i32) -> Self {
-        let mut draft = Self { id, group: Cow::default(), records: Vec::new(), needs_epoch: false };
+        let mut draft =
+            Self { id, group: Cow::default(), records: Vec::new(), needs_epoch: false, share_topics: None };
         draft.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue { epoch, metadata_hash: 0 })));
         draft.set_target_epoch(0);
         draft
@@ -66,7 +78,10 @@ impl<'a> GroupDraft<'a> {
         member.subscribed_topic_names.dedup();
         // A new pattern raises the epoch when it is resolved.
         let is_resolved = !self.group.has_unresolved_pattern(&member);
-        let max_size = context.config.broker.consumer.max_size;
+        let (group_type, max_size) = match self.share_topics {
+            Some(_) => ("share", context.config.share.max_size),
+            None => ("consumer", context.config.broker.consumer.max_size),
+        };
         self.needs_epoch |= match self.group.members.get(id) {
             Some(before) if *before == member => return Ok(()),
             Some(before) => {
@@ -75,7 +90,7 @@ impl<'a> GroupDraft<'a> {
                     || (is_resolved && pattern_of(before) != pattern_of(&member))
             }
             None if self.group.members.size() >= max_size => {
-                return full(format!("The group is full: group.consumer.max.size is {max_size}."));
+                return full(format!("The group is full: group.{group_type}.max.size is {max_size}."));
             }
             None => is_resolved || !member.subscribed_topic_names.is_empty(),
         };
@@ -119,11 +134,14 @@ impl<'a> GroupDraft<'a> {
         if !self.group.is_assigning() {
             return;
         }
-        let interval = context.config.consumer_times(self.id).assignment_interval.min(MAX_TIMEOUT);
+        let interval = times_of(context, self.id).assignment_interval.min(MAX_TIMEOUT);
         // A timestamp in the future, from a coordinator with another clock, delays nothing.
         let age = u64::try_from(context.now_ms.saturating_sub(self.group.assigned_at_ms()));
         let wait = interval.saturating_sub(age.map_or(interval, Duration::from_millis));
-        if wait.is_zero() || self.group.targets.is_empty() {
+        // The first target of a share group is empty, because no partition is initialized yet.
+        let is_first =
+            self.group.targets.values().all(|target| self.share_topics.is_some() && target.is_empty());
+        if wait.is_zero() || is_first {
             self.compute_target(context);
         } else {
             context.set_timer(GroupTimer::TargetAssignment(self.id.to_owned()), context.now + wait);
@@ -160,7 +178,18 @@ impl<'a> GroupDraft<'a> {
             topics: topic_sizes(context.cluster, &group, member),
             target: group.target(member_id),
         });
-        let targets = assign(choose_assignor(context, &group), &subscribers.collect::<Vec<_>>());
+        let mut subscribers: Vec<_> = subscribers.collect();
+        let targets = if let Some(topics) = self.share_topics {
+            for subscriber in &mut subscribers {
+                subscriber.topics.retain(|id, size| {
+                    *size = topics.get(id).map_or(0, ShareTopic::assignable_partitions);
+                    *size > 0
+                });
+            }
+            simple_assignor::assign(&subscribers)
+        } else {
+            assign(choose_assignor(context, &group), &subscribers)
+        };
         for (id, target) in group.members.keys().zip(targets) {
             if group.targets.get(id) != Some(&target) {
                 self.apply(ConsumerGroupRecord::Target(id.clone(), Some(target)));
@@ -192,7 +221,13 @@ impl<'a> GroupDraft<'a> {
             let topics = topic_sizes(context.cluster, group, member);
             target.to_mut().retain(|(topic_id, _)| topics.contains_key(topic_id));
         }
-        let next = current.next(group.target_epoch(), &target, owned, |partition| group.is_held(partition));
+        let epoch = group.target_epoch();
+        let next = if self.share_topics.is_some() {
+            let previous_epoch = if current.epoch == epoch { current.previous_epoch } else { current.epoch };
+            CurrentAssignment::shared(epoch, previous_epoch, target.iter().copied())
+        } else {
+            current.next(epoch, &target, owned, |partition| group.is_held(partition))
+        };
         let has_changed = !next.assigned.keys().eq(current.assigned.keys());
         self.set_current(id, next);
         has_changed
@@ -219,7 +254,10 @@ impl<'a> GroupDraft<'a> {
             });
         }
         for record in self.records {
-            context.write(GroupRecord::Consumer(self.id.to_owned(), record));
+            context.write(match self.share_topics {
+                Some(_) => GroupRecord::Share(self.id.to_owned(), ShareGroupRecord::Membership(record)),
+                None => GroupRecord::Consumer(self.id.to_owned(), record),
+            });
         }
     }
 }

@@ -36,7 +36,9 @@ fn handle(
     heartbeat.validate(&context.config.broker.consumer)?;
     let request = &heartbeat.request;
     let mut draft = match find_group(context, &request.group_id) {
-        Err(_) if request.member_epoch == JOIN_EPOCH => create_or_upgrade(context, &request.group_id)?,
+        Err(_) if request.member_epoch == JOIN_EPOCH && context.state.share(&request.group_id).is_none() => {
+            create_or_upgrade(context, &request.group_id)?
+        }
         group => GroupDraft::of(&request.group_id, group?),
     };
     let (member_epoch, assignment) = if request.member_epoch < JOIN_EPOCH {

@@ -1,4 +1,4 @@
-//! The operations on consumer groups (KIP-848; Kafka: `GroupMetadataManager`).
+//! The operations on consumer groups (KIP-848) and share groups (KIP-932; Kafka: `GroupMetadataManager`).
 //!
 //! A change of members, subscriptions or topics raises the *group epoch*. The assignor computes a target assignment for it, and that
 //! becomes the *target epoch*. A member gets this number as its *member epoch* when it has revoked what is not in its target.
@@ -11,6 +11,7 @@
 //! - `draft`: a group while an operation changes it.
 //! - `patterns`: finds the topics that match the members' patterns.
 //! - `heartbeat`, `classic_members`, `timeouts`, `describe`: the operations.
+//! - `share_members`, `share_state`: the operations that only share groups have.
 
 mod checks;
 pub(super) mod classic_members;
@@ -21,6 +22,8 @@ mod draft;
 mod heartbeat;
 mod patterns;
 mod requests;
+pub(crate) mod share_members;
+pub(crate) mod share_state;
 mod timeouts;
 mod topics;
 mod upgrade;
@@ -30,4 +33,6 @@ pub(super) use describe::describe;
 pub(super) use downgrade::replace_empty_group;
 pub(super) use heartbeat::heartbeat;
 pub(crate) use requests::ConsumerHeartbeat;
+pub(crate) use share_members::ShareHeartbeat;
+pub(crate) use share_state::ShareStateChange;
 pub(super) use timeouts::{expire_member, load, update_target};

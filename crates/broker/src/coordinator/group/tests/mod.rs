@@ -9,6 +9,7 @@ mod migration;
 mod offsets;
 mod random;
 mod random_mixed;
+mod share;
 mod transactions;
 
 use std::collections::BTreeMap;

@@ -1,0 +1,135 @@
+//! [`ShareStateRecord`]: the records of `__share_group_state`, in Kafka's own format.
+
+use std::fmt;
+
+use bytes::Bytes;
+use milena_protocol::messages::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
+use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
+
+use super::offset_ranges::OffsetRanges;
+use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
+use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
+
+/// Both values have only this version.
+const VERSION: i16 = 0;
+
+/// A partition in a share group. Its text is the key of FindCoordinator.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SharePartitionKey {
+    pub(crate) group_id: String,
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: i32,
+}
+
+impl SharePartitionKey {
+    pub(crate) fn new(group_id: &str, (topic_id, partition): (Uuid, i32)) -> Self {
+        Self { group_id: group_id.to_owned(), topic_id, partition }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (rest, partition) = text.rsplit_once(':')?;
+        let (group_id, topic_id) = rest.rsplit_once(':')?;
+        Some(Self::new(group_id, (topic_id.parse().ok()?, partition.parse().ok()?)))
+    }
+}
+
+impl fmt::Display for SharePartitionKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}:{}", self.group_id, self.topic_id, self.partition)
+    }
+}
+
+/// The saved state of a record, and its delivery count. A later state of the record is greater. Locks are not saved.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SavedDelivery {
+    pub(crate) state: i8,
+    pub(crate) count: i16,
+}
+
+impl SavedDelivery {
+    pub(crate) const AVAILABLE: i8 = 0;
+    pub(crate) const ACKNOWLEDGED: i8 = 2;
+    pub(crate) const ARCHIVING: i8 = 3;
+    pub(crate) const ARCHIVED: i8 = 4;
+
+    pub(crate) fn is_complete(self) -> bool {
+        matches!(self.state, Self::ACKNOWLEDGED | Self::ARCHIVED)
+    }
+}
+
+impl OffsetRanges<SavedDelivery> {
+    pub(crate) fn complete_count(&self) -> i32 {
+        let complete = self.iter().filter(|(_, delivery)| delivery.is_complete());
+        complete.map(|(offsets, _)| offsets.end - offsets.start).sum::<i64>().try_into().unwrap_or(i32::MAX)
+    }
+}
+
+/// Converts `OffsetRanges<SavedDelivery>` to a list of `StateBatch`. Each message has its own type of that name.
+macro_rules! to_state_batches {
+    ($message:ident, $ranges:expr) => {
+        $ranges
+            .iter()
+            .map(|(offsets, delivery)| milena_protocol::messages::$message::StateBatch {
+                first_offset: offsets.start,
+                last_offset: offsets.end - 1,
+                delivery_state: delivery.state,
+                delivery_count: delivery.count,
+            })
+            .collect()
+    };
+}
+
+/// The reverse of [`to_state_batches`].
+macro_rules! from_state_batches {
+    ($batches:expr) => {{
+        let mut ranges = OffsetRanges::default();
+        for batch in &$batches {
+            let delivery = SavedDelivery { state: batch.delivery_state, count: batch.delivery_count };
+            ranges.raise(batch.first_offset.max(0)..batch.last_offset.saturating_add(1), delivery);
+        }
+        ranges
+    }};
+}
+pub(crate) use {from_state_batches, to_state_batches};
+
+#[derive(Debug)]
+pub(crate) enum ShareStateRecord {
+    /// The whole state. Without a value it is a tombstone.
+    Snapshot(SharePartitionKey, Option<ShareSnapshotValue>),
+    Update(SharePartitionKey, ShareUpdateValue),
+}
+
+impl CoordinatorRecord for ShareStateRecord {
+    fn encode(&self) -> Result<EncodedRecord, EncodeError> {
+        let (Self::Snapshot(key, _) | Self::Update(key, _)) = self;
+        let SharePartitionKey { group_id, topic_id, partition } = key.clone();
+        match self {
+            Self::Snapshot(_, value) => {
+                encode(&ShareSnapshotKey { group_id, topic_id, partition }, value.as_ref(), VERSION)
+            }
+            Self::Update(_, value) => {
+                encode(&ShareUpdateKey { group_id, topic_id, partition }, Some(value), VERSION)
+            }
+        }
+    }
+
+    fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
+        let mut key = Decoder::new(key);
+        let record_type = key.i16("record type")?;
+        // Both keys have the same fields.
+        let key = ShareSnapshotKey::decode(&mut key, KEY_VERSION).map(
+            |ShareSnapshotKey { group_id, topic_id, partition }| SharePartitionKey {
+                group_id,
+                topic_id,
+                partition,
+            },
+        );
+        Ok(match record_type {
+            ShareSnapshotKey::RECORD_TYPE => Some(Self::Snapshot(key?, decode_value(value)?)),
+            ShareUpdateKey::RECORD_TYPE => {
+                decode_value(value)?.map(|value| key.map(|key| Self::Update(key, value))).transpose()?
+            }
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,65 @@
+//! ShareAcknowledge (key 79), versions 1 and 2.
+//!
+//! All fields are supported.
+
+use milena_protocol::messages::share_acknowledge_response::{
+    LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
+};
+use milena_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+
+use super::RequestContext;
+use super::leader_hints::LeaderHints;
+use super::share_requests::{ShareSessionRequest, acknowledgements};
+use crate::authorizer::Rights;
+use crate::network::{CloseReason, Reply};
+use crate::share_partition::OPENING_EPOCH;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
+
+pub(super) async fn handle(
+    request: ShareAcknowledgeRequest,
+    context: RequestContext,
+    rights: Rights,
+) -> Result<Reply, CloseReason> {
+    let begun = match request.share_session_epoch {
+        OPENING_EPOCH => Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH),
+        epoch => ShareSessionRequest::begin(&context, rights, request.group_id.zip(request.member_id), epoch),
+    };
+    match begun {
+        Ok(mut begun) => {
+            begun.acknowledge(&context, acknowledgements!(request), request.is_renew_ack);
+            Ok(Reply::Later(Box::pin(async move { context.reply(answer(&context, begun).await).map(Some) })))
+        }
+        Err(error_code) => {
+            context.reply(ShareAcknowledgeResponse { error_code, ..Default::default() }).map(Reply::from)
+        }
+    }
+}
+
+async fn answer(context: &RequestContext, mut request: ShareSessionRequest) -> ShareAcknowledgeResponse {
+    let results = request.wait_until_saved(context).await;
+    let mut hints = LeaderHints::new(context);
+    let responses = hints.by_topic(
+        results,
+        |code| [*code],
+        |partition_index, error_code, (leader_id, leader_epoch)| {
+            let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+            PartitionData { partition_index, error_code, error_message: None, current_leader }
+        },
+    );
+    ShareAcknowledgeResponse {
+        acquisition_lock_timeout_ms: request.lock_timeout_ms(),
+        responses: responses
+            .into_iter()
+            .map(|(topic_id, partitions)| ShareAcknowledgeTopicResponse { topic_id, partitions })
+            .collect(),
+        node_endpoints: hints.endpoints(|node_id, at| NodeEndpoint {
+            node_id,
+            host: at.host,
+            port: at.port,
+            rack: at.rack,
+        }),
+        ..Default::default()
+    }
+}

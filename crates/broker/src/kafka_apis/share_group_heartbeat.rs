@@ -1,0 +1,55 @@
+//! ShareGroupHeartbeat (key 76), version 1.
+//!
+//! All fields are supported.
+
+use std::sync::Arc;
+
+use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
+
+use super::RequestContext;
+use crate::authorizer::{Resource, Rights};
+use crate::coordinator::group::{ShareHeartbeat, share_members};
+use crate::node::share_groups::apply_state_change;
+
+pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 1);
+
+pub(super) async fn handle(
+    context: &RequestContext,
+    request: ShareGroupHeartbeatRequest,
+    rights: Rights,
+) -> ShareGroupHeartbeatResponse {
+    let failed = |error_code, error_message| ShareGroupHeartbeatResponse {
+        error_code,
+        error_message,
+        ..Default::default()
+    };
+    for name in request.subscribed_topic_names.iter().flatten() {
+        if let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Topic(name)) {
+            return failed(denied.code(), Some(denied.to_string()));
+        }
+    }
+    submit(context, request).await.unwrap_or_else(|code| failed(code, None))
+}
+
+async fn submit(
+    context: &RequestContext,
+    request: ShareGroupHeartbeatRequest,
+) -> Result<ShareGroupHeartbeatResponse, ErrorCode> {
+    let (node, group_id) = (Arc::clone(&context.node), request.group_id.clone());
+    node.shares.check_enabled()?;
+    let client_id = context.head.client_id.clone().unwrap_or_default();
+    let heartbeat =
+        ShareHeartbeat { request, client_id, client_host: format!("/{}", context.session.address.ip()) };
+    let answer = node.groups.submit_to_share_group(&group_id, move |context, _| {
+        Ok(share_members::heartbeat(context, &heartbeat))
+    });
+    let (response, change) = answer.await.receive().await?;
+    if let Some(change) = change {
+        context.node.request_tasks.spawn(async move {
+            let _repeated_by_next_heartbeat = apply_state_change(&node, &group_id, change).await;
+        });
+    }
+    Ok(response)
+}

@@ -1,0 +1,191 @@
+//! Dead-letter queues (KIP-1191): copies rejected records, and records that have reached the delivery limit, to a topic.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    CreatableTopicConfig, PartitionProduceData, ProduceRequest, TopicProduceData,
+};
+use milena_protocol::records::{BatchBuilder, Header, Record, RecordBatches, Seal, batch_size_upper_bound};
+use milena_storage::AppendOrigin;
+use tokio::time::timeout;
+
+use super::persister::RetrySchedule;
+use crate::network::BROKER_CLIENT_ID;
+use crate::node::auto_create;
+use crate::node::context::BrokerContext;
+use crate::replica_manager::{LeaderAppend, Partition, Waiter};
+use crate::share_partition::{DeadLetters, SharePartition};
+use crate::tasks::blocking;
+
+const TOPIC_ENABLE: &str = "errors.deadletterqueue.group.enable";
+const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
+const PRODUCE_VERSION: i16 = 9;
+/// The largest decompressed batch whose records are copied.
+const MAX_BATCH_INFLATED: usize = 64 * 1024 * 1024;
+
+/// Copies records to the group's dead-letter topic. Logs a failure.
+pub(super) async fn copy_dead_letters(node: &BrokerContext, share: &SharePartition, letters: &[DeadLetters]) {
+    let settings = node.shares.settings(&share.key.group_id);
+    let Some(topic) = &settings.dead_letter_topic else { return };
+    if let Err(reason) =
+        (DeadLetterQueue { node, share, topic }).copy(letters, settings.copies_dead_records).await
+    {
+        let offsets: Vec<_> = letters.iter().map(|letters| &letters.offsets).collect();
+        let (group_id, partition) = (&share.key.group_id, share.log.name());
+        tracing::error!(group_id, %partition, ?offsets, "cannot copy records to the dead-letter topic {topic}: {reason}");
+    }
+}
+
+struct DeadLetterQueue<'a> {
+    node: &'a BrokerContext,
+    share: &'a SharePartition,
+    topic: &'a str,
+}
+
+impl DeadLetterQueue<'_> {
+    async fn copy(&self, letters: &[DeadLetters], with_content: bool) -> Result<(), String> {
+        let Self { node, share, topic } = *self;
+        self.check_topic().await?;
+        let max_bytes =
+            node.configs.load().log_config(&node.config.log, node.config.node_id, topic).max_message_bytes;
+        let (max_bytes, now_ms) = (usize::try_from(max_bytes).unwrap_or(0), node.clock.now_ms());
+        let (mut batch, mut originals) = (BatchBuilder::new(Vec::new()), VecDeque::new());
+        for DeadLetters { offsets, delivery_count, is_rejected } in letters {
+            let message = if *is_rejected {
+                "Offset rejected by client."
+            } else {
+                "Offset delivery count exceeded the threshold."
+            };
+            let (partition, delivery_count) = (share.key.partition.to_string(), delivery_count.to_string());
+            for offset in offsets.clone() {
+                let original =
+                    if with_content { find_record(&share.log, offset, &mut originals).await } else { None };
+                let offset = offset.to_string();
+                let headers = [
+                    Header::new("__dlq.errors.topic", share.log.name().topic.as_bytes()),
+                    Header::new("__dlq.errors.partition", &partition),
+                    Header::new("__dlq.errors.offset", &offset),
+                    Header::new("__dlq.errors.group", &share.key.group_id),
+                    Header::new("__dlq.errors.delivery.count", &delivery_count),
+                    Header::new("__dlq.errors.message", message),
+                ];
+                // A record that is gone, or too large for the topic, is still reported by the headers.
+                let content =
+                    original.as_ref().map(|record| (record.key.as_deref(), record.value.as_deref()));
+                let (key, value) = content
+                    .filter(|(key, value)| batch_size_upper_bound(*key, *value, &headers) <= max_bytes)
+                    .unwrap_or_default();
+                if !batch.is_empty()
+                    && batch.len() + batch.record_size(now_ms, key, value, &headers) > max_bytes
+                {
+                    self.send(std::mem::replace(&mut batch, BatchBuilder::new(Vec::new()))).await?;
+                }
+                batch.append(now_ms, key, value, &headers);
+            }
+        }
+        self.send(batch).await
+    }
+
+    /// Checks that the topic is meant for dead letters, because the broker writes to it without an ACL. Creates it if that is allowed.
+    async fn check_topic(&self) -> Result<(), String> {
+        let Self { node, topic, .. } = *self;
+        let setting =
+            |name| node.configs.broker_value(name).or_else(|| node.config.get(name)).unwrap_or_default();
+        let prefix: String = setting("errors.deadletterqueue.topic.name.prefix");
+        if !topic.starts_with(&prefix) {
+            return Err(format!("its name must start with `{prefix}`"));
+        }
+        if !node.configs.load().cluster.topics.contains_key(topic)
+            && setting(AUTO_CREATE).eq_ignore_ascii_case("true")
+        {
+            let mut wanted = auto_create::wanted(node, topic);
+            wanted
+                .configs
+                .push(CreatableTopicConfig { name: TOPIC_ENABLE.to_owned(), value: Some(true.to_string()) });
+            auto_create::create_with(node, vec![wanted]).await;
+        }
+        match node.configs.load().topic_settings(topic).get(TOPIC_ENABLE) {
+            Some(value) if value.trim().eq_ignore_ascii_case("true") => Ok(()),
+            _ => Err(format!("it must exist and have {TOPIC_ENABLE}=true")),
+        }
+    }
+
+    async fn send(&self, batch: BatchBuilder) -> Result<(), String> {
+        let (records, retries) = (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
+        while let Err(error) = self.produce(records.clone()).await {
+            if !error.is_retriable() || !retries.wait().await {
+                return Err(error.to_string());
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends a batch with acks=all.
+    async fn produce(&self, records: Bytes) -> Result<(), ErrorCode> {
+        let Self { node, share, topic } = *self;
+        let (snapshot, wait) = (node.metadata_cache.snapshot(), node.shares.config.write_timeout);
+        let partitions = snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
+        let index = share.key.partition % partitions.unwrap_or(0).max(1);
+        let leader = snapshot.leader(topic, index).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+        if leader.id == node.config.node_id {
+            return timeout(wait, self.append_here(index, records))
+                .await
+                .unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
+        }
+        let partition_data = vec![PartitionProduceData { index, records: Some(records) }];
+        let request = ProduceRequest {
+            transactional_id: None,
+            acks: -1,
+            timeout_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData {
+                name: topic.to_owned(),
+                partition_data,
+                ..Default::default()
+            }],
+        };
+        let response = node.share_channels.call(leader, BROKER_CLIENT_ID, PRODUCE_VERSION, &request).await;
+        let code = response
+            .ok()
+            .and_then(|response| Some(response.responses.first()?.partition_responses.first()?.error_code));
+        match code.unwrap_or(ErrorCode::NETWORK_EXCEPTION) {
+            ErrorCode::NONE => Ok(()),
+            error => Err(error),
+        }
+    }
+
+    async fn append_here(&self, index: i32, records: Bytes) -> Result<(), ErrorCode> {
+        let (log, waiter) =
+            (self.node.replica_manager.partition(self.topic, index)?, Arc::new(Waiter::default()));
+        let (origin, now_ms, now) =
+            (AppendOrigin::Client, self.node.clock.now_ms(), self.node.replica_manager.now());
+        let append =
+            LeaderAppend { records, origin, check: None, led_since: None, acks_all: true, now_ms, now };
+        let appended = log.append(append).await.map_err(|rejection| rejection.code)?;
+        let _registration = log.register(&waiter, 0);
+        loop {
+            if let Some(outcome) = log.check_enough_replicas(&appended) {
+                return outcome;
+            }
+            waiter.wait_for_changes().await;
+        }
+    }
+}
+
+/// Returns the record at `offset`, if it can be read. `rest` keeps the later records of its batch for the next call.
+async fn find_record(log: &Arc<Partition>, offset: i64, rest: &mut VecDeque<Record>) -> Option<Record> {
+    if rest.back().is_none_or(|last| last.offset < offset) {
+        let log = Arc::clone(log);
+        let read = blocking(move || {
+            let batch = RecordBatches::new(log.reader().read(offset, 0, offset + 1, true).ok()?.records)
+                .next()?
+                .ok()?;
+            Some(batch.records(MAX_BATCH_INFLATED).ok()?.map_while(Result::ok).collect())
+        });
+        *rest = read.await.ok()??;
+    }
+    rest.drain(..rest.partition_point(|record| record.offset < offset));
+    rest.pop_front_if(|record| record.offset == offset)
+}

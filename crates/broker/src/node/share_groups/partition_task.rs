@@ -1,0 +1,181 @@
+//! [`SharePartitionTask`]: loads a share partition, saves its changes, ends its locks and copies its dead letters.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    InitializeShareGroupStateRequest, ReadShareGroupStateRequest, WriteShareGroupStateRequest,
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::dead_letters::copy_dead_letters;
+use super::persister::StatePersister;
+use crate::configs::{ShareGroupSettings, ShareOffsetReset};
+use crate::coordinator::share::{
+    NO_START_OFFSET, OffsetRanges, SavedDelivery, StateOperation, from_state_batches, to_state_batches,
+};
+use crate::metadata_cache::SHARE_STATE_TOPIC;
+use crate::node::context::BrokerContext;
+use crate::replica_manager::Partition;
+use crate::share_partition::{InFlightRecords, ShareAttachment, SharePartition};
+use crate::tasks::blocking;
+
+/// Attaches a session to a share partition, and loads that if it is not in memory.
+pub(crate) fn attach(
+    node: &Arc<BrokerContext>,
+    group_id: &str,
+    log: Arc<Partition>,
+) -> Result<ShareAttachment, ErrorCode> {
+    let (attachment, is_new) = node.shares.attach(group_id, log)?;
+    if is_new {
+        node.request_tasks
+            .spawn(SharePartitionTask { node: Arc::clone(node), share: Arc::clone(&attachment.0) }.run());
+    }
+    Ok(attachment)
+}
+
+struct SharePartitionTask {
+    node: Arc<BrokerContext>,
+    share: Arc<SharePartition>,
+}
+
+impl SharePartitionTask {
+    async fn run(self) {
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.load_and_save() => outcome,
+            never = self.expire_locks() => match never {},
+            never = self.archive_dead_letters() => match never {},
+        };
+        if let Err(error) = outcome {
+            tracing::debug!(share_partition = %self.share.key, %error, "unloading a share partition");
+            self.share.update(|state| state.error = Some(error));
+            self.node.shares.try_remove(&self.share);
+        }
+    }
+
+    fn settings(&self) -> ShareGroupSettings {
+        self.node.shares.settings(&self.share.key.group_id)
+    }
+
+    /// Ends when the partition is unused and saved. The first write also saves a new start offset, before any record is delivered.
+    async fn load_and_save(&self) -> Result<(), ErrorCode> {
+        let (share, state_epoch) = (&self.share, self.load().await?);
+        loop {
+            let needs_write = share
+                .wait_for(|state| (state.needs_write() || state.is_unused()).then(|| state.needs_write()));
+            if !needs_write.await && self.node.shares.try_remove(share) {
+                return Ok(());
+            }
+            let (version, attachments, (start_offset, changes)) = share
+                .update(|state| (state.records.version(), state.attachments, state.records.take_changes()));
+            self.call::<WriteShareGroupStateRequest>(|write| {
+                (write.state_epoch, write.leader_epoch) = (state_epoch, share.leader_epoch);
+                write.start_offset = start_offset;
+                write.state_batches = to_state_batches!(write_share_group_state_request, changes);
+            })
+            .await?;
+            share.update(|state| (state.saved_version, state.confirmed_attachments) = (version, attachments));
+        }
+    }
+
+    /// Reads the state, which fences earlier leaders. Returns the state epoch.
+    async fn load(&self) -> Result<i32, ErrorCode> {
+        if !self.node.configs.load().cluster.topics.contains_key(SHARE_STATE_TOPIC) {
+            return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        loop {
+            let saved = self
+                .call::<ReadShareGroupStateRequest>(|read| read.leader_epoch = self.share.leader_epoch)
+                .await?;
+            let deliveries = from_state_batches!(saved.state_batches);
+            let saved_end = deliveries.iter().last().map_or(saved.start_offset, |(offsets, _)| offsets.end);
+            let log_end = self.share.log.reader().log_end_offset();
+            if saved_end <= log_end {
+                let start_offset = match saved.start_offset {
+                    NO_START_OFFSET => self.reset_offset().await?,
+                    offset => offset,
+                };
+                let records = InFlightRecords::load(start_offset, &deliveries, &self.settings());
+                self.share.update(|state| state.records = records);
+                return Ok(saved.state_epoch);
+            }
+            // After an unclean election, new records get offsets that the group has finished.
+            tracing::warn!(share_partition = %self.share.key, saved_end, log_end, "the state of a share group is ahead of the log: resetting it");
+            self.call::<InitializeShareGroupStateRequest>(|state| {
+                state.state_epoch = saved.state_epoch.saturating_add(1);
+                state.start_offset = saved.start_offset.min(log_end);
+            })
+            .await?;
+        }
+    }
+
+    /// Applies share.auto.offset.reset.
+    async fn reset_offset(&self) -> Result<i64, ErrorCode> {
+        let (group_id, log) = (&self.share.key.group_id, Arc::clone(&self.share.log));
+        let (earliest, latest) = (log.reader().log_start_offset(), log.high_watermark());
+        let reset = ShareOffsetReset::of_group(self.node.configs.load().group_settings(group_id));
+        match reset.unwrap_or(ShareOffsetReset::Latest) {
+            ShareOffsetReset::Earliest => Ok(earliest),
+            ShareOffsetReset::Latest => {
+                if latest > earliest {
+                    tracing::info!(group_id, partition = %log.name(), "the share group skips the existing records, because its share.auto.offset.reset is latest");
+                }
+                Ok(latest)
+            }
+            ShareOffsetReset::ByDuration(age) => {
+                let since_ms =
+                    self.node.clock.now_ms().saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX));
+                match blocking(move || log.reader().offset_for_timestamp(since_ms.max(0))).await {
+                    Ok(Ok(found)) => Ok(found.map_or(latest, |found| found.offset.min(latest))),
+                    _ => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+                }
+            }
+        }
+    }
+
+    /// Repeats a request until the share coordinator answers, or this broker is no longer the leader.
+    async fn call<R: StateOperation>(
+        &self,
+        fill: impl FnOnce(&mut R::Input),
+    ) -> Result<R::Output, ErrorCode> {
+        let (key, mut input) = (&self.share.key, R::Input::default());
+        fill(&mut input);
+        let persister = StatePersister { node: &self.node, group_id: &key.group_id };
+        loop {
+            self.share.check()?;
+            // Boxed, so that the task of an idle partition is small.
+            let mut results =
+                Box::pin(persister.call::<R>([((key.topic_id, key.partition), input.clone())].into())).await;
+            match results.pop_first() {
+                // Deliver no more records while their acknowledgements cannot be saved.
+                None | Some((_, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))) => {
+                    self.share.update(|state| state.confirmed_attachments = 0);
+                }
+                Some((_, result)) => return result,
+            }
+        }
+    }
+
+    async fn expire_locks(&self) -> Infallible {
+        loop {
+            let at = self.share.wait_for(|state| state.records.next_expiry()).await;
+            let moved = self.share.wait_for(|state| (state.records.next_expiry() != Some(at)).then_some(()));
+            if timeout_at(at, moved).await.is_err() {
+                self.share.update(|state| state.records.expire_locks(Instant::now(), &self.settings()));
+            }
+        }
+    }
+
+    async fn archive_dead_letters(&self) -> Infallible {
+        loop {
+            let letters = self.share.wait_for(|state| {
+                Some(Vec::from_iter(state.records.dead_letters())).filter(|letters| !letters.is_empty())
+            });
+            let letters = letters.await;
+            Box::pin(copy_dead_letters(&self.node, &self.share, &letters)).await;
+            self.share.update(|state| letters.into_iter().for_each(|letters| state.records.archive(letters)));
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! [`StatePersister`]: sends requests to the share coordinators, on this broker or on others. Kafka: `DefaultStatePersister`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+use tokio::time::{Instant, sleep};
+
+use crate::coordinator::group::TopicIdPartition;
+use crate::coordinator::share::{SharePartitionKey, StateOperation, StateResults, submit_state_request};
+use crate::metadata_cache::SHARE_STATE_TOPIC;
+use crate::network::BROKER_CLIENT_ID;
+use crate::node::context::BrokerContext;
+
+const MIN_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_BACKOFF: Duration = Duration::from_millis(250);
+/// How long requests are repeated.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The pauses between the tries of a request.
+pub(super) struct RetrySchedule {
+    started_at: Instant,
+}
+
+impl RetrySchedule {
+    pub(super) fn new() -> Self {
+        Self { started_at: Instant::now() }
+    }
+
+    /// Waits for the next try. Returns false if the time is over.
+    pub(super) async fn wait(&self) -> bool {
+        sleep(self.started_at.elapsed().clamp(MIN_BACKOFF, MAX_BACKOFF)).await;
+        self.started_at.elapsed() < RETRY_TIMEOUT
+    }
+}
+
+pub(super) struct StatePersister<'a> {
+    pub(super) node: &'a BrokerContext,
+    pub(super) group_id: &'a str,
+}
+
+impl StatePersister<'_> {
+    /// Returns a result for each partition. It is COORDINATOR_NOT_AVAILABLE if the tries ran out; the request may then still take effect.
+    pub(super) async fn call<R: StateOperation>(
+        &self,
+        mut parts: BTreeMap<TopicIdPartition, R::Input>,
+    ) -> StateResults<R> {
+        let (mut results, retries) = (BTreeMap::new(), RetrySchedule::new());
+        loop {
+            for (key, result) in self.send::<R>(&parts).await {
+                if matches!(
+                    result,
+                    Ok(_)
+                        | Err(ErrorCode::FENCED_LEADER_EPOCH
+                            | ErrorCode::FENCED_STATE_EPOCH
+                            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+                ) {
+                    parts.remove(&key);
+                    results.insert(key, result);
+                }
+            }
+            if parts.is_empty() || !retries.wait().await {
+                results.extend(parts.into_keys().map(|key| (key, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))));
+                return results;
+            }
+        }
+    }
+
+    /// Sends one request to each broker. Partitions without a response have no result.
+    async fn send<R: StateOperation>(&self, parts: &BTreeMap<TopicIdPartition, R::Input>) -> StateResults<R> {
+        let Self { node, group_id } = *self;
+        let snapshot = node.metadata_cache.snapshot();
+        let mut brokers = BTreeMap::new();
+        for (key, input) in parts {
+            let number =
+                node.share_coordinator.partition_for(&SharePartitionKey::new(group_id, *key).to_string());
+            if let Some(broker) = number.and_then(|number| snapshot.leader(SHARE_STATE_TOPIC, number)) {
+                brokers.entry(broker.id).or_insert((broker, Vec::new())).1.push((*key, input.clone()));
+            }
+        }
+        let mut results = BTreeMap::new();
+        for (broker, parts) in brokers.into_values() {
+            let request = R::from_parts(group_id, parts);
+            if broker.id == node.config.node_id {
+                results.extend(submit_state_request(&node.share_coordinator, &request).await);
+            } else if let Ok(response) =
+                node.share_channels.call(broker, BROKER_CLIENT_ID, R::VERSIONS.max, &request).await
+            {
+                results.extend(R::from_response(response));
+            }
+        }
+        results
+    }
+}

@@ -1,0 +1,148 @@
+//! [`ShareReader`]: reads the records for one ShareFetch from the logs, and locks them.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::share_fetch_response::AcquiredRecords;
+use milena_protocol::records::{BatchHeader, RecordBatches};
+use milena_storage::{FetchData, StorageError};
+use tokio::time::Instant;
+
+use super::in_flight::AcquireLimit;
+use super::partition::SharePartition;
+use super::session::ShareSession;
+use crate::configs::ShareGroupSettings;
+use crate::tasks::{ClientMemory, MemoryReservation, blocking};
+
+/// The largest read from one partition, unless its first batch is larger. ShareFetch has no such limit of its own.
+const PARTITION_MAX_BYTES: usize = 1024 * 1024;
+/// A copy of this size is faster than a switch to another thread.
+const SMALL_READ_BYTES: u64 = 128 * 1024;
+
+/// The result for one partition.
+#[derive(Debug)]
+pub(crate) enum ShareRead {
+    /// Whole batches, and the records in them that were locked.
+    Acquired(Bytes, Vec<AcquiredRecords>),
+    /// The records were skipped, or another fetch has locked them. There may be more.
+    Again,
+    Nothing,
+}
+
+/// The limits of a fetch. They fall with each partition that it reads.
+pub(crate) struct ShareReader<'a> {
+    pub(crate) session: &'a ShareSession,
+    pub(crate) settings: &'a ShareGroupSettings,
+    pub(crate) memory: &'a Arc<ClientMemory>,
+    pub(crate) limit: AcquireLimit,
+    pub(crate) max_bytes: usize,
+    /// The memory for the response. None while it has no records.
+    pub(crate) reservation: Option<MemoryReservation>,
+}
+
+impl ShareReader<'_> {
+    pub(crate) fn is_full(&self) -> bool {
+        self.reservation.is_some() && (self.limit.max_records <= 0 || self.max_bytes == 0)
+    }
+
+    pub(crate) async fn read(&mut self, share: &Arc<SharePartition>) -> Result<ShareRead, ErrorCode> {
+        let mut reserved = None;
+        loop {
+            let fetching = share.fetch_lock.lock().await;
+            let Some(wanted) = share.next_fetch(self.limit.max_records, self.settings) else {
+                return Ok(ShareRead::Again);
+            };
+            let mut memory = reserved
+                .take()
+                .unwrap_or_else(|| self.memory.reserve_free(self.max_bytes.min(PARTITION_MAX_BYTES)));
+            let data =
+                read_log(share, wanted.clone(), share.readable_end(self.settings), memory.bytes()).await?;
+            share.check()?;
+            if data.first_offset > wanted.start {
+                share.update(|state| state.records.skip(wanted.start..data.first_offset));
+                return Ok(ShareRead::Again);
+            }
+            if !data.records.is_empty() {
+                memory.shrink_to(data.records.len());
+                return Ok(self.acquire(share, &data, memory));
+            }
+            if data.first_batch_bytes <= memory.bytes() || self.reservation.is_some() {
+                return Ok(ShareRead::Nothing);
+            }
+            // The first batch of a response may exceed the limits (KIP-74). Hold nothing while waiting for its memory.
+            drop((fetching, memory));
+            reserved = Some(self.memory.reserve(data.first_batch_bytes).await);
+        }
+    }
+
+    fn acquire(&mut self, share: &SharePartition, data: &FetchData, memory: MemoryReservation) -> ShareRead {
+        let headers: Vec<_> =
+            RecordBatches::new(data.records.clone()).map_while(|batch| Some(*batch.ok()?.header())).collect();
+        let Some(end) = headers.last().map(BatchHeader::next_offset) else { return ShareRead::Nothing };
+        let aborted = match self.settings.is_read_committed {
+            true => share.log.reader().aborted_transactions(data.first_offset, end),
+            false => Vec::new(),
+        };
+        let is_delivered = |batch: &&BatchHeader| {
+            let mut of_producer = aborted.iter().filter(|aborted| aborted.producer_id == batch.producer_id);
+            batch.record_count > 0
+                && !batch.attributes.is_control()
+                && !of_producer
+                    .any(|aborted| (aborted.first_offset..aborted.last_offset).contains(&batch.base_offset))
+        };
+        let batches: Vec<_> =
+            headers.iter().filter(is_delivered).map(|batch| batch.base_offset..batch.next_offset()).collect();
+        let acquired = share.update(|state| {
+            let mut next = data.first_offset;
+            for batch in batches.iter().chain([&(end..end)]) {
+                state.records.skip(next..batch.start);
+                next = batch.end;
+            }
+            // A closed session has released its locks already.
+            if self.session.is_closed() {
+                return Vec::new();
+            }
+            state.records.acquire(&batches, self.limit, Instant::now(), self.settings)
+        });
+        let Some((first, last)) = acquired.first().zip(acquired.last()) else { return ShareRead::Again };
+        let before = headers.iter().take_while(|batch| batch.last_offset() < first.first_offset);
+        let through = headers.iter().take_while(|batch| batch.base_offset <= last.last_offset);
+        let bytes: Range<usize> =
+            before.map(BatchHeader::size_in_bytes).sum()..through.map(BatchHeader::size_in_bytes).sum();
+        self.max_bytes = self.max_bytes.saturating_sub(bytes.len());
+        self.limit.max_records -=
+            acquired.iter().map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
+        match &mut self.reservation {
+            Some(all) => all.merge(memory),
+            None => self.reservation = Some(memory),
+        }
+        ShareRead::Acquired(data.records.slice(bytes), acquired)
+    }
+}
+
+/// Reads the batches with these offsets. If retention or compaction has removed the first ones, `first_offset` is after them.
+async fn read_log(
+    share: &SharePartition,
+    wanted: Range<i64>,
+    readable_end: i64,
+    max_bytes: usize,
+) -> Result<FetchData, ErrorCode> {
+    let log = Arc::clone(&share.log);
+    let is_small =
+        log.reader().recent_bytes_from(wanted.start).is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
+    let read = move || match log.reader().read(wanted.start, max_bytes, wanted.end, false) {
+        Ok(data) if data.first_batch_bytes == 0 => log.reader().read(wanted.start, 0, readable_end, false),
+        Err(StorageError::OffsetOutOfRange { start, .. }) if wanted.start < start => {
+            log.reader().read(start, 0, start, false)
+        }
+        read => read,
+    };
+    let read =
+        if is_small { read() } else { blocking(read).await.or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))? };
+    read.map_err(|error| {
+        tracing::warn!(partition = %share.log.name(), %error, "cannot read from the log");
+        ErrorCode::KAFKA_STORAGE_ERROR
+    })
+}
