@@ -2,9 +2,11 @@
 
 mod console;
 mod groups;
+mod kafka_tools;
 mod kcat;
 mod offsets_topic;
 mod segments;
+mod share_groups;
 #[path = "../support/mod.rs"]
 mod support;
 mod transactions;

@@ -3,45 +3,21 @@
 use std::path::Path;
 use std::time::SystemTime;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use milena::NewTopic;
 use milena_broker::{Broker, BrokerConfig};
-use milena_interop::{Program, tools};
+use milena_interop::tools;
 use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use milena_protocol::records::{BatchBuilder, Seal};
 use tokio::net::TcpStream;
-use tokio::task::block_in_place;
 
+use crate::kafka_tools::KafkaTools;
 use crate::support::{call, create_topic};
 
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/TransactionTools.java");
 const STATES: [&str; 6] =
     ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
 
-/// One Java process for all tools, because each start takes seconds.
-struct TransactionTools {
-    java: Program,
-    bootstrap: String,
-}
-
-impl TransactionTools {
-    /// Runs a command, and checks that its output contains the texts. Returns the output, with single spaces between all words.
-    fn run(&mut self, command: &str, expected: &[&str]) -> Result<String> {
-        self.java.write(&format!("{command}\n"));
-        let mut words = Vec::new();
-        let collect = |line: &str| {
-            words.extend(line.split_whitespace().map(str::to_owned));
-            line == "done"
-        };
-        block_in_place(|| self.java.wait_for(collect)).context(command.to_owned())?;
-        let output = words.join(" ");
-        ensure!(
-            expected.iter().all(|text| output.contains(text)),
-            "{command}: expected {expected:?} in {output}"
-        );
-        Ok(output)
-    }
-
+impl KafkaTools {
     fn transactions(&mut self, arguments: &str, expected: &[&str]) -> Result<String> {
         self.run(&format!("TransactionsCommand --bootstrap-server {} {arguments}", self.bootstrap), expected)
     }
@@ -87,7 +63,7 @@ async fn transactions_48_kafkas_tools_work() -> Result<()> {
     let bootstrap = broker.bootstrap();
     create_topic(&bootstrap, NewTopic::new("t").partitions(1)).await?;
     begin_hanging_transaction(&bootstrap).await?;
-    let mut tools = TransactionTools { java: tools::start(SOURCE, &[&bootstrap])?, bootstrap };
+    let mut tools = KafkaTools::start(bootstrap)?;
 
     tools.run("open slow", &[])?;
     tools.transactions("list", &["slow 1", "Ongoing"])?;

@@ -3,12 +3,12 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * Runs Kafka's tools and transactional producers in one process: TransactionTools.java BOOTSTRAP.
+ * Runs Kafka's tools and transactional producers in one process: KafkaTools.java BOOTSTRAP.
  *
  * A line of input is "commit ID", "abort ID" or "open ID" for a transaction with one record in the topic t, or a class in
  * org.apache.kafka.tools with its arguments. The line "done" follows its output.
  */
-public class TransactionTools {
+public class KafkaTools {
     public static void main(String[] arguments) throws Exception {
         org.apache.kafka.common.utils.internals.Exit.setExitProcedure((status, message) -> {
             if (status != 0) {
