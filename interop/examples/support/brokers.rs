@@ -6,7 +6,7 @@ use milena_interop::RealKafka;
 
 pub(crate) const BROKERS: i32 = 3;
 
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 15] = [
     // The leader of the only partition is the coordinator.
     ("offsets.topic.num.partitions", "1"),
     ("transaction.state.log.num.partitions", "1"),
@@ -16,6 +16,13 @@ const SETTINGS: [(&str, &str); 8] = [
     ("group.consumer.session.timeout.ms", "10000"),
     ("group.consumer.min.heartbeat.interval.ms", "500"),
     ("group.consumer.heartbeat.interval.ms", "500"),
+    ("share.coordinator.state.topic.num.partitions", "1"),
+    ("share.coordinator.state.topic.min.isr", "2"),
+    ("group.share.delivery.count.limit", "10"),
+    ("group.share.min.session.timeout.ms", "10000"),
+    ("group.share.session.timeout.ms", "10000"),
+    ("group.share.min.heartbeat.interval.ms", "500"),
+    ("group.share.heartbeat.interval.ms", "500"),
 ];
 
 pub(crate) enum Brokers {

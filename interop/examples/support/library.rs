@@ -25,7 +25,11 @@ impl Library {
                 Program::start(command)
             }
             Self::Java => {
-                let class = if arguments[0] == "member" { "Member" } else { "Copier" };
+                let class = match arguments[0] {
+                    "member" => "Member",
+                    "worker" => "Worker",
+                    _ => "Copier",
+                };
                 tools::start(&format!("{}/clients/java/{class}.java", env!("CARGO_MANIFEST_DIR")), arguments)
             }
             Self::Librdkafka => Client::Librdkafka.start(arguments)?.context("cannot install librdkafka"),

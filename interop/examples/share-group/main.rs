@@ -1,0 +1,156 @@
+//! Milena and the Java client work in one share group, while members and brokers are killed.
+//!
+//! `cargo run -p milena-interop --example share-group -- [CLUSTER…]`, where CLUSTER is `embedded` or a version of Kafka.
+//!
+//! Each member is killed twice while it holds records: together with the share coordinator, and with the group coordinator. These brokers
+//! also lead partitions, and records arrive all the time. Each record must be accepted or rejected in the end, and no record may be
+//! settled twice.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
+
+mod history;
+mod milena_worker;
+#[allow(dead_code, unused_imports, reason = "only two of the libraries take part")]
+#[path = "../support/mod.rs"]
+mod support;
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use anyhow::{Context as _, Result, ensure};
+use milena::{Admin, ConfigAlteration, ConfigResource, TopicPartition};
+use milena_interop::Program;
+use tokio::sync::watch;
+
+use crate::history::QueueHistory;
+use crate::support::{Brokers, Library, PARTITIONS, TIMEOUT, start_input, wait_for_replicas};
+
+/// The name of the group and of the topic.
+const NAME: &str = "queue";
+const LIBRARIES: [Library; 2] = [Library::Milena, Library::Java];
+const COORDINATOR_TOPICS: [&str; 2] = ["__share_group_state", "__consumer_offsets"];
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let clusters = match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+        ["worker", bootstrap, topic, group] => return milena_worker::run(bootstrap, topic, group).await,
+        [] => vec!["embedded", "4.4.0"],
+        clusters => clusters.to_vec(),
+    };
+    for cluster in clusters {
+        let (started_at, mut case) = (Instant::now(), QueueCase::start(cluster).await?);
+        let end = case.run().await.with_context(|| {
+            let tails =
+                case.workers.iter().map(|(library, worker)| format!("\n{library:?}:\n{}", worker.tail()));
+            format!(
+                "{cluster} failed; first missing offsets: {:?}{}",
+                case.first_missing(),
+                String::from_iter(tails)
+            )
+        })?;
+        let records = end * i64::from(PARTITIONS);
+        println!(
+            "{cluster}: ok in {:.0?}: none of {records} records is lost: {:?}",
+            started_at.elapsed(),
+            case.history.counts
+        );
+    }
+    Ok(())
+}
+
+struct QueueCase {
+    workers: BTreeMap<Library, Program>,
+    history: QueueHistory,
+    admin: Admin,
+    /// The number of records sent to each partition.
+    sent: watch::Receiver<i64>,
+    brokers: Brokers,
+}
+
+impl QueueCase {
+    async fn start(cluster: &str) -> Result<Self> {
+        let brokers = Brokers::start(cluster).await?;
+        let admin = Admin::new(brokers.bootstrap())?;
+        // Before the topic, so that each broker that knows the topic also knows this.
+        let earliest = ConfigAlteration::new(ConfigResource::Group(NAME.into()))
+            .set("share.auto.offset.reset", "earliest");
+        admin.incremental_alter_configs([earliest]).await?.one()?;
+        let sent = start_input(&brokers.bootstrap(), NAME).await?;
+        Ok(Self { workers: BTreeMap::new(), history: QueueHistory::default(), admin, sent, brokers })
+    }
+
+    /// Returns the offset up to which all partitions were checked.
+    async fn run(&mut self) -> Result<i64> {
+        LIBRARIES.into_iter().try_for_each(|library| self.start_worker(library))?;
+        let mut end = self.wait_for_progress().await?;
+        for topic in COORDINATOR_TOPICS {
+            for library in LIBRARIES {
+                wait_for_replicas(&self.admin, &[NAME, COORDINATOR_TOPICS[0], COORDINATOR_TOPICS[1]]).await?;
+                let broker = wait_for_replicas(&self.admin, &[topic]).await?;
+                eprintln!("killing {library:?} and broker {broker}, the leader of {topic}");
+                self.kill_with_records(library).await?;
+                self.brokers.kill(broker)?;
+                self.wait_for_progress().await?;
+                self.start_worker(library)?;
+                self.brokers.restart(broker).await?;
+                end = self.wait_for_progress().await?;
+            }
+        }
+        self.wait_until("the start offsets", async |case| case.has_saved(end).await.unwrap_or(false)).await?;
+        Ok(end)
+    }
+
+    fn start_worker(&mut self, library: Library) -> Result<()> {
+        self.workers.insert(library, library.start(&["worker", &self.brokers.bootstrap(), NAME, NAME])?);
+        Ok(())
+    }
+
+    async fn kill_with_records(&mut self, library: Library) -> Result<()> {
+        let before = self.history.count(library, "hold");
+        self.workers[&library].write("hold\n");
+        self.wait_until("a worker to hold records", async |case| {
+            case.history.count(library, "hold") > before
+        })
+        .await?;
+        let lines = self.workers.remove(&library).context("the worker is not running")?.kill()?;
+        lines.iter().try_for_each(|line| self.history.add(library, line))
+    }
+
+    /// Waits until each worker has settled records, and all records up to an offset that is not sent yet are processed. Returns that offset.
+    async fn wait_for_progress(&mut self) -> Result<i64> {
+        for library in Vec::from_iter(self.workers.keys().copied()) {
+            let before = self.history.count(library, "confirmed");
+            self.wait_until("a worker to settle records", async |case| {
+                case.history.count(library, "confirmed") > before
+            })
+            .await?;
+        }
+        let end = *self.sent.borrow() + 10;
+        self.wait_until("all records", async |case| case.first_missing().iter().all(|offset| *offset >= end))
+            .await?;
+        Ok(end)
+    }
+
+    fn first_missing(&self) -> Vec<i64> {
+        (0..PARTITIONS).map(|partition| self.history.first_missing(partition)).collect()
+    }
+
+    async fn has_saved(&self, end: i64) -> Result<bool> {
+        let offsets = self.admin.list_share_group_offsets([NAME]).await?.one()?;
+        Ok((0..PARTITIONS).all(|partition| {
+            offsets.get(&TopicPartition::new(NAME, partition)).is_some_and(|saved| saved.start_offset >= end)
+        }))
+    }
+
+    async fn wait_until(&mut self, what: &str, is_done: impl AsyncFn(&Self) -> bool) -> Result<()> {
+        let started_at = Instant::now();
+        while !is_done(self).await {
+            ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for {what}");
+            self.sent.changed().await?;
+            for (library, worker) in &mut self.workers {
+                worker.available_lines()?.iter().try_for_each(|line| self.history.add(*library, line))?;
+            }
+        }
+        Ok(())
+    }
+}
