@@ -65,6 +65,31 @@ async fn share_22_start_offset_stays_within_the_log() {
 }
 
 #[tokio::test]
+async fn share_22_compacted_offsets_are_skipped() {
+    let queue = Queue::start(
+        1,
+        &[("log.cleanup.policy", "compact"), ("log.roll.ms", "1"), ("log.cleaner.backoff.ms", "5")],
+    )
+    .await;
+    eventually(async || {
+        queue.produce(&["same key"]).await;
+        queue
+            .cluster
+            .records("t")
+            .await
+            .ok()
+            .filter(|records| records[0].offset >= 4)
+            .ok_or("not compacted".to_owned())
+    })
+    .await;
+    let mut member = queue.member("a").await;
+    member.next.max_records = 1;
+    let first = member.fetch().await[0].0.start;
+    assert!(first >= 4);
+    queue.wait_for_start_offset(first).await;
+}
+
+#[tokio::test]
 async fn share_23_concurrent_fetches_get_different_records() {
     let (queue, mut members, mut offsets) = (Queue::start(1, &[]).await, Vec::new(), Vec::new());
     for id in ["a", "b", "c", "d"] {
