@@ -177,6 +177,28 @@ fn metadata_05_lower_epoch_is_accepted_with_a_new_topic_id() {
 }
 
 #[test]
+fn metadata_05_former_topic_id_is_rejected_until_it_is_repeated() {
+    for responses_without_topic in [0, 2] {
+        let mut pure = Pure::with_topic(3, "t", &[1]);
+        let next_id = |pure: &mut Pure| {
+            pure.metadata.request_update(RefreshReason::Requested);
+            pure.refresh();
+            pure.metadata.cluster().topic_id("t")
+        };
+        let old = pure.cluster.topics.remove("t").expect("created").id;
+        for _ in 0..responses_without_topic {
+            next_id(&mut pure);
+        }
+        let new = pure.cluster.create("t", &[2]).id;
+        for id in [new, old, old, new, old, old, old, old] {
+            pure.cluster.topic("t").id = id;
+            assert_eq!(next_id(&mut pure), Some(new));
+        }
+        assert_eq!(next_id(&mut pure), Some(old));
+    }
+}
+
+#[test]
 fn metadata_05_below_version_9_epochs_are_ignored() {
     let mut pure = Pure::with_topic(3, "t", &[1]);
     (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (1, 5);

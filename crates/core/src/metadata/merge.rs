@@ -10,7 +10,7 @@ use milena_protocol::{
     messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic},
 };
 
-use super::{MetadataChange, RefreshReason, WantedTopics};
+use super::{MetadataChange, RefreshReason, WantedTopics, former_topic_ids::FormerTopicIds};
 use crate::{
     cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo},
     network::NodeId,
@@ -38,6 +38,7 @@ pub(super) struct Doubts {
     older_epochs: BTreeMap<(Arc<str>, i32), u32>,
     /// The number of consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
     unknown_topics: BTreeMap<Arc<str>, u32>,
+    pub(super) former_ids: FormerTopicIds,
 }
 
 /// The result of a merge.
@@ -167,6 +168,7 @@ impl Merge<'_> {
         merged.topic_errors.retain(|topic, _| keeps(topic));
         self.doubts.older_epochs.retain(|(topic, _), _| keeps(topic));
         self.doubts.unknown_topics.retain(|topic, _| keeps(topic));
+        self.doubts.former_ids.retain_topics(keeps);
         merged.progress |= merged.cluster.topic_count() != before;
     }
 
@@ -185,6 +187,9 @@ impl Merge<'_> {
             }
             _ => {}
         }
+        if let Some(removed) = self.old.topic(name).filter(|_| merged.cluster.topic(name).is_none()) {
+            self.doubts.former_ids.add(removed);
+        }
         if code.is_retriable() {
             merged.ask_again.push((Arc::clone(name), RefreshReason::AnswerError(code)));
         }
@@ -200,12 +205,18 @@ impl Merge<'_> {
         merged.progress |= merged.topic_errors.remove(&name).is_some();
         self.doubts.unknown_topics.remove(&name);
         let cached = self.old.topic(&name);
+        if cached.is_some_and(|known| self.doubts.former_ids.doubt_id(known, answer.topic_id)) {
+            return merged.ask_again.push((name, RefreshReason::FormerTopicId));
+        }
         if let Some(known) = cached.filter(|known| self.is_known(known, answer, &merged.cluster)) {
             // Insert it also if it is unchanged: this clears an earlier authorization or name error.
             return merged.cluster.insert_topic(Arc::clone(known));
         }
         let recreated = cached.is_some_and(|old| !old.id.is_zero() && old.id != answer.topic_id)
             && !answer.topic_id.is_zero();
+        if let Some(replaced) = cached.filter(|_| recreated) {
+            self.doubts.former_ids.add(replaced);
+        }
         let base = cached.filter(|_| !recreated);
         let mut partitions = base.map_or_else(Vec::new, |topic| topic.partitions.clone());
         let expected = partitions.len().max(answer.partitions.len());

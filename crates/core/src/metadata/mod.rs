@@ -5,6 +5,7 @@
 
 mod authentication_watch;
 mod change;
+mod former_topic_ids;
 mod hints;
 mod merge;
 mod refresh;

@@ -25,6 +25,10 @@ impl ResponseTrust {
             self.heard_at.insert(node, version);
         }
         self.distrusted = self.distrusted.filter(|distrusted| *distrusted == node);
+        // One broker that lags behind must not confirm its own response.
+        if self.doubts.former_ids.has_doubts() {
+            self.distrusted = Some(node);
+        }
     }
 
     /// Whether another broker than `node` has answered since this version.

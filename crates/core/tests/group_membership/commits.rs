@@ -62,6 +62,25 @@ fn consumer_20_offset_of_a_deleted_topic_is_not_committed() {
 }
 
 #[test]
+fn consumer_20_lagging_broker_does_not_reset_the_position() {
+    let mut world = World::of_one(1, &[("metadata.max.age.ms", "1000")]);
+    let outdated = world.peer().cluster.clone();
+    world.peer().cluster.create("t", &[1]);
+    world.run(secs(3));
+    world.append(3);
+    world.run(secs(1));
+    let mut lagging = None;
+    world.peer().script(ApiKey::Metadata, move |request, _| {
+        let lags = *lagging.get_or_insert(request.broker) == request.broker;
+        if lags { request.answer(&outdated.metadata(&request.decode())) } else { Reply::AsUsual }
+    });
+    world.run(secs(20));
+    world.append(1);
+    world.run(secs(1));
+    assert_eq!(world.members[0].read[&partition(0)], [0, 1, 2, 3]);
+}
+
+#[test]
 fn consumer_60_position_of_a_seek_is_committed() {
     let mut world = World::of_one(1, &[]);
     world.append(7);
