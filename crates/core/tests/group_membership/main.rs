@@ -9,6 +9,7 @@ mod readers;
 mod subscriptions;
 #[path = "../support/mod.rs"]
 mod support;
+mod timeouts;
 mod world;
 
 use std::collections::BTreeMap;

@@ -178,6 +178,7 @@ impl ClassicMembership {
         member.member_id.clone_from(&response.member_id);
         self.last_generation = Some(response.generation_id);
         self.heartbeats.restart(turn.now);
+        self.lifecycle.session.stop_timeout();
         self.protocol = response.protocol_name.clone().unwrap_or_default();
         if response.leader != response.member_id {
             return self.send_sync(Vec::new(), turn);
@@ -279,16 +280,21 @@ impl ClassicMembership {
             }
             ErrorCode::ILLEGAL_GENERATION | ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::GROUP_ID_NOT_FOUND => {
                 tracing::warn!(group = self.lifecycle.config.group_id, %code, "the membership is lost; joining again");
-                self.cancel_requests(turn);
-                turn.state.group.member.generation = -1;
                 if code != ErrorCode::ILLEGAL_GENERATION {
                     turn.state.group.member.member_id.clear();
                 }
-                self.lifecycle.owned.lose(turn);
-                self.repeat_join("the coordinator has refused the member's generation", turn);
+                self.lose_generation("the coordinator has refused the member's generation", turn);
             }
             code => self.fail(self.lifecycle.refusal(code, None), turn),
         }
+    }
+
+    /// Gives the partitions up as lost, and joins again.
+    fn lose_generation(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
+        self.cancel_requests(turn);
+        turn.state.group.member.generation = -1;
+        self.lifecycle.owned.lose(turn);
+        self.repeat_join(reason, turn);
     }
 
     /// Handles a JoinGroup or SyncGroup without a usable answer.
@@ -315,7 +321,12 @@ impl ClassicMembership {
 
     fn handle_heartbeat(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
         let code = match turn.client.decode::<HeartbeatRequest>(&completion, turn.now) {
-            Ok(response) => response.error_code,
+            Ok(response) => {
+                if !response.error_code.is_stale_coordinator() {
+                    self.lifecycle.session.stop_timeout();
+                }
+                response.error_code
+            }
             Err(failure) if is_temporary(&failure) => {
                 tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer to a heartbeat");
                 ErrorCode::NONE
@@ -382,6 +393,9 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         {
             self.handle_refusal(code, turn);
         }
+        if self.lifecycle.take_session_timeout(turn.now) {
+            self.lose_generation("the session has timed out", turn);
+        }
         let mut poll_at = loop {
             match self.lifecycle.advance(turn) {
                 LifecycleStep::Wait => break Instant::FAR_FUTURE,
@@ -398,6 +412,9 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         if member.has_generation() {
             poll_at =
                 poll_at.min(self.heartbeats.poll(&self.lifecycle.coordinator, member, turn.client, turn.now));
+        }
+        if self.heartbeats.awaits_response() {
+            self.lifecycle.session.await_response(&self.lifecycle.config, turn.now);
         }
         poll_at.min(self.lifecycle.end_turn(turn))
     }

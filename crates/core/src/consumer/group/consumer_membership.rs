@@ -152,11 +152,15 @@ impl ConsumerMembership {
         let request = UnsentRequest::new(request, turn.now + config.session_timeout);
         self.heartbeat = Some(turn.client.submit(coordinator.clone(), request, turn.now));
         turn.state.group.epoch_known_at = turn.now + EPOCH_TIMEOUT;
+        self.lifecycle.session.await_response(&self.lifecycle.config, turn.now);
         Instant::FAR_FUTURE
     }
 
     fn handle_heartbeat(&mut self, response: ConsumerGroupHeartbeatResponse, turn: &mut ConsumerTurn<'_>) {
         let is_joining = turn.state.group.member.generation == JOINING;
+        if !response.error_code.is_stale_coordinator() {
+            self.lifecycle.session.stop_timeout();
+        }
         match response.error_code {
             ErrorCode::NONE => {
                 self.lifecycle.retry.reset();
@@ -209,6 +213,11 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
         // Only the answer to a heartbeat shows whether the member is fenced, so one is sent at once (field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
+        }
+        // The member keeps its epoch. If the coordinator still has the member, it sends the assignment again.
+        if self.lifecycle.take_session_timeout(turn.now) {
+            (self.reconciliation, self.unsent) = (Reconciliation::default(), UnsentFields::ALL);
+            self.lifecycle.owned.lose(turn);
         }
         let sends_heartbeats = loop {
             match self.lifecycle.advance(turn) {

@@ -50,8 +50,6 @@ impl Heartbeats {
             member_id: member.member_id.clone(),
             group_instance_id: member.instance_id.clone(),
         };
-        // If there is no answer within session.timeout.ms, the coordinator may have removed the member. The next
-        // heartbeat shows that.
         let request = UnsentRequest {
             retries_lost: true,
             may_repeat: true,
@@ -61,6 +59,10 @@ impl Heartbeats {
         self.in_flight = Some((token, member.clone()));
         self.restart(now);
         Instant::FAR_FUTURE
+    }
+
+    pub(super) fn awaits_response(&self) -> bool {
+        self.in_flight.is_some()
     }
 
     /// Whether this request is the heartbeat in flight.

@@ -6,8 +6,8 @@ use milena_protocol::{ErrorCode, Request};
 
 use super::{
     ConsumerTurn, GroupConfig, GroupMembershipOperation, MembershipError, group_channel::GroupChannel,
-    owned_partitions::OwnedPartitions, rebalance_metrics::RebalanceMetrics, retry_schedule::RetrySchedule,
-    subscribed_topics::SubscribedTopics,
+    member_session::MemberSession, owned_partitions::OwnedPartitions, rebalance_metrics::RebalanceMetrics,
+    retry_schedule::RetrySchedule, subscribed_topics::SubscribedTopics,
 };
 use crate::{
     client::{Completion, Target, UnsentRequest},
@@ -49,6 +49,7 @@ pub(super) struct MemberLifecycle {
     pub(super) owned: OwnedPartitions,
     pub(super) retry: RetrySchedule,
     pub(super) rebalance: RebalanceMetrics,
+    pub(super) session: MemberSession,
     presence: MemberPresence,
     /// The request that leaves the group. Its answer has no effect, but closing the client waits for it.
     pub(super) leaving: Option<RequestToken>,
@@ -65,6 +66,7 @@ impl MemberLifecycle {
             retry: RetrySchedule::new(config, seed),
             rebalance: RebalanceMetrics::default(),
             presence: MemberPresence::Outside,
+            session: MemberSession::default(),
             leaving: None,
         }
     }
@@ -109,6 +111,23 @@ impl MemberLifecycle {
         self.advance(turn)
     }
 
+    /// Returns true once if the session has timed out while the member has partitions. They may have other owners by now.
+    pub(super) fn take_session_timeout(&mut self, now: Instant) -> bool {
+        if now < self.session.next_timeout() {
+            return false;
+        }
+        self.session.stop_timeout();
+        let has_partitions = !self.owned.get().is_empty();
+        if has_partitions {
+            tracing::warn!(
+                group = self.config.group_id,
+                "the coordinator has answered no heartbeat for {:?}: the partitions are lost",
+                self.config.session_timeout
+            );
+        }
+        has_partitions
+    }
+
     fn poll_deadline(&self, now: Instant) -> Instant {
         self.channel.idle_since().unwrap_or(now) + self.config.max_poll_interval
     }
@@ -116,7 +135,12 @@ impl MemberLifecycle {
     /// Shows the results of a turn to the application. Returns when the next turn is due.
     pub(super) fn end_turn(&self, turn: &ConsumerTurn<'_>) -> Instant {
         self.channel.publish(&turn.state.group.member);
-        let always = [self.topics.touch_at(), self.retry.next_at, self.channel.replace_readers(turn.now)];
+        let always = [
+            self.topics.touch_at(),
+            self.retry.next_at,
+            self.session.next_timeout(),
+            self.channel.replace_readers(turn.now),
+        ];
         let of_member = self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
         always
             .into_iter()
@@ -162,6 +186,7 @@ impl MemberLifecycle {
         turn.state.group.member.generation = -1;
         self.channel.publish(&turn.state.group.member);
         self.owned.lose(turn);
+        self.session.stop_timeout();
         self.channel.end_membership();
         if self.is_member() {
             self.presence = MemberPresence::Outside;

@@ -11,6 +11,7 @@
 //! | `partition_readers.rs` | `PartitionReaders`: one reader for each partition |
 //! | `member_state.rs` | `MemberState`: the state that the managers share |
 //! | `member_lifecycle.rs` | `MemberLifecycle`: when a consumer joins and leaves, with both protocols |
+//! | `member_session.rs` | `MemberSession`: the timeout of heartbeats without a response |
 //! | `subscribed_topics.rs` | `SubscribedTopics`: the topics that the application subscribes to |
 //! | `owned_partitions.rs` | `OwnedPartitions`: assigns partitions to the application, and revokes them |
 //! | `classic_membership.rs` | `ClassicMembership`: the manager that joins and stays in the group |
@@ -41,6 +42,7 @@ mod group_leader;
 mod group_requests;
 mod heartbeats;
 mod member_lifecycle;
+mod member_session;
 mod member_state;
 mod offset_calls;
 mod offset_fetch_manager;
