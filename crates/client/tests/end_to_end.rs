@@ -142,6 +142,18 @@ async fn producing_to_consumer_offsets_is_refused() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn close_returns_the_earlier_error_of_a_dropped_delivery() -> TestResult {
+    let (broker, _dir) = broker().await?;
+    let producer = Producer::builder(broker.bootstrap()).build()?;
+    let refused = Record::to("__consumer_offsets").partition(0).value("v");
+    drop(producer.send(refused).await?);
+    assert!(producer.send(refused).await?.await.is_err());
+    let error = producer.close(LIMIT).await.expect_err("the first error was not read").to_string();
+    assert!(error.starts_with("1 record was not delivered"), "{error}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn try_send_returns_the_error_of_an_unknown_partition() -> TestResult {
     let (broker, _dir) = broker().await?;
     create(&broker.bootstrap(), "t", 2).await?;

@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 
 /// The future result of a queued record. Any executor can poll it.
 ///
-/// Dropping it does not cancel the record. If the record then fails, the client logs the error.
+/// Dropping it does not cancel the record. If the record then fails, the client logs the error, and
+/// [`Producer::close`](crate::Producer::close) returns it.
 #[derive(Debug)]
 #[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in `Deliveries`"]
 pub struct Delivery(producer::Delivery);

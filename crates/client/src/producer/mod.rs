@@ -216,7 +216,7 @@ impl Producer {
     ///
     /// # Errors
     /// Some of these records were not delivered. The text contains their number and the error of the first
-    /// one.
+    /// one. Records that have failed before this call do not count: their [`Delivery`] or [`close`](Self::close) returns the error.
     pub async fn flush(&self) -> Result<()> {
         let _timer = self.meter().time(SensorId::FlushTime);
         self.shared.flush().await.map_err(Error::of_undelivered)
@@ -226,12 +226,17 @@ impl Producer {
     /// wait in [`send`](Self::send) get an error. If this future is dropped, the producer closes in the background.
     ///
     /// # Errors
-    /// Some records were not delivered. The text contains their number and the error of the first one.
+    /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not awaited. The text contains their number
+    /// and the first error.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         self.shared.begin_close(self.clock.now() + timeout);
         let flush = self.shared.flush();
         self.driver.ended().await;
-        flush.await.map_err(Error::of_undelivered)
+        // A record can be in both counts.
+        let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
+        failures
+            .max_by_key(|failed| failed.records)
+            .map_or(Ok(()), |failed| Err(Error::of_undelivered(failed)))
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.

@@ -14,7 +14,10 @@ use std::{
 use milena_protocol::{ErrorCode, records::NO_TIMESTAMP};
 use parking_lot::Mutex;
 
-use super::{ProduceError, unseen_failures::UnseenFailures};
+use super::{
+    ProduceError,
+    unseen_failures::{Undelivered, UnseenFailures},
+};
 use crate::{
     cluster::TopicPartition,
     metrics::{ClientMetrics, SensorId},
@@ -234,6 +237,9 @@ impl Delivery {
     }
 
     fn read(&self, outcome: &Outcome) -> Result<RecordMetadata, ProduceError> {
+        if !matches!(outcome, Outcome::Acknowledged { .. }) && self.slot != Slot::SEEN {
+            self.completion.unseen.remove_unread();
+        }
         self.completion.read(self.index, outcome, self.timestamp)
     }
 }
@@ -275,6 +281,8 @@ impl Drop for Delivery {
             None => self.completion.forget(&self.slot),
             Some(Outcome::Split(_)) => {
                 if let Some(Err(error)) = self.result() {
+                    // `result` has counted the error as read.
+                    self.completion.unseen.add_unread(1, &error);
                     self.completion.unseen.add(&self.completion.topic, 1, error);
                 }
             }
@@ -352,8 +360,7 @@ impl IncompleteBatches {
 
     /// The batches that are incomplete now, oldest first.
     pub(crate) fn snapshot(&self) -> Vec<Arc<BatchCompletion>> {
-        // A batch with a result may still be in the map. Leave it out, because its caller already has the
-        // error.
+        // A batch with a result may still be in the map. Leave it out, because its deliveries already have the result.
         let batches = self.batches.lock();
         batches.values().filter(|batch| batch.outcome.get().is_none()).cloned().collect()
     }
@@ -413,6 +420,7 @@ impl Completer {
         };
         let error = self.completion.error_at(culprit, &outcome);
         if let Some(error) = &error {
+            self.completion.unseen.add_unread(self.completion.records(), error);
             let partition =
                 TopicPartition::new(Arc::clone(&self.completion.topic), self.completion.partition());
             self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
@@ -499,15 +507,6 @@ impl CompletedBatch<'_> {
         let records = self.completion.records.load(Ordering::Relaxed);
         (0..records).map(|index| self.completion.read(index, self.outcome, NO_TIMESTAMP))
     }
-}
-
-/// The records that were not delivered during a [`Flush`](super::Flush).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Undelivered {
-    /// The number of records.
-    pub records: usize,
-    /// The error of the first one.
-    pub error: ProduceError,
 }
 
 /// Waits until several batches are complete, successfully or not.

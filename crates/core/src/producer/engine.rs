@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender,
+    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, Undelivered,
     idempotence_manager::IdempotenceManager,
     partitioner::PartitionPolicy,
     producer_metrics,
@@ -80,6 +80,11 @@ impl ProducerShared {
     /// Waits until all records that are queued now are acknowledged or have failed.
     pub fn flush(&self) -> Flush {
         self.accumulator.flush()
+    }
+
+    /// Returns the failed records whose error no caller has read from their `Delivery`.
+    pub fn unread_failures(&self) -> Option<Undelivered> {
+        self.accumulator.unseen_failures().unread()
     }
 
     /// Rejects new records. The driver sends the queued ones until `deadline`, then fails the rest and stops. It aborts an open

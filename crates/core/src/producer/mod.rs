@@ -30,7 +30,7 @@ mod transaction_progress;
 mod unseen_failures;
 
 pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, Reservation};
-pub use completion::{BatchCompletion, BatchObserver, CompletedBatch, Delivery, Undelivered};
+pub use completion::{BatchCompletion, BatchObserver, CompletedBatch, Delivery};
 pub use compression_job::CompressionJob;
 pub use engine::{ProducerEngine, ProducerShared};
 pub use error::{AppendError, Fault, ProduceError};
@@ -43,3 +43,4 @@ pub use sender::Sender;
 pub use transaction::{
     ConsumedOffset, TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets,
 };
+pub use unseen_failures::Undelivered;

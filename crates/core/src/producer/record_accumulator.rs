@@ -23,13 +23,13 @@ use parking_lot::Mutex;
 use super::{
     AppendError, BatchObserver, Delivery, ProduceError,
     buffer_pool::{BufferPool, MemoryWait, Reservation},
-    completion::{AllComplete, IncompleteBatches, Outcome, Undelivered},
+    completion::{AllComplete, IncompleteBatches, Outcome},
     partition_queue::{Appended, OpenBatch, PartitionQueue, QueueState},
     partitioner::{BuiltInPartitioner, PartitionPolicy},
     placement::Placement,
     rescue::RescueSplit,
     topic_queues::{AllQueues, TopicQueues},
-    unseen_failures::UnseenFailures,
+    unseen_failures::{Undelivered, UnseenFailures},
 };
 use crate::{
     cluster::{TopicInfo, TopicPartition},

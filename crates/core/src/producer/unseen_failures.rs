@@ -20,6 +20,15 @@ use crate::{
 /// The pause between two warnings about the same topic.
 const WARN_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Records that were not delivered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undelivered {
+    /// The number of records.
+    pub records: usize,
+    /// The error of the first one.
+    pub error: ProduceError,
+}
+
 /// Failed records whose [`Delivery`](super::Delivery) was dropped before its result was read, by topic.
 ///
 /// Their number may be slightly off when deliveries are dropped in the moment in which their batch fails.
@@ -28,6 +37,8 @@ pub(crate) struct UnseenFailures {
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
     /// Whether there are failures since the driver last checked.
     has_new_failures: AtomicBool,
+    /// All failed records whose error was not read, also those with a `Delivery`. This number is exact.
+    unread: Mutex<Option<Undelivered>>,
 }
 
 #[derive(Debug)]
@@ -39,6 +50,26 @@ struct TopicFailures {
 }
 
 impl UnseenFailures {
+    /// Counts failed records. Call this before their deliveries can read the error.
+    #[cold]
+    pub(super) fn add_unread(&self, records: usize, error: &ProduceError) {
+        self.unread.lock().get_or_insert_with(|| Undelivered { records: 0, error: error.clone() }).records +=
+            records;
+    }
+
+    /// Notes that a caller has read the error of one record.
+    #[cold]
+    pub(super) fn remove_unread(&self) {
+        self.unread.lock().take_if(|unread| {
+            unread.records = unread.records.saturating_sub(1);
+            unread.records == 0
+        });
+    }
+
+    pub(super) fn unread(&self) -> Option<Undelivered> {
+        self.unread.lock().clone().filter(|unread| unread.records > 0)
+    }
+
     #[cold]
     pub(super) fn add(&self, topic: &Arc<str>, records: usize, error: ProduceError) {
         let mut topics = self.topics.lock();
@@ -128,8 +159,9 @@ mod tests {
             let (mut read, dropped) = (delivery(0), delivery(1));
             completer.complete(outcome);
             assert_eq!(unseen(&incomplete), expected[0], "records whose delivery was dropped");
-            assert!(read.result().is_some());
+            assert!(read.result().is_some() && read.result().is_some());
             drop((read, dropped));
+            assert_eq!(incomplete.unseen().unread().map_or(0, |unread| unread.records), expected[1]);
             assert_eq!(unseen(&incomplete), expected[1]);
         }
     }
@@ -150,6 +182,7 @@ mod tests {
             piece.complete(Outcome::Failed(ProduceError::Closed));
             assert_eq!(unseen(&incomplete), expected[0]);
             drop(delivery);
+            assert_eq!(incomplete.unseen().unread().map(|unread| unread.records), Some(3));
             assert_eq!(unseen(&incomplete), expected[1]);
         }
     }
