@@ -139,6 +139,26 @@ fn consumer_63_timeout_of_a_commit_names_the_last_cause() {
 }
 
 #[test]
+fn consumer_63_unknown_topic_is_retried_while_it_exists() {
+    for code in [ErrorCode::UNKNOWN_TOPIC_ID, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION] {
+        let mut world = World::new(1);
+        world.add_unsubscribed(&[MANUAL]);
+        let member = &world.members[0];
+        member.handle.assign([(partition(0), StartAt::Beginning)].into(), member.harness.now);
+        world.run(secs(1));
+        world.refuse(ApiKey::OffsetCommit, code, 3);
+        let pending = world.members[0].commit(0, 5);
+        assert!(outcome(&mut world, pending).is_ok());
+        assert_eq!(world.group().committed[&partition(0)], 5);
+
+        world.peer().cluster.topics.clear();
+        world.refuse(ApiKey::OffsetCommit, code, 10);
+        let pending = world.members[0].commit(0, 6);
+        assert!(matches!(outcome(&mut world, pending), Err(CommitError::Partition { .. })));
+    }
+}
+
+#[test]
 fn field_27_waiting_commit_ends_with_the_ownership() {
     let mut world = World::of_one(1, &[MANUAL, ("retry.backoff.ms", "10000")]);
     world.refuse(ApiKey::OffsetCommit, LOADING, 1);

@@ -21,6 +21,7 @@ use crate::{
     client::{Completion, RequestManager, UnsentRequest},
     cluster::TopicPartition,
     consumer::{ConsumerState, subscription_state::RETRY_MIN},
+    metadata::RefreshReason,
     network::RequestToken,
     time::Instant,
 };
@@ -203,6 +204,21 @@ impl CommitManager {
         errors: &BTreeMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
+        // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends the retries.
+        let cluster = Arc::clone(turn.client.metadata.cluster());
+        let exists =
+            |partition: &TopicPartition| cluster.partition(&partition.topic, partition.partition).is_some();
+        if let Some((partition, &code)) =
+            errors.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
+        {
+            turn.client.metadata.request_update(RefreshReason::Stale(code));
+            return self.fail(
+                commit,
+                &CommitError::Partition { partition: partition.clone(), code },
+                true,
+                turn,
+            );
+        }
         let error_in = |offsets: &OffsetsToCommit| {
             let (partition, code) = errors.iter().find(|(partition, _)| offsets.contains_key(partition))?;
             Some(CommitError::Partition { partition: partition.clone(), code: *code })
