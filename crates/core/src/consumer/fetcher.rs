@@ -122,6 +122,7 @@ impl Fetcher {
         if !turn.state.subscription.update_topic_id(partition, topic_id) {
             return;
         }
+        turn.state.group.forget_committed(partition);
         if self.config.reset_lookup().is_some() {
             tracing::warn!(%partition, "the topic was deleted and created again: resetting the position");
             turn.state.subscription.await_reset(partition);

@@ -81,6 +81,19 @@ fn consumer_20_lagging_broker_does_not_reset_the_position() {
 }
 
 #[test]
+fn consumer_20_same_offset_is_committed_again_for_a_new_topic() {
+    let mut world = World::of_one(1, &[MANUAL, ("metadata.max.age.ms", "1000")]);
+    world.append(5);
+    for _ in 0..2 {
+        world.run(secs(3));
+        let pending = world.members[0].commit_all();
+        assert!(outcome(&mut world, pending).is_ok());
+        assert_eq!(world.group().committed.remove(&partition(0)), Some(5));
+        world.peer().cluster.create("t", &[1]);
+    }
+}
+
+#[test]
 fn consumer_60_position_of_a_seek_is_committed() {
     let mut world = World::of_one(1, &[]);
     world.append(7);

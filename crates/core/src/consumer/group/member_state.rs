@@ -57,6 +57,11 @@ pub(in crate::consumer) struct MemberState {
 }
 
 impl MemberState {
+    /// Notes that the coordinator has deleted the offset of a partition with its topic.
+    pub(in crate::consumer) fn forget_committed(&mut self, partition: &TopicPartition) {
+        self.committed.remove(partition);
+    }
+
     /// Notes that a partition was assigned or has had a seek. Another member may have committed since it was last read here.
     pub(in crate::consumer) fn note_start(&mut self, partition: TopicPartition, is_at_committed: bool) {
         self.committed.remove(&partition);
