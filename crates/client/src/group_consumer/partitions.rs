@@ -77,6 +77,8 @@ impl Partitions {
 }
 
 /// Reads one partition. Drop it when the partition is revoked: the rebalance waits for that, for at most max.poll.interval.ms.
+///
+/// Outside of a rebalance, max.poll.interval.ms does not notice a reader that hangs while [`Partitions::next`] or another reader waits.
 #[derive(Debug)]
 pub struct PartitionReader {
     control: GroupControl,

@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures_core::Stream;
+use milena_core::consumer::group::GroupHandle;
 
 use super::GroupConsumer;
 use crate::{
@@ -33,12 +34,14 @@ enum StreamState<'a> {
 pub struct GroupStream<'a> {
     state: StreamState<'a>,
     records: StreamedRecords,
+    handle: GroupHandle,
 }
 
 impl<'a> GroupStream<'a> {
     pub(super) fn new(consumer: &'a mut GroupConsumer) -> Self {
         Self {
             records: StreamedRecords::new(consumer.control.handle.consumer()),
+            handle: consumer.control.handle.clone(),
             state: StreamState::Reading(consumer),
         }
     }
@@ -76,6 +79,7 @@ impl Stream for GroupStream<'_> {
             };
             let Poll::Ready((consumer, polled)) = pending.as_mut().poll(cx) else {
                 self.state = StreamState::Polling(pending);
+                self.handle.note_waiting_stream(cx);
                 return Poll::Pending;
             };
             let Some(records) = polled.transpose() else { return Poll::Ready(None) };

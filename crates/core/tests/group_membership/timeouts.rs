@@ -1,5 +1,7 @@
 //! Members that cannot reach their coordinator, and applications that hang.
 
+use std::task::{Context, Waker};
+
 use super::*;
 
 #[test]
@@ -28,4 +30,18 @@ fn consumer_37_long_load_of_the_coordinator_costs_no_partitions() {
         world.run(secs(100));
         assert_eq!(world.members[0].lost(), 0, "{api}");
     }
+}
+
+#[test]
+fn consumer_40_stream_counts_as_a_poll_only_while_it_is_polled() {
+    let mut world = World::of_one(1, &[("max.poll.interval.ms", "20000")]);
+    world.members[0].polls = false;
+    let (handle, cx) = (world.members[0].handle.clone(), Context::from_waker(Waker::noop()));
+    handle.begin_poll(None);
+    for (pause, is_member) in [(19, true), (19, true), (19, true), (26, false), (1, true)] {
+        handle.note_waiting_stream(&cx);
+        world.run(secs(pause));
+        assert_eq!(handle.is_member(), is_member, "after {pause} s");
+    }
+    assert_eq!(world.peer().count(ApiKey::LeaveGroup), 1);
 }

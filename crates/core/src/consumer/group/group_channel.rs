@@ -60,16 +60,36 @@ pub enum GroupMembershipOperation {
     RemainInGroup,
 }
 
+/// The poll of a stream continues when the application stops waiting for it. So the driver wakes it regularly, to see whether the
+/// application still waits.
+#[derive(Debug)]
+pub(super) enum StreamPoll {
+    Waiting(Waker),
+    /// The application has not polled the stream since this time.
+    Woken(Instant),
+}
+
 /// The application's polls.
 #[derive(Debug, Default)]
 pub(super) struct PollActivity {
     /// The number of polls that wait now.
     pub(super) running: usize,
     pub(super) ended_at: Instant,
+    /// The running poll, if it belongs to a stream.
+    pub(super) stream: Option<StreamPoll>,
     /// Whether a poll has begun since the last subscription or the end of the last membership.
     pub(super) has_begun: bool,
     /// Whether the next poll must wake the driver.
     pub(super) wakes_driver: bool,
+}
+
+impl PollActivity {
+    fn idle_since(&self) -> Option<Instant> {
+        match self.stream {
+            Some(StreamPoll::Woken(at)) => Some(at),
+            _ => (self.running == 0).then_some(self.ended_at),
+        }
+    }
 }
 
 /// The application's subscription.
@@ -180,7 +200,7 @@ impl GroupChannel {
     /// Begins a membership if the application has polled since the last one. If not, its next poll wakes the driver.
     pub(super) fn begin_membership(&self) -> bool {
         let mut state = self.lock();
-        let has_polled = state.polls.has_begun || state.polls.running > 0;
+        let has_polled = state.polls.has_begun || state.polls.idle_since().is_none();
         state.is_member = has_polled && state.errors.is_empty() && !state.subscription.is_new;
         state.polls.wakes_driver |= !state.is_member;
         state.is_member
@@ -200,8 +220,17 @@ impl GroupChannel {
 
     /// Returns when the last poll ended. None while a poll waits.
     pub(super) fn idle_since(&self) -> Option<Instant> {
-        let polls = &self.lock().polls;
-        (polls.running == 0).then_some(polls.ended_at)
+        self.lock().polls.idle_since()
+    }
+
+    /// Wakes a waiting stream. The application counts as idle until it polls the stream.
+    pub(super) fn wake_stream(&self, now: Instant) {
+        let mut state = self.lock();
+        let Some(StreamPoll::Waiting(waker)) = &state.polls.stream else { return };
+        let waker = waker.clone();
+        state.polls.stream = Some(StreamPoll::Woken(now));
+        drop(state);
+        waker.wake();
     }
 
     /// Whether the application may have unhandled records of these partitions. If so, its next poll wakes the driver.

@@ -12,7 +12,7 @@ use super::{
     classic_membership::ClassicMembership,
     commit_manager::CommitManager,
     consumer_membership::ConsumerMembership,
-    group_channel::{ChannelState, GroupChannel},
+    group_channel::{ChannelState, GroupChannel, StreamPoll},
     offset_calls::{CommitCall, CommittedCall, OffsetsToCommit, to_commit},
     offset_fetch_manager::OffsetFetchManager,
     partition_readers::{PartitionReaders, ReaderRight},
@@ -169,7 +169,17 @@ impl GroupHandle {
     pub fn end_poll(&self, now: Instant) {
         let polls = &mut self.channel.lock().polls;
         polls.running = polls.running.saturating_sub(1);
-        polls.ended_at = now;
+        (polls.ended_at, polls.stream) = (now, None);
+    }
+
+    /// Notes that a stream waits in the running poll. When its task is woken, it must call this again within max.poll.interval.ms.
+    pub fn note_waiting_stream(&self, cx: &Context<'_>) {
+        let mut state = self.channel.lock();
+        let before = state.polls.stream.replace(StreamPoll::Waiting(cx.waker().clone()));
+        drop(state);
+        if matches!(before, Some(StreamPoll::Woken(_))) {
+            self.driver().notify();
+        }
     }
 
     /// Returns the next event, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll). None when the client

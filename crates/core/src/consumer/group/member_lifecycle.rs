@@ -15,6 +15,9 @@ use crate::{
     time::Instant,
 };
 
+/// How often a waiting stream is woken within max.poll.interval.ms.
+const STREAM_WAKES: u32 = 4;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MemberPresence {
     /// There is no subscription, or the application does not poll.
@@ -51,6 +54,7 @@ pub(super) struct MemberLifecycle {
     pub(super) rebalance: RebalanceMetrics,
     pub(super) session: MemberSession,
     presence: MemberPresence,
+    wake_stream_at: Instant,
     /// The request that leaves the group. Its answer has no effect, but closing the client waits for it.
     pub(super) leaving: Option<RequestToken>,
 }
@@ -67,6 +71,7 @@ impl MemberLifecycle {
             rebalance: RebalanceMetrics::default(),
             presence: MemberPresence::Outside,
             session: MemberSession::default(),
+            wake_stream_at: Instant::ORIGIN,
             leaving: None,
         }
     }
@@ -86,6 +91,10 @@ impl MemberLifecycle {
                 return LifecycleStep::Join;
             }
             return LifecycleStep::Wait;
+        }
+        if turn.now >= self.wake_stream_at {
+            self.wake_stream_at = turn.now + self.config.max_poll_interval / STREAM_WAKES;
+            self.channel.wake_stream(turn.now);
         }
         if turn.now >= self.poll_deadline(turn.now) {
             tracing::warn!(
@@ -139,6 +148,7 @@ impl MemberLifecycle {
             self.topics.touch_at(),
             self.retry.next_at,
             self.session.next_timeout(),
+            self.wake_stream_at,
             self.channel.replace_readers(turn.now),
         ];
         let of_member = self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
