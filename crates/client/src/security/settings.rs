@@ -57,6 +57,7 @@ impl SecuritySettings {
     pub(crate) fn finish(self) -> SecurityResult<Security> {
         let protocol = self.protocol()?;
         let Self { tls, sasl, values, bootstrap } = self;
+        check_schemes(&bootstrap, protocol)?;
         let mut tls = tls.unwrap_or_default();
         for (key, value) in &values.0 {
             tls.settings.set(key, value.expose())?;
@@ -119,4 +120,17 @@ impl SecuritySettings {
         }
         Ok(protocol)
     }
+}
+
+/// Refuses an address such as `SSL://host:9093` if the connection would have less protection than the address names.
+fn check_schemes(bootstrap: &str, protocol: SecurityProtocol) -> SecurityResult<()> {
+    let schemes = bootstrap.split(',').filter_map(|address| address.split_once("://"));
+    for named in schemes.filter_map(|(scheme, _)| scheme.parse::<SecurityProtocol>().ok()) {
+        if (named.has_tls() && !protocol.has_tls()) || (named.has_sasl() && !protocol.has_sasl()) {
+            return Err(SecurityError::new(format!(
+                "bootstrap.servers has `{named}://`, but security.protocol is {protocol}: set security.protocol={named}"
+            )));
+        }
+    }
+    Ok(())
 }

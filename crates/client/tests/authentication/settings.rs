@@ -42,6 +42,17 @@ fn security_18_password_without_tls_causes_one_warning() {
 }
 
 #[test]
+fn security_12_address_that_names_more_protection_is_refused() {
+    let at = |scheme| nowhere().set("bootstrap.servers", &format!("127.0.0.1:1, {scheme}://127.0.0.1:2"));
+    assert_invalid(&at("ssl"), "set security.protocol=SSL");
+    assert_invalid(&at("SASL_SSL").sasl(ada()), "set security.protocol=SASL_SSL");
+    assert_invalid(&at("SASL_SSL").tls(trust()), "set security.protocol=SASL_SSL");
+    for scheme in ["SSL", "PLAINTEXT", "EXTERNAL"] {
+        assert!(Admin::new(at(scheme).tls(trust())).is_ok(), "{scheme}");
+    }
+}
+
+#[test]
 fn security_18_empty_values_and_nul_are_refused() {
     for (user, password) in [("", MARKER), ("ada", ""), ("a\0", MARKER), ("ada", "MARKER\0")] {
         assert_invalid(&nowhere().sasl(Sasl::plain(user, password)), "is empty or contains NUL");
