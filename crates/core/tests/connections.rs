@@ -608,3 +608,24 @@ fn requests_in_flight_are_limited() {
     harness.advance(secs(3));
     assert_eq!(harness.engine.network.oldest_wait(1, harness.now), Some(secs(3)));
 }
+
+#[test]
+fn field_25_handshake_with_too_many_elements_is_refused() {
+    let mut peer = Peer::new(1);
+    let api_keys = vec![Default::default(); 70_000];
+    let response = ApiVersionsResponse { api_keys, ..Default::default() };
+    peer.script(ApiKey::ApiVersions, move |request, _| request.answer(&response));
+    let error = Client::new(peer, &config(1)).wait("t", None, ms(20)).0.expect_err("refused").to_string();
+    assert!(error.contains("70000 elements"), "{error}");
+}
+
+#[test]
+fn field_25_limit_of_elements_follows_the_limit_of_bytes() {
+    for (max_response_size, is_accepted) in [(32 << 20, false), (33 << 20, true)] {
+        let mut peer = Peer::new(1);
+        peer.cluster.create("t", &[1]).partitions[0].replicas = vec![1; 1 << 20];
+        let mut client = Client::new(peer, &ClientConfig { max_response_size, ..config(1) });
+        let (outcome, _) = client.wait("t", None, ms(20));
+        assert_eq!(outcome.is_ok(), is_accepted, "{outcome:?}");
+    }
+}

@@ -68,7 +68,8 @@ settings! {
     "metrics.recording.level" has_debug_metrics: bool = false, recording_level;
     /// The minimum time without an answer before the client suspects that a broker is dead. 0 disables this.
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis;
-    /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added.
+    /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. The limit for the
+    /// elements in its arrays is a 32nd of this, and at least a million.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, between::<1, INT_MAX, _>;
     /// Which addresses of a host the client uses: `any`, `v4` or `v6`.
     "milena.address.family" address_family: &'static str = "any", address_family;

@@ -100,6 +100,8 @@ pub struct NetworkClient {
     request_timeout: Duration,
     connections_max_idle: Duration,
     in_flight_limit: usize,
+    /// milena.response.max.bytes.
+    max_response_size: usize,
     /// milena.address.family.
     address_family: &'static str,
     /// Whether to check that each connection leads to the broker in the metadata.
@@ -172,6 +174,7 @@ impl NetworkClient {
             request_timeout: config.request_timeout,
             connections_max_idle: config.connections_max_idle,
             in_flight_limit: config.max_in_flight,
+            max_response_size: config.max_response_size,
             address_family: config.address_family,
             checks_identity: config.checks_identity(),
             suspicion_floor: Some(config.suspicion_floor).filter(|floor| !floor.is_zero()),

@@ -136,12 +136,20 @@ pub struct Response {
     pub body: Bytes,
     /// Whether the request was also sent on a second connection, where its result is unknown.
     pub is_repeated: bool,
+    /// The limit for the elements of all arrays. An element of a few bytes can need a hundred bytes of memory.
+    pub(crate) elements_max: usize,
 }
 
 impl Response {
     /// Decodes the response to a request of type `R`.
     pub fn decode<R: Request>(&self) -> Result<R::Response, DecodeError> {
-        R::Response::decode(&mut Decoder::new(self.body.clone()), self.version)
+        R::Response::decode(&mut self.decoder(), self.version)
+    }
+
+    pub(crate) fn decoder(&self) -> Decoder {
+        let mut decoder = Decoder::new(self.body.clone());
+        decoder.limit_elements(self.elements_max);
+        decoder
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use milena_protocol::{
-    ApiKey, Decoder, ErrorCode, Message, VersionRange,
+    ApiKey, ErrorCode, Message, VersionRange,
     messages::{ApiVersionsRequest, ApiVersionsResponse},
 };
 
@@ -50,18 +50,17 @@ impl HandshakeStep for NegotiateVersions {
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError> {
         let Some(answer) = answer else { return Ok(self.ask(self.first_version)) };
-        let body = || Decoder::new(answer.body.clone());
-        let code = body().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
+        let code = answer.decoder().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
         if code == ErrorCode::UNSUPPORTED_VERSION && answer.version > 0 {
             // The response always has version 0. It contains the supported versions of ApiVersions, or no versions if the broker is older
             // than KIP-511.
-            let response = ApiVersionsResponse::decode(&mut body(), 0)?;
+            let response = ApiVersionsResponse::decode(&mut answer.decoder(), 0)?;
             let offered = ranges(&response).find(|(key, _)| *key == ApiKey::ApiVersions as i16);
             let lower =
                 offered.and_then(|(_, range)| range.intersect(VersionRange::new(0, answer.version - 1)));
             return Ok(self.ask(lower.map_or(0, |range| range.max)));
         }
-        let response = ApiVersionsResponse::decode(&mut body(), answer.version)?;
+        let response = ApiVersionsResponse::decode(&mut answer.decoder(), answer.version)?;
         match (code, &self.expected) {
             (ErrorCode::NONE, _) => {
                 let features = response

@@ -17,6 +17,16 @@ use crate::{
     time::Instant,
 };
 
+/// The limit for the array elements of a response in a handshake. The longest real array has the brokers of the cluster.
+const HANDSHAKE_ELEMENTS_MAX: usize = 1 << 16;
+
+/// Any other response may have one element for this many bytes of milena.response.max.bytes. By default, that is enough for the
+/// metadata of 400,000 partitions with three replicas.
+const BYTES_PER_ELEMENT: usize = 32;
+
+/// A low milena.response.max.bytes must not refuse fetches, which may be larger.
+const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
+
 impl NetworkClient {
     /// Handles an event of the driver. Events of closed connections are ignored.
     pub fn handle_event(&mut self, event: Event, now: Instant) {
@@ -120,7 +130,7 @@ impl NetworkClient {
         state.last_used = now;
         let Some(channel) = state.channel_mut(connection) else { return };
         if let Some(written) = channel.in_flight.take_written() {
-            self.complete(node, &written, Ok(response_to(&written, Bytes::new())));
+            self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
             if self.in_flight(node) == 0 {
                 self.drop_rival(node);
             }
@@ -144,7 +154,7 @@ impl NetworkClient {
             }
         };
         let Some(request) = channel.in_flight.take_answered() else { return };
-        let response = response_to(&request, body);
+        let response = response_to(&request, body, self.max_response_size);
         if !request.is_handshake() && !self.is_main(node, connection) {
             self.rival_won(node, now);
         }
@@ -187,7 +197,11 @@ impl NetworkClient {
 
     /// Closes a connection after a response that cannot be decoded. What follows on it cannot be trusted.
     pub fn undecodable(&mut self, node: impl Into<NodeLane>, error: &DecodeError, now: Instant) {
-        let reason = format!("cannot decode a response: {error}");
+        let advice = match error {
+            DecodeError::ElementLimit { .. } => "; raise milena.response.max.bytes",
+            _ => "",
+        };
+        let reason = format!("cannot decode a response: {error}{advice}");
         self.disconnect(node.into(), DisconnectCause::ProtocolViolation, &reason, now);
     }
 
@@ -219,6 +233,11 @@ fn body_of(frame: Bytes, request: &InFlightRequest) -> Result<Bytes, String> {
     decoder.raw(decoder.remaining(), "ResponseBody").map_err(|error| error.to_string())
 }
 
-fn response_to(request: &InFlightRequest, body: Bytes) -> Response {
-    Response { version: request.version, body, is_repeated: request.is_repeated }
+fn response_to(request: &InFlightRequest, body: Bytes, max_response_size: usize) -> Response {
+    let elements_max = if request.is_handshake() {
+        HANDSHAKE_ELEMENTS_MAX
+    } else {
+        (max_response_size / BYTES_PER_ELEMENT).max(ELEMENTS_ALWAYS_ALLOWED)
+    };
+    Response { version: request.version, body, is_repeated: request.is_repeated, elements_max }
 }
