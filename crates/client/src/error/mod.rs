@@ -84,6 +84,8 @@ pub enum ErrorKind {
     Unsupported,
     /// The client is closed.
     Closed,
+    /// An error of the application, from [`Error::other`].
+    Other,
     /// A bug in this client. Please report it.
     Bug,
 }
@@ -141,6 +143,16 @@ struct Details {
 }
 
 impl Error {
+    /// Wraps an error of the application, for example in a [`RebalanceListener`](crate::RebalanceListener).
+    pub fn other(error: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
+        Self::new(ErrorKind::Other, Fault::Caller, error)
+    }
+
+    /// Returns the error that [`other`](Self::other) has wrapped, if it has this type.
+    pub fn downcast_ref<E: StdError + 'static>(&self) -> Option<&E> {
+        self.0.cause.downcast_ref().filter(|_| self.0.kind == ErrorKind::Other)
+    }
+
     /// Returns the kind of the error.
     pub fn kind(&self) -> ErrorKind {
         self.0.kind
@@ -309,6 +321,13 @@ mod tests {
     #[test]
     fn error_is_one_pointer() {
         assert_eq!(size_of::<Result<(), Error>>(), size_of::<usize>());
+    }
+
+    #[test]
+    fn error_of_the_application_keeps_its_text_and_type() {
+        let error = Error::other(fmt::Error);
+        assert_eq!((error.kind(), error.to_string()), (ErrorKind::Other, fmt::Error.to_string()));
+        assert_eq!(error.downcast_ref(), Some(&fmt::Error));
     }
 
     #[test]

@@ -19,6 +19,8 @@ use crate::error::{Error, Result};
 /// If the future of `poll` is dropped while a method runs, the next `poll` calls the method again for the same partitions. An
 /// error does not stop the rebalance: `poll` returns the first one afterwards. With `group.protocol=consumer`, partitions
 /// whose `assigned` has failed are not read, and `assigned` is called for them again.
+///
+/// To return an error of your own, wrap it with [`Error::other`].
 pub trait RebalanceListener: Send + 'static {
     /// These partitions were added. Their records are returned after this method has completed. A
     /// [seek](GroupControl::seek) has priority over the committed offset.
