@@ -111,5 +111,25 @@ fn is_read_only(api: ApiKey) -> bool {
             | ApiKey::ShareGroupDescribe
             | ApiKey::StreamsGroupDescribe
             | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::DescribeAcls
+            | ApiKey::DescribeClientQuotas
+            | ApiKey::DescribeUserScramCredentials
+            | ApiKey::DescribeDelegationToken
+            | ApiKey::DescribeQuorum
+            | ApiKey::ListConfigResources
+            | ApiKey::ListPartitionReassignments
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_apis_that_describe_or_list_are_read_only() {
+        let reads = |api: &&ApiKey| api.name().contains("Describe") || api.name().starts_with("List");
+        for api in ApiKey::ALL.iter().filter(reads) {
+            assert!(is_read_only(*api), "{api}");
+        }
+    }
 }
