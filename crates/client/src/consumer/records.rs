@@ -157,7 +157,8 @@ impl ConsumerRecords {
     }
 
     /// Iterates over the records, and decodes each. After an error, the iterator skips the rest of the batch
-    /// and continues with the next one.
+    /// and continues with the next one. The next commit covers the skipped records too: to keep them, drop the consumer or
+    /// seek back.
     pub fn iter(&self) -> ConsumerRecordsIter<'_> {
         ConsumerRecordsIter { records: self, cursor: Cursor::default() }
     }

@@ -52,7 +52,7 @@ use crate::{
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
-/// use milena::Consumer;
+/// use milena::{Consumer, ErrorKind};
 ///
 /// let mut consumer = Consumer::builder("localhost:9092").group("billing").auto_commit(false).build()?;
 /// consumer.subscribe(["orders"])?;
@@ -60,7 +60,11 @@ use crate::{
 ///     for record in &records {
 ///         println!("{:?}", record?.value);
 ///     }
-///     consumer.commit().await?; // all records that `poll` has returned
+///     match consumer.commit().await { // all records that `poll` has returned
+///         // A rebalance: a later commit covers the records, or they come again.
+///         Err(error) if matches!(error.kind(), ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed) => {}
+///         committed => committed?,
+///     }
 /// }
 /// # Ok(())
 /// # }
