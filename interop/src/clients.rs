@@ -166,9 +166,8 @@ fn prepare(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-#[allow(clippy::print_stderr, reason = "a skipped test must print the reason")]
 fn skip(why: &str) {
     let required = std::env::var("MILENA_REQUIRE_CLIENTS").is_ok_and(|value| value == "1");
     assert!(!required, "MILENA_REQUIRE_CLIENTS=1, but {why}");
-    eprintln!("skipped: {why}");
+    crate::print_skipped(why);
 }

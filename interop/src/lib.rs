@@ -47,8 +47,12 @@ pub fn required() -> bool {
 ///
 /// # Panics
 /// With `MILENA_REQUIRE_KAFKA=1`, so that the test fails.
-#[allow(clippy::print_stderr, reason = "a skipped test must print the reason")]
 pub fn skip(why: &str) {
     assert!(!required(), "MILENA_REQUIRE_KAFKA=1, but {why}");
-    eprintln!("skipped: {why}");
+    print_skipped(why);
+}
+
+/// Writes to the standard error directly, because the test harness would hide `eprintln!`.
+fn print_skipped(why: &str) {
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("skipped: {why}\n").as_bytes());
 }

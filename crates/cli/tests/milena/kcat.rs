@@ -21,6 +21,8 @@ fn kcat(bootstrap: &str, args: &[&str], input: &[u8]) -> Option<Output> {
         }
         Err(error) => {
             assert!(std::env::var_os("CI").is_none(), "kcat: {error}");
+            // The test harness would hide `eprintln!`.
+            std::io::stderr().write_all(format!("skipped: cannot run kcat: {error}\n").as_bytes()).unwrap();
             None
         }
     }
