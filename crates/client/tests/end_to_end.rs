@@ -168,8 +168,10 @@ async fn try_send_returns_the_error_of_an_unknown_partition() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn field_01_error_names_the_dead_bootstrap_address() -> TestResult {
-    // Bind and close a port, so that no process listens there.
-    let address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    // The socket does not listen, and no other test gets its port.
+    let socket = tokio::net::TcpSocket::new_v4()?;
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    let address = socket.local_addr()?;
     let producer = Producer::builder(address.to_string()).set("max.block.ms", "300").build()?;
     let error = producer.send(Record::to("t").value("v")).await.expect_err("no process listens").to_string();
     assert!(error.contains(&address.to_string()), "the address is missing: {error}");

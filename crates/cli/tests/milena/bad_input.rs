@@ -60,11 +60,18 @@ fn invalid_json_ends_the_run_after_the_earlier_records() {
     assert!(error.starts_with("milena: standard input:1: no field `k`"), "{error}");
 }
 
+/// Returns a socket that does not listen, and its address. While it exists, no other test gets its port.
+fn refusing_port() -> (tokio::net::TcpSocket, String) {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
+}
+
 #[test]
 fn missing_cluster_is_an_error() {
     let sandbox = Sandbox::new();
-    // A free port: connections are refused.
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let (_socket, address) = refusing_port();
     let args = ["produce", "-t", "t", "-b", &address, "-X", "max.block.ms=500"];
     let error = sandbox.run_with(&args, "a\n").error(1);
     assert!(error.contains(&address) && error.contains("refused"), "{error}");
@@ -76,7 +83,7 @@ fn missing_cluster_is_an_error() {
 fn silent_brokers_are_named_while_the_command_waits() {
     let sandbox = Sandbox::new();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let refusing = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let (_socket, refusing) = refusing_port();
     let silent_address = silent.local_addr().unwrap().to_string();
     let list = format!("{refusing},{silent_address}");
     for (command, limit) in [
