@@ -106,7 +106,10 @@ async fn security_35_faults_work_over_tls() -> TestResult {
         "disk full",
         "kill",
     ];
+    let started_at = std::time::Instant::now();
     producer.send(Record::to("t").value(&value(0))).await?.await?;
+    // On a busy machine, a short wait would also pass without the fault.
+    let wait = started_at.elapsed().clamp(Duration::from_millis(150), Duration::from_millis(600));
     for (number, fault) in (1..).zip(faults) {
         let leader = cluster.leader("t", 0).ok_or("no leader")?;
         match fault {
@@ -122,7 +125,7 @@ async fn security_35_faults_work_over_tls() -> TestResult {
             _ => cluster.kill(leader)?,
         }
         let mut delivery = producer.send(Record::to("t").value(&value(number))).await?;
-        assert!(tokio::time::timeout(Duration::from_millis(150), &mut delivery).await.is_err(), "{fault}");
+        assert!(tokio::time::timeout(wait, &mut delivery).await.is_err(), "{fault}");
         cluster.heal_all();
         if fault == "kill" { cluster.restart(leader).await } else { cluster.resume(leader) }?;
         delivery.await.map_err(|error| format!("{fault}: {error}"))?;
