@@ -610,6 +610,15 @@ fn metadata_14_refresh_does_not_copy_unchanged_topics() {
 }
 
 #[test]
+fn internal_topics_are_those_that_the_broker_marks() {
+    let mut pure = Pure::with_topic(1, "t", &[1]);
+    pure.cluster.create("offsets", &[1]).internal = true;
+    pure.metadata.handle().want_topic("offsets");
+    pure.refresh();
+    assert!(pure.metadata.cluster().internal_topics().map(|topic| &*topic.name).eq(["offsets"]));
+}
+
+#[test]
 fn script_can_delay_responses() {
     let mut peer = Peer::new(1);
     peer.script(ApiKey::Metadata, |_, _| Reply::After(ms(30), Box::new(Reply::AsUsual)));

@@ -292,6 +292,7 @@ mod tests {
     fn consumer_27_value_that_is_no_text_names_its_record() {
         let record =
             ConsumerRecord { value: Some(Bytes::from_static(b"\xff")), ..ConsumerRecord::new("t", 2, 7) };
+        assert_eq!(record.key_str().ok(), Some(""), "the key is null");
         let error = record.value_str().expect_err("not UTF-8");
         assert_eq!((error.topic(), error.partition(), error.offset()), (Some("t"), Some(2), Some(7)));
     }

@@ -80,7 +80,7 @@ async fn group_continues_at_its_committed_offsets() -> TestResult {
     assert_eq!(read(&mut consumer, 30).await?, (30..60).collect::<Vec<_>>());
     consumer.close(LIMIT).await?;
     let mut consumer = member(&broker).build()?;
-    consumer.subscribe(["t"])?;
+    consumer.subscribe_matching(|topic| topic == "t")?;
     produce(&broker, 3, 60..61).await?;
     assert_eq!(read(&mut consumer, 1).await?, [60], "close has committed what was read");
     broker.shutdown().await?;
