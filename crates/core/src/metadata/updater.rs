@@ -113,11 +113,6 @@ impl MetadataUpdater {
         Some(at).filter(|at| *at != Instant::FAR_FUTURE)
     }
 
-    /// Whether a metadata request is in flight.
-    pub fn is_updating(&self) -> bool {
-        !self.under_way.is_empty()
-    }
-
     fn update_nodes(&mut self, metadata: &Metadata, network: &mut NetworkClient, now: Instant) {
         let cluster = metadata.cluster();
         if !self.known_nodes.as_ref().is_some_and(|known| Arc::ptr_eq(known, cluster)) {

@@ -417,16 +417,6 @@ impl Reservation {
         self.pool.settle(state);
     }
 
-    /// Increases the reservation to `bytes`, if they are free and no caller waits.
-    pub fn grow_to(&mut self, bytes: usize) -> bool {
-        let more = bytes.saturating_sub(self.bytes);
-        let grown = more == 0 || self.pool.take(more, self.account);
-        if grown {
-            self.bytes += more;
-        }
-        grown
-    }
-
     /// Increases the reservation to the needs of a batch of `bytes`. Returns an unused buffer of that size, or an empty one if there is
     /// none. `None` if the memory is not free.
     pub(crate) fn grow_batch_to(&mut self, bytes: usize) -> Option<Vec<u8>> {

@@ -365,11 +365,6 @@ impl Log {
         self.records.extend(records(&batch));
         Ok(base_offset)
     }
-
-    /// Deletes the producer state, as after retention.
-    pub fn forget_producers(&mut self) {
-        self.producers.clear();
-    }
 }
 
 pub fn records(batch: &RecordBatch) -> Vec<Stored> {
