@@ -13,7 +13,7 @@ use super::{
     group_channel::GroupChannel,
     group_requests::is_temporary,
     offset_calls::{CommitCall, OffsetsToCommit, to_commit},
-    offset_requests::{CommitOffsets, TopicIds, commit_errors},
+    offset_requests::{TopicIds, commit_errors, commit_request},
     retry_schedule::RetrySchedule,
 };
 use crate::{
@@ -178,7 +178,7 @@ impl CommitManager {
             group.committed.remove(partition);
         }
         let topic_ids = TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
-        let request = CommitOffsets::new(&offsets, &topic_ids, &group.member, self.config.protocol);
+        let request = commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
         let timeout_at = turn.now + self.config.consumer.client.request_timeout;
         let deadline = calls.iter().map(|call| call.deadline).fold(timeout_at, Instant::min);
         let token =

@@ -12,7 +12,11 @@ use milena_protocol::{
 };
 
 use super::{GroupMetadata, GroupProtocol, offset_calls::OffsetsToCommit};
-use crate::{admin::OffsetAndMetadata, cluster::TopicPartition, network::OutboundRequest};
+use crate::{
+    admin::OffsetAndMetadata,
+    cluster::TopicPartition,
+    network::{OutboundRequest, Versioned},
+};
 
 /// From this version, OffsetFetch can wait for transactions (KIP-447).
 const FETCH_STABLE: i16 = 7;
@@ -51,59 +55,40 @@ impl TopicIds {
     }
 }
 
-/// Commits offsets.
-#[derive(Debug)]
-pub(super) struct CommitOffsets(OffsetCommitRequest, VersionRange);
-
-impl CommitOffsets {
-    pub(super) fn new(
-        offsets: &OffsetsToCommit,
-        topic_ids: &TopicIds,
-        member: &GroupMetadata,
-        protocol: GroupProtocol,
-    ) -> Self {
-        let mut request = OffsetCommitRequest { group_id: member.group_id.to_string(), ..Default::default() };
-        let mut versions = topic_ids.limit(OffsetCommitRequest::VERSIONS);
-        if member.has_generation() {
-            request.generation_id_or_member_epoch = member.generation;
-            request.member_id.clone_from(&member.member_id);
-            request.group_instance_id.clone_from(&member.instance_id);
-            if protocol == GroupProtocol::Consumer {
-                versions.min = COMMIT_WITH_EPOCH;
-            }
+/// Returns the request that commits these offsets.
+pub(super) fn commit_request(
+    offsets: &OffsetsToCommit,
+    topic_ids: &TopicIds,
+    member: &GroupMetadata,
+    protocol: GroupProtocol,
+) -> Versioned<OffsetCommitRequest> {
+    let mut request = OffsetCommitRequest { group_id: member.group_id.to_string(), ..Default::default() };
+    let mut versions = topic_ids.limit(OffsetCommitRequest::VERSIONS);
+    if member.has_generation() {
+        request.generation_id_or_member_epoch = member.generation;
+        request.member_id.clone_from(&member.member_id);
+        request.group_instance_id.clone_from(&member.instance_id);
+        if protocol == GroupProtocol::Consumer {
+            versions.min = COMMIT_WITH_EPOCH;
         }
-        for (TopicPartition { topic, partition }, (to_commit, _)) in offsets {
-            let partition = OffsetCommitRequestPartition {
-                partition_index: *partition,
-                committed_offset: to_commit.offset,
-                committed_leader_epoch: to_commit.leader_epoch.unwrap_or(-1),
-                committed_metadata: Some(to_commit.metadata.clone()),
-            };
-            match request.topics.last_mut().filter(|last| *last.name == **topic) {
-                Some(last) => last.partitions.push(partition),
-                None => request.topics.push(OffsetCommitRequestTopic {
-                    name: topic.to_string(),
-                    topic_id: topic_ids.id(topic),
-                    partitions: vec![partition],
-                }),
-            }
+    }
+    for (TopicPartition { topic, partition }, (to_commit, _)) in offsets {
+        let partition = OffsetCommitRequestPartition {
+            partition_index: *partition,
+            committed_offset: to_commit.offset,
+            committed_leader_epoch: to_commit.leader_epoch.unwrap_or(-1),
+            committed_metadata: Some(to_commit.metadata.clone()),
+        };
+        match request.topics.last_mut().filter(|last| *last.name == **topic) {
+            Some(last) => last.partitions.push(partition),
+            None => request.topics.push(OffsetCommitRequestTopic {
+                name: topic.to_string(),
+                topic_id: topic_ids.id(topic),
+                partitions: vec![partition],
+            }),
         }
-        Self(request, versions)
     }
-}
-
-impl OutboundRequest for CommitOffsets {
-    fn api_key(&self) -> ApiKey {
-        OffsetCommitRequest::API_KEY
-    }
-
-    fn versions(&self) -> VersionRange {
-        self.1
-    }
-
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
-        encode_request(&self.0, version, correlation_id, Some(client_id))
-    }
+    Versioned::new(request).at_least(versions.min).at_most(versions.max)
 }
 
 /// Returns the partitions whose offsets were refused.
