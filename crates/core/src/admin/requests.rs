@@ -219,7 +219,7 @@ impl RequestManager<()> for AdminRequests {
                 .for_each(|driver| driver.handle_completion(&completion, turn.now));
         };
         if let Ok(response) = &completion.result
-            && let Verdict::Retry(code) = call.policy.judge(response)
+            && let Verdict::Retry(code) = call.policy.classify_response(response)
             && completion.can_retry()
         {
             return turn.client.retry(completion, code, turn.now);

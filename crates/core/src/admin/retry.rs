@@ -47,7 +47,7 @@ impl RetryPolicy {
         })
     }
 
-    pub(super) fn judge(&mut self, response: &Response) -> Verdict {
+    pub(super) fn classify_response(&mut self, response: &Response) -> Verdict {
         (self.classify)(response)
     }
 

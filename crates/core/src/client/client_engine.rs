@@ -104,7 +104,7 @@ impl<S> ClientEngine<S> {
     }
 
     /// Passes all new events to the request managers, until there are no more. Returns true if a manager got a response or new metadata.
-    fn settle(&mut self, now: Instant) -> bool {
+    fn dispatch_events(&mut self, now: Instant) -> bool {
         let mut any = false;
         loop {
             while let Some(change) = self.client.poll_node_change() {
@@ -175,7 +175,7 @@ impl<S: Send> Engine for ClientEngine<S> {
             self.call(owner.into(), now, |polled, turn| polled.manager.handle_job(job, turn));
         }
         self.client.network.poll(now);
-        self.settle(now);
+        self.dispatch_events(now);
         self.try_to_close(now);
         if self.is_closed {
             return;
@@ -184,7 +184,7 @@ impl<S: Send> Engine for ClientEngine<S> {
             self.poll_managers(now);
             // A manager may have started new work. Do it in this turn, because the next one can be much later. The loop ends, because each
             // request that cannot be sent ends here.
-            if !self.settle(now) && !self.poll_again {
+            if !self.dispatch_events(now) && !self.poll_again {
                 break;
             }
         }

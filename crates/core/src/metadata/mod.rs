@@ -262,7 +262,7 @@ impl Metadata {
         self.wanted.expire(self.max_idle, now);
         let names: Vec<Arc<str>> = self.wanted.names().cloned().collect();
         let reason = self.refresh.reason();
-        self.wanted.asked(&names);
+        self.wanted.mark_in_flight(&names);
         self.planned(Some(names).filter(|_| self.topics == MetadataTopics::Wanted), false, reason, now)
     }
 
@@ -273,7 +273,7 @@ impl Metadata {
         let reason = reason.max_by_key(|reason| fresh && *reason == RefreshReason::NewTopic)?;
         let names: Vec<Arc<str>> =
             self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
-        self.wanted.asked(&names);
+        self.wanted.mark_in_flight(&names);
         self.refresh.begin_partial();
         Some(self.planned(Some(names), true, reason, now))
     }

@@ -18,7 +18,7 @@ struct PendingTopicRefresh {
     /// Whether no request has contained the topic yet. Its first request does not wait for the backoff.
     fresh: bool,
     /// Whether a request with the topic is in flight.
-    asked: bool,
+    is_in_flight: bool,
     /// The newest call of `request_update` that waits for the response.
     request_version: u64,
     reason: RefreshReason,
@@ -56,7 +56,7 @@ impl WantedTopics {
         self.topics.insert(Arc::clone(topic), Arc::new(AtomicU64::new(now.as_nanos())));
         let pending = PendingTopicRefresh {
             fresh: true,
-            asked: false,
+            is_in_flight: false,
             request_version,
             reason: RefreshReason::NewTopic,
         };
@@ -69,12 +69,13 @@ impl WantedTopics {
         let Some((name, _)) = self.topics.get_key_value(topic) else { return };
         match self.pending.get_mut(topic) {
             // It has not been sent yet. Keep the first reason.
-            Some(pending) if !pending.asked => pending.request_version = request_version,
+            Some(pending) if !pending.is_in_flight => pending.request_version = request_version,
             Some(pending) => {
-                *pending = PendingTopicRefresh { fresh: false, asked: false, request_version, reason }
+                *pending = PendingTopicRefresh { fresh: false, is_in_flight: false, request_version, reason }
             }
             None => {
-                let pending = PendingTopicRefresh { fresh: false, asked: false, request_version, reason };
+                let pending =
+                    PendingTopicRefresh { fresh: false, is_in_flight: false, request_version, reason };
                 self.pending.insert(Arc::clone(name), pending);
             }
         }
@@ -92,20 +93,20 @@ impl WantedTopics {
     pub(super) fn topics_to_request(&self) -> impl Iterator<Item = (&Arc<str>, RefreshReason)> {
         self.pending
             .iter()
-            .filter(|(_, pending)| !pending.asked)
+            .filter(|(_, pending)| !pending.is_in_flight)
             .map(|(name, pending)| (name, pending.reason))
     }
 
     /// Whether a topic waits that needs no backoff.
     pub(super) fn has_fresh(&self) -> bool {
-        self.pending.values().any(|pending| pending.fresh && !pending.asked)
+        self.pending.values().any(|pending| pending.fresh && !pending.is_in_flight)
     }
 
     /// Marks these topics as sent.
-    pub(super) fn asked(&mut self, topics: &[Arc<str>]) {
+    pub(super) fn mark_in_flight(&mut self, topics: &[Arc<str>]) {
         for topic in topics {
             if let Some(pending) = self.pending.get_mut(topic) {
-                (pending.fresh, pending.asked) = (false, true);
+                (pending.fresh, pending.is_in_flight) = (false, true);
             }
         }
     }
@@ -123,7 +124,7 @@ impl WantedTopics {
     pub(super) fn failed(&mut self, topics: &[Arc<str>]) {
         for topic in topics {
             if let Some(pending) = self.pending.get_mut(topic) {
-                pending.asked = false;
+                pending.is_in_flight = false;
             }
         }
     }

@@ -279,7 +279,7 @@ impl NodeConnection {
     pub(super) fn answered(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
         if let Some(floor) = floor {
             let took = now - request.sent_at.max(self.answered_at);
-            self.response_times.note(took.saturating_sub(request.may_wait), floor);
+            self.response_times.record_response_time(took.saturating_sub(request.may_wait), floor);
         }
         self.answered_at = now;
     }

@@ -25,7 +25,7 @@ struct Estimate {
 
 impl ResponseTimes {
     /// Adds the duration of a request.
-    pub(super) fn note(&mut self, took: Duration, floor: Duration) {
+    pub(super) fn record_response_time(&mut self, took: Duration, floor: Duration) {
         let took = took.min(self.bound(floor) * SAMPLE_LIMIT);
         let Some(Estimate { mean, deviation }) = &mut self.estimate else {
             self.estimate = Some(Estimate { mean: took, deviation: took / 2 });
@@ -49,7 +49,9 @@ mod tests {
 
     fn after(answers: impl IntoIterator<Item = u64>) -> Duration {
         let mut times = ResponseTimes::default();
-        answers.into_iter().for_each(|millis| times.note(Duration::from_millis(millis), FLOOR));
+        answers
+            .into_iter()
+            .for_each(|millis| times.record_response_time(Duration::from_millis(millis), FLOOR));
         times.bound(FLOOR)
     }
 

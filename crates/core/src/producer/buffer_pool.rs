@@ -178,7 +178,7 @@ impl BufferPool {
             state.parked.push_back(Arc::clone(&waiter));
         } else {
             state.waiters.push_back(Arc::clone(&waiter));
-            self.settle(state);
+            self.grant_to_waiters(state);
         }
         MemoryWait { pool: Arc::clone(self), waiter }
     }
@@ -197,7 +197,7 @@ impl BufferPool {
             }
         }
         state.held_up_bytes = held_up_bytes;
-        self.settle(state);
+        self.grant_to_waiters(state);
     }
 
     /// The reason why an account is held up, if it is.
@@ -237,12 +237,12 @@ impl BufferPool {
         let mut state = self.state.lock();
         state.discharge(bytes, account);
         let surplus = buffer.map(|buffer| state.spare.put(buffer, self.total / SPARE_SHARE));
-        self.settle(state);
+        self.grant_to_waiters(state);
         drop(surplus);
     }
 
     /// Assigns free memory to the next waiters. Wakes them after releasing the lock.
-    fn settle(&self, mut state: parking_lot::MutexGuard<'_, PoolState>) {
+    fn grant_to_waiters(&self, mut state: parking_lot::MutexGuard<'_, PoolState>) {
         if state.waiters.is_empty() && state.parked.is_empty() {
             return;
         }
@@ -414,7 +414,7 @@ impl Reservation {
         state.discharge(self.bytes, self.account);
         state.charge(self.bytes, account);
         self.account = account;
-        self.pool.settle(state);
+        self.pool.grant_to_waiters(state);
     }
 
     /// Increases the reservation to the needs of a batch of `bytes`. Returns an unused buffer of that size, or an empty one if there is
@@ -562,7 +562,7 @@ impl Drop for MemoryWait {
         }
         self.pool.waiting.store(state.waiters.len(), Ordering::Relaxed);
         // The next waiter may need less memory.
-        self.pool.settle(state);
+        self.pool.grant_to_waiters(state);
     }
 }
 

@@ -512,7 +512,7 @@ impl CompletedBatch<'_> {
 /// Waits until several batches are complete, successfully or not.
 pub(crate) struct AllComplete {
     /// The incomplete batches. The last one is the next to wait for.
-    left: Vec<Arc<BatchCompletion>>,
+    incomplete: Vec<Arc<BatchCompletion>>,
     slot: Slot,
     undelivered: Option<Undelivered>,
 }
@@ -520,11 +520,11 @@ pub(crate) struct AllComplete {
 impl AllComplete {
     pub(crate) fn new(mut batches: Vec<Arc<BatchCompletion>>) -> Self {
         batches.reverse();
-        Self { left: batches, slot: Slot::NONE, undelivered: None }
+        Self { incomplete: batches, slot: Slot::NONE, undelivered: None }
     }
 
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Undelivered>> {
-        while let Some(batch) = self.left.last() {
+        while let Some(batch) = self.incomplete.last() {
             let pieces = match batch.poll(&mut self.slot, cx) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Outcome::Split(pieces)) => {
@@ -538,8 +538,8 @@ impl AllComplete {
                     Vec::new()
                 }
             };
-            self.left.pop();
-            self.left.extend(pieces);
+            self.incomplete.pop();
+            self.incomplete.extend(pieces);
             self.slot = Slot::NONE;
         }
         Poll::Ready(self.undelivered.take().map_or(Ok(()), Err))
@@ -548,7 +548,7 @@ impl AllComplete {
 
 impl Drop for AllComplete {
     fn drop(&mut self) {
-        if let Some(batch) = self.left.last() {
+        if let Some(batch) = self.incomplete.last() {
             batch.forget(&self.slot);
         }
     }

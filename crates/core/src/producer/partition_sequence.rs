@@ -12,7 +12,7 @@ use super::{
 use crate::{metadata::Metadata, network::NodeId, time::Instant};
 
 /// How many former topics of the same name the partition remembers.
-const LEFT_TOPICS_MAX: usize = 4;
+const FORMER_TOPICS_MAX: usize = 4;
 
 /// How long a broker must claim not to have such a batch before the producer believes it. The other brokers learn of a new leader in less
 /// time, unless they are isolated.
@@ -33,7 +33,7 @@ pub(crate) struct PartitionSequence {
     /// The former topic that the current sequence belongs to, if the topic was created again.
     leaving: Option<Uuid>,
     /// The sequences of former topics. Outdated metadata may return to one of them.
-    left: Vec<(Uuid, ProducerIdentity, i32)>,
+    former_topics: Vec<(Uuid, ProducerIdentity, i32)>,
     /// Set if the broker may not have the batch with this `order`, which will not be sent again. The results of the following batches show
     /// whether it has. Until then the producer sends no new batch (idempotence_33).
     unresolved: Option<u64>,
@@ -154,13 +154,13 @@ impl PartitionSequence {
     /// their old sequence numbers, because they may already be written there.
     fn leave_behind(&mut self, topic_id: Uuid, waiting: &mut VecDeque<ProducerBatch>) {
         let Some(identity) = self.identity else { return };
-        if self.left.len() == LEFT_TOPICS_MAX {
-            let (forgotten, ..) = self.left.remove(0);
+        if self.former_topics.len() == FORMER_TOPICS_MAX {
+            let (forgotten, ..) = self.former_topics.remove(0);
             for batch in &mut *waiting {
                 batch.left_behind.retain(|left| left.topic_id != forgotten);
             }
         }
-        self.left.push((topic_id, identity, self.next));
+        self.former_topics.push((topic_id, identity, self.next));
         for batch in waiting {
             let ProducerBatch { attempted_epoch, may_be_written, .. } = *batch;
             let left = batch.sequence.map(|sequence| LeftBehind {
@@ -175,8 +175,8 @@ impl PartitionSequence {
 
     /// Continues with the sequence of a former topic, if the metadata has returned to it.
     fn take_up_again(&mut self, id: Uuid, waiting: &mut VecDeque<ProducerBatch>) {
-        let Some(place) = self.left.iter().position(|(left, ..)| *left == id) else { return };
-        let (_, identity, next) = self.left.remove(place);
+        let Some(place) = self.former_topics.iter().position(|(left, ..)| *left == id) else { return };
+        let (_, identity, next) = self.former_topics.remove(place);
         self.identity = Some(identity);
         self.next = next;
         self.is_probing = true;

@@ -50,7 +50,7 @@ pub(crate) struct PartitionState {
     /// Since when the partition has been idle.
     pub(crate) idle_since: Option<Instant>,
     /// The number of records taken from the queue so far.
-    taken: u64,
+    drained_records: u64,
     pub(crate) sequence: PartitionSequence,
 }
 
@@ -102,7 +102,7 @@ impl PartitionState {
             compressing: false,
             awaits_addition: false,
             idle_since: None,
-            taken: 0,
+            drained_records: 0,
             sequence: PartitionSequence::default(),
         }
     }
@@ -132,8 +132,8 @@ impl PartitionState {
 
     /// Returns the `order` for a batch of `records` that is taken from the queue now.
     pub(crate) fn next_order(&mut self, records: u32) -> u64 {
-        let order = self.taken;
-        self.taken += u64::from(records);
+        let order = self.drained_records;
+        self.drained_records += u64::from(records);
         order
     }
 

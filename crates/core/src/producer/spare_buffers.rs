@@ -25,22 +25,22 @@ pub(super) struct SpareBuffers {
     /// The total capacity of the buffers.
     bytes: usize,
     /// The number of calls of `take`.
-    taken: u64,
+    take_count: u64,
 }
 
 #[derive(Debug, Default)]
 struct OneSize {
     buffers: Vec<Vec<u8>>,
-    /// The value of `taken` when a batch last needed this size.
+    /// The value of `take_count` when a batch last needed this size.
     wanted_at: u64,
 }
 
 impl SpareBuffers {
     /// A buffer of this size, if there is one.
     pub(super) fn take(&mut self, charge: usize) -> Option<Vec<u8>> {
-        self.taken += 1;
+        self.take_count += 1;
         let of_size = self.by_charge.get_mut(&charge)?;
-        of_size.wanted_at = self.taken;
+        of_size.wanted_at = self.take_count;
         let buffer = of_size.buffers.pop()?;
         self.bytes -= buffer.capacity();
         Some(buffer)

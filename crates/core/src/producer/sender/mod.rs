@@ -8,12 +8,12 @@
 mod compression;
 mod drain;
 mod expiry;
-mod held_up;
+mod leader_change;
 mod load;
 mod produce_response;
 mod ready;
 mod routes;
-mod taking_back;
+mod suspected_memory;
 mod transactional;
 
 use std::{
@@ -103,7 +103,7 @@ pub struct Sender {
     /// The queues that have become active since the last turn.
     arrivals: Vec<Arc<PartitionQueue>>,
     routes: routes::Routes,
-    held_up: held_up::HeldUp,
+    held_up: suspected_memory::HeldUp,
     load: load::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
@@ -154,7 +154,7 @@ impl Sender {
             active: Vec::new(),
             arrivals: Vec::new(),
             routes: routes::Routes::default(),
-            held_up: held_up::HeldUp::default(),
+            held_up: suspected_memory::HeldUp::default(),
             load: load::PartitionerLoad::default(),
             in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
