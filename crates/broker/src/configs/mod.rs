@@ -14,6 +14,7 @@
 //! - `snapshot`: what requests read of that table, and of the settings of topics.
 //! - `acl_index`, `quota_index`: the ACLs and the quotas in a snapshot.
 //! - `telemetry_config`: the subscriptions to the metrics of clients, and their receiver.
+//! - `pattern`: the regular expressions that clients send.
 //! - `authorizer_config`: the settings of the authorizer.
 
 mod acl_index;
@@ -24,6 +25,7 @@ mod dynamic_settings;
 mod group_configs;
 mod listeners;
 mod loggers;
+mod pattern;
 mod quota_index;
 mod scram_users;
 mod security_config;
@@ -48,6 +50,7 @@ pub use group_configs::{
 pub(crate) use group_configs::{ConsumerGroupTimes, GroupConfigs, GroupSetting};
 pub use loggers::on_log_levels;
 pub(crate) use loggers::{LOG_LEVELS, LogLevels};
+pub(crate) use pattern::compile_pattern;
 pub(crate) use quota_index::{ClientQuotaEntity, QuotaEntityType, QuotaType};
 pub use security_config::SecurityConfig;
 pub(crate) use security_config::{is_secret_setting, split_listener_prefix};

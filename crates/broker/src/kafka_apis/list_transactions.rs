@@ -10,7 +10,7 @@ use milena_security::acl::AclOperation;
 
 use super::RequestContext;
 use crate::authorizer::{Resource, Rights};
-use crate::coordinator::group::compile_pattern;
+use crate::configs::compile_pattern;
 use crate::coordinator::transaction::TransactionStatus;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);

@@ -42,7 +42,7 @@ mod tests;
 pub(crate) use classic::{
     JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
 };
-pub(crate) use consumer::{TopicIdPartition, compile_pattern};
+pub(crate) use consumer::TopicIdPartition;
 pub(crate) use consumer_membership::{
     ConsumerHeartbeat, ShareHeartbeat, ShareStateChange, share_members, share_state,
 };

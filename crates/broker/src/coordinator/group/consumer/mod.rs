@@ -5,14 +5,12 @@
 //! - `current_assignment`: what a member holds, and its next step towards the target.
 //! - `group`: the state of one group, and the records that change it.
 //! - `assignors`: compute the target assignment.
-//! - `pattern`: subscriptions by regular expression.
 //! - `sessions`: the state of a group that is not in the log.
 
 mod assignors;
 mod current_assignment;
 mod group;
 mod partitions;
-mod pattern;
 mod sessions;
 
 pub(super) use assignors::{Subscriber, assign};
@@ -20,5 +18,4 @@ pub(super) use current_assignment::{CurrentAssignment, ReconciliationState};
 pub(super) use group::{ConsumerGroup, ConsumerGroupRecord, ConsumerMember, INITIAL_EPOCH, pattern_of};
 pub(crate) use partitions::TopicIdPartition;
 pub(super) use partitions::{OwnedPartitions, PartitionSet, by_topic, of_topic};
-pub(crate) use pattern::compile_pattern;
 pub(super) use sessions::{ConsumerGroupSessions, MemberDeadlines, SeenCluster};

@@ -10,9 +10,8 @@ use super::draft::GroupDraft;
 use super::patterns::refresh_patterns;
 use super::requests::{ConsumerHeartbeat, GroupRefusal, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use super::upgrade::create_or_upgrade;
-use crate::coordinator::group::consumer::{
-    ConsumerMember, OwnedPartitions, by_topic, compile_pattern, pattern_of,
-};
+use crate::configs::compile_pattern;
+use crate::coordinator::group::consumer::{ConsumerMember, OwnedPartitions, by_topic, pattern_of};
 use crate::coordinator::group::context::GroupContext;
 use crate::coordinator::runtime::Responder;
 

@@ -8,7 +8,8 @@ use milena_protocol::messages::ConsumerGroupRegularExpressionValue;
 use super::draft::GroupDraft;
 use super::requests::TopicFilter;
 use crate::cluster_state::ClusterState;
-use crate::coordinator::group::consumer::{ConsumerGroupRecord, SeenCluster, compile_pattern};
+use crate::configs::compile_pattern;
+use crate::coordinator::group::consumer::{ConsumerGroupRecord, SeenCluster};
 use crate::coordinator::group::context::GroupContext;
 use crate::coordinator::runtime::OperationKey;
 

@@ -1,4 +1,4 @@
-//! Subscriptions by regular expression, in the syntax of RE2.
+//! The regular expressions that clients send, in the syntax of RE2.
 //!
 //! `regex-lite` matches in linear time like RE2, and has nearly the same syntax. This file translates the differences. Topic names are
 //! ASCII, so only the Unicode classes that can match them are supported: letters, numbers and punctuation.
@@ -12,7 +12,7 @@ const MAX_COMPILED_BYTES: usize = 2 << 20;
 /// RE2's limit for `x{n,m}`.
 const MAX_REPEAT: u32 = 1_000;
 
-/// Compiles a pattern that must match a whole topic name.
+/// Compiles a pattern that must match a whole name.
 ///
 /// # Errors
 /// The reason why the pattern is invalid.
