@@ -25,7 +25,11 @@ pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, String> {
     };
     let pattern = translate(pattern)?;
     // The parentheses below would make `a)(b` valid.
-    compile(&pattern)?;
+    let alone = compile(&pattern)?;
+    // A comment of the flag `x`, which RE2 lacks, can hide a group from `translate`.
+    if alone.captures_len() > 1 {
+        return Err("unsupported syntax of a group".to_owned());
+    }
     compile(&format!(r"\A(?:{pattern})\z"))
 }
 
@@ -43,6 +47,9 @@ fn translate(mut rest: &str) -> Result<String, String> {
             rest = after;
         } else if let Some(class) = take_unicode_class(&mut rest)? {
             translated += &format!("[{class}]");
+        } else if take_capture_start(&mut rest) {
+            // Matching takes memory for each pair of a state and a capturing group: gigabytes for a pattern of 32 KB.
+            translated += "(?:";
         } else if take_prefix(&mut rest, "[") {
             translated += &take_class(&mut rest)?;
         } else {
@@ -50,6 +57,15 @@ fn translate(mut rest: &str) -> Result<String, String> {
         }
     }
     Ok(translated)
+}
+
+/// Takes `(`, `(?P<name>` or `(?<name>`.
+fn take_capture_start(rest: &mut &str) -> bool {
+    let Some(named) = rest.strip_prefix("(?P<").or_else(|| rest.strip_prefix("(?<")) else {
+        return !rest.starts_with("(?") && take_prefix(rest, "(");
+    };
+    let after_name = named.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
+    after_name.len() < named.len() && after_name.strip_prefix('>').map(|after| *rest = after).is_some()
 }
 
 /// Takes a character class after its `[`. RE2 has no nested classes and no set operations.
@@ -162,5 +178,13 @@ mod tests {
         for pattern in ["(?=a)b", r"(a)\1", "a*+", "a{1001}", "a)(b", "[a", "[a-", "*", "\\", r"\pé", huge] {
             assert!(compile_pattern(pattern).is_err(), "{pattern}");
         }
+    }
+
+    #[test]
+    fn groups_take_no_memory_for_captures() {
+        let compiled = compile_pattern(&format!(r"(?<a>a)(?P<b>b)\([(]{}", "()".repeat(16_000))).unwrap();
+        assert_eq!(compiled.captures_len(), 1);
+        assert!(compiled.is_match("ab(("));
+        assert!(compile_pattern("(?x)#[\n()]").is_err());
     }
 }

@@ -10,6 +10,7 @@ use milena_storage::ConfigType;
 use regex_lite::Regex;
 
 use super::dynamic_settings::list_items;
+use super::pattern::compile_pattern;
 use super::throttled_replicas::ThrottledReplicas;
 
 const CLIENT_SELECTORS: [&str; 6] = [
@@ -179,7 +180,7 @@ impl StoredSetting {
 
 fn is_client_selector(item: &str) -> bool {
     item.split_once('=').is_some_and(|(selector, pattern)| {
-        CLIENT_SELECTORS.contains(&selector.trim()) && Regex::new(pattern.trim()).is_ok()
+        CLIENT_SELECTORS.contains(&selector.trim()) && compile_pattern(pattern.trim()).is_ok()
     })
 }
 

@@ -11,6 +11,7 @@ use milena_protocol::Uuid;
 use regex_lite::Regex;
 
 use super::dynamic_settings::SettingValues;
+use super::pattern::compile_pattern;
 
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
 
@@ -105,7 +106,7 @@ impl TelemetrySubscriptions {
         };
         let pattern = |entry: &str| {
             let (attribute, pattern) = entry.split_once('=')?;
-            Some((attribute.trim().to_owned(), Regex::new(&format!("^(?:{})$", pattern.trim())).ok()?))
+            Some((attribute.trim().to_owned(), compile_pattern(pattern.trim()).ok()?))
         };
         let interval = list("interval.ms").find_map(|millis| millis.parse().ok());
         let resource = SubscriptionResource {
