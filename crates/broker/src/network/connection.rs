@@ -86,7 +86,7 @@ struct QueuedReply {
 
 /// The memory for reading and handling a request.
 struct RequestMemory {
-    _memory: OwnedSemaphorePermit,
+    memory: OwnedSemaphorePermit,
     /// For a large request: its share of the memory for all connections.
     reservation: Option<MemoryReservation>,
 }
@@ -186,8 +186,11 @@ impl<'a> Connection<'a> {
                     request_memory = None;
                     continue;
                 }
-                let Some(queued) = self.handle(frame, request_memory.take()).await? else { return Ok(()) };
-                if replies.send(queued).await.is_err() {
+                if frame.len() > self.shared.config.max_pipelined_bytes {
+                    // A small request in the same buffer would keep all of it while it waits.
+                    buffer = BytesMut::from(&buffer[..]);
+                }
+                if !self.handle(frame, request_memory.take(), &replies).await? {
                     return Ok(());
                 }
             }
@@ -275,38 +278,50 @@ impl<'a> Connection<'a> {
     /// while it waits for its client.
     async fn reserve_for_large_request(&self, bytes: usize) -> Option<RequestMemory> {
         let memory = self.reserve(bytes).await?;
-        Some(RequestMemory {
-            _memory: memory,
-            reservation: Some(self.shared.request_memory.reserve(bytes).await),
-        })
+        Some(RequestMemory { memory, reservation: Some(self.shared.request_memory.reserve(bytes).await) })
     }
 
-    /// Passes a request to the handler. Frees its share of the common memory when the handler has accepted it.
+    /// Passes a request to the handler, and queues its reply. Returns false if the connection is closing.
     async fn handle(
         &self,
         frame: Bytes,
         request_memory: Option<RequestMemory>,
-    ) -> Result<Option<QueuedReply>, ConnectionEnd> {
+        replies: &mpsc::Sender<QueuedReply>,
+    ) -> Result<bool, ConnectionEnd> {
         let request_memory = match request_memory {
             Some(request_memory) => Some(request_memory),
             // The request is in memory already. The permits limit the requests after it.
-            None => self
-                .reserve(frame.len())
-                .await
-                .map(|memory| RequestMemory { _memory: memory, reservation: None }),
+            None => self.reserve(frame.len()).await.map(|memory| RequestMemory { memory, reservation: None }),
         };
-        let Some(request_memory) = request_memory else { return Ok(None) };
+        let Some(RequestMemory { memory, reservation }) = request_memory else { return Ok(false) };
         // A waiting Produce request has passed its records to the log. Other requests keep their content until the response.
         let is_produce = frame.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
         let waiting_bytes = if is_produce { 0 } else { frame.len() };
         let reply = self.shared.handler.handle(self.session.clone(), frame).await?;
-        drop(request_memory);
+        drop(memory);
         let queued_bytes = match &reply {
             Reply::Now(Some(frame)) => frame.len(),
             Reply::Now(None) => 0,
             Reply::Later(_) | Reply::InTurn(_) => waiting_bytes,
         };
-        Ok(self.reserve(queued_bytes).await.map(|memory| QueuedReply { reply, memory }))
+        let queued = async {
+            let Some(memory) = self.reserve(queued_bytes).await else { return false };
+            replies.send(QueuedReply { reply, memory }).await.is_ok()
+        };
+        // A reply above the limit of its connection keeps the common memory of its request until it is written.
+        let Some(reservation) = reservation.filter(|_| queued_bytes > self.shared.config.max_pipelined_bytes)
+        else {
+            return Ok(queued.await);
+        };
+        // It has all permits of the connection until then.
+        let written = async { queued.await && self.reserve(1).await.is_some() };
+        // Only the minimum rate counts here: the writer notices a client that stalls.
+        let progress = Instant::now() + self.shared.config.write_timeout;
+        tokio::select! {
+            biased;
+            is_written = written => Ok(is_written),
+            () = reservation.wait_until_overdue(progress) => Err(too_slow("complete a large request")),
+        }
     }
 
     /// Reserves `bytes`, or everything if `bytes` is above the limit. `None` if the connection is closing.

@@ -342,6 +342,28 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
     assert_eq!((answer(&mut alone).await, answer(&mut alone).await), (Some(1), Some(1)));
 }
 
+#[tokio::test]
+async fn bad_input_34_large_waiting_request_keeps_common_memory() {
+    let config = SocketConfig {
+        queued_max_request_bytes: 1_500_000,
+        max_pipelined_bytes: 100_000,
+        ..Default::default()
+    };
+    let server = serve(config, 0).await;
+    let mut waiting = TcpStream::connect(server.address).await.unwrap();
+    server.release.notify_one();
+    waiting.write_all(&large_request(2).repeat(2)).await.unwrap();
+    assert_eq!(answer(&mut waiting).await, Some(2));
+    while server.handled.load(Ordering::Relaxed) < 2 {
+        tokio::task::yield_now().await;
+    }
+    let mut other = TcpStream::connect(server.address).await.unwrap();
+    other.write_all(&large_request(1)).await.unwrap();
+    assert_eq!(answer(&mut other).await, Some(1));
+    server.release.notify_one();
+    assert_eq!(answer(&mut waiting).await, None, "the other request needed its memory");
+}
+
 /// Passes all frames to the test, without responses.
 struct FrameKeeper(UnboundedSender<Bytes>);
 
