@@ -12,7 +12,7 @@ use super::expiry::{is_of_existing_topic, subscribed_topics};
 use super::records::GroupRecord;
 use super::state::{GroupOffsets, GroupState, MAX_STATE_BYTES, new_offset_bytes};
 use super::{classic_membership, consumer_membership};
-use crate::coordinator::runtime::{Responder, TransactionalWrite, TxnMarker};
+use crate::coordinator::runtime::{Responder, TransactionalWrite, TxnMarker, warn_of_full_memory};
 
 /// Partitions by topic.
 pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
@@ -57,7 +57,7 @@ pub(super) fn commit(
         },
     };
     if checked.is_ok() && is_full {
-        tracing::warn!(group, limit = MAX_STATE_BYTES, "no room for more committed offsets");
+        warn_of_full_memory(group, MAX_STATE_BYTES, "no room for more committed offsets");
         return context.answer(to, Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
     }
     if checked.is_ok() {

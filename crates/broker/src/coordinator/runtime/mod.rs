@@ -20,6 +20,7 @@
 //! - `turn`: runs the operations of a shard in turns. No clock, no lock, no disk.
 //! - `deferred_answers`: answers that wait for replication.
 //! - `loader`: reads the state from a partition's log.
+//! - `memory_warning`: logs that a shard is full.
 //! - `deps`: the parts of the broker that coordinators use.
 //! - `partition_task`: the task of a partition.
 //! - `running_shards`: starts and stops these tasks, and passes operations to them.
@@ -30,6 +31,7 @@ mod deps;
 #[cfg(test)]
 pub(super) mod harness;
 mod loader;
+mod memory_warning;
 mod operation_key;
 mod partition_task;
 pub(super) mod record_format;
@@ -41,6 +43,7 @@ mod transactional_write;
 mod turn;
 
 pub(crate) use deps::RuntimeDeps;
+pub(crate) use memory_warning::warn_of_full_memory;
 pub(crate) use operation_key::OperationKey;
 pub(crate) use responder::{PendingAnswer, Responder};
 pub(crate) use running_shards::CoordinatorRuntime;

@@ -8,7 +8,7 @@ use milena_storage::TopicPartition;
 
 use super::metadata::{LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TransactionStatus};
 use super::shard::{TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state};
-use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, TxnMarker};
+use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, TxnMarker, warn_of_full_memory};
 
 /// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids and partitions are refused.
 const MAX_STATE_BYTES: usize = 256 << 20;
@@ -141,10 +141,10 @@ fn check_memory(context: &TransactionContext<'_>, id: &str) -> Result<(), ErrorC
     if context.state.bytes <= MAX_STATE_BYTES {
         return Ok(());
     }
-    tracing::warn!(
-        transactional_id = id,
-        limit = MAX_STATE_BYTES,
-        "the memory for transactions is full: reuse transactional ids, or lower transactional.id.expiration.ms"
+    warn_of_full_memory(
+        id,
+        MAX_STATE_BYTES,
+        "the memory for transactions is full: reuse transactional ids, or lower transactional.id.expiration.ms",
     );
     Err(ErrorCode::POLICY_VIOLATION)
 }
