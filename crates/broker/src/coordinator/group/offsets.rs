@@ -35,11 +35,13 @@ pub(super) fn commit(
 ) {
     let group = &committer.group_id;
     let is_new = |(topic, partition, _): &&(String, i32, OffsetCommitValue)| {
-        transaction.is_some() || context.state.offset(group, topic, *partition).is_none()
+        context.state.offset(group, topic, *partition).is_none()
     };
-    let new_bytes: usize =
-        offsets.iter().filter(is_new).map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
-    let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES;
+    // A transaction needs memory also to replace offsets. It gets a reserve, so that new groups cannot stop a running application.
+    let reserve = if offsets.iter().any(|offset| is_new(&offset)) { 0 } else { MAX_STATE_BYTES / 4 };
+    let added = offsets.iter().filter(|offset| transaction.is_some() || is_new(offset));
+    let new_bytes: usize = added.map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
+    let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES + reserve;
     let has_no_member =
         committer.generation < 0 && committer.member_id.is_empty() && committer.instance_id.is_none();
     let checked = match context.state.consumer(group) {

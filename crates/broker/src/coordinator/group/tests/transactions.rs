@@ -2,6 +2,7 @@
 
 use milena_protocol::records::EndTransactionMarker;
 
+use super::super::state::MAX_STATE_BYTES;
 use super::*;
 use crate::coordinator::runtime::{ProducerInstance, TransactionalWrite, TxnMarker};
 
@@ -99,4 +100,22 @@ fn commit_marker_does_not_restore_a_deleted_group() {
     groups.delete("g").unwrap();
     groups.end(1, true);
     assert_eq!(groups.list(), []);
+}
+
+#[test]
+fn full_shard_lets_a_transaction_replace_offsets() {
+    let mut groups = Groups::pair();
+    groups.commit_as("m1", 2).unwrap();
+    let (mut count, mut bytes) = (0, MAX_STATE_BYTES / 32);
+    while bytes > 0 {
+        let other = MemberInGeneration { group_id: format!("other-{count}"), ..member("", -1) };
+        let large = OffsetCommitValue { metadata: "x".repeat(bytes), ..offset(1, 7, 0) };
+        match answer(groups.commit(other, "t", large)) {
+            Ok(()) => count += 1,
+            Err(_) => bytes /= 2,
+        }
+    }
+    for producer_id in 1..10 {
+        assert_eq!(groups.commit_in(producer_id, member("m1", 2), 8), Ok(()));
+    }
 }
