@@ -91,10 +91,18 @@ pub(crate) struct DataDir {
 impl DataDir {
     /// Locks the directory. Creates it if it does not exist.
     pub(crate) fn lock(fs: &SharedFileSystem, path: &Path) -> Result<Self, BrokerError> {
+        let was_on_disk = path.exists();
         fs.create_dir_all(path).map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => BrokerError::NotADirectory(path.to_owned()),
             _ => BrokerError::io(path)(error),
         })?;
+        // `fs` may be in memory.
+        if !was_on_disk
+            && path.exists()
+            && let Err(error) = make_private(path)
+        {
+            tracing::warn!(dir = %path.display(), %error, "cannot make the new data directory private");
+        }
         let take = |lock_path: PathBuf| {
             fs.lock(&lock_path).map_err(|error| match error.kind() {
                 io::ErrorKind::WouldBlock => BrokerError::DataDirInUse {
@@ -145,6 +153,11 @@ impl DataDir {
             _ => Ok(()),
         }
     }
+}
+
+/// Keeps records and passwords from the other users of the machine, and out of a Git repository around the directory.
+fn make_private(dir: &Path) -> io::Result<()> {
+    crate::os::restrict_to_owner(dir).and(std::fs::write(dir.join(".gitignore"), "*\n"))
 }
 
 fn read_address(fs: &dyn FileSystem, dir: &Path) -> Option<RunningBroker> {

@@ -176,3 +176,11 @@ fn security_37_strangers_hold_less_than_48_mib() {
     println!("the broker has grown by {grown} KiB");
     assert!(grown < 48 << 10, "{grown} KiB");
 }
+
+#[test]
+fn new_data_directory_is_private_and_ignored_by_git() {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&words("topics create -t t"));
+    assert_eq!(fs::metadata(sandbox.data()).unwrap().permissions().mode() & 0o777, 0o700);
+    assert_eq!(read(&sandbox, ".gitignore"), "*\n");
+}
