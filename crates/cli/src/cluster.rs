@@ -14,7 +14,7 @@ use milena_broker::{
 };
 use tokio::{sync::Mutex, task::JoinHandle, time::sleep};
 
-use crate::{args::Global, settings::SettingsFile};
+use crate::{args::Global, data_dir, settings::SettingsFile};
 
 /// How often to check whether the command that runs the embedded broker still runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -165,6 +165,8 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
             dir.display()
         ));
     }
+    data_dir::refuse_links(dir)?;
+    data_dir::refuse_secured(dir)?;
     let start = async |port| {
         let mut config = BrokerConfig::new(dir);
         config.listeners = vec![ListenerConfig::loopback(port)];

@@ -13,6 +13,7 @@ mod cluster_cmd;
 mod cluster_info;
 mod configs;
 mod consume;
+mod data_dir;
 mod groups;
 mod incident;
 mod input;

@@ -20,7 +20,7 @@ use crate::{
     args::{Global, UiArgs},
     cluster::Cluster,
     cluster_cmd::{ControlServer, SocketFiles, short_dir},
-    incident,
+    data_dir, incident,
     output::Sink,
     say,
     settings::SettingsFile,
@@ -126,7 +126,7 @@ fn control_socket(dir: &Path) -> Option<ControlSocket> {
 }
 
 fn data_option(dir: &Path) -> Vec<String> {
-    if dir == Path::new("./.milena") {
+    if dir == Path::new(data_dir::DEFAULT) {
         Vec::new()
     } else {
         vec!["--data".to_owned(), dir.display().to_string()]

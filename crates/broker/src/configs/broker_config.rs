@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use milena_protocol::host_port::bare_host;
+use milena_security::SecurityProtocol;
 use milena_storage::fs::{OpenFileCache, RealFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, LogConfig};
 
@@ -172,6 +173,15 @@ impl BrokerConfig {
     pub(crate) fn inter_broker_listener(&self) -> &str {
         let first = || self.listeners.first().map_or(DEFAULT_LISTENER, |listener| listener.name.as_str());
         self.inter_broker_listener_name.as_deref().unwrap_or_else(first)
+    }
+
+    /// Whether the broker checks ACLs, or has a listener with TLS or a login.
+    pub fn is_secured(&self) -> bool {
+        self.authorizer.enabled
+            || self
+                .listeners
+                .iter()
+                .any(|listener| self.security.protocol(&listener.name) != SecurityProtocol::Plaintext)
     }
 
     /// Whether clients use a listener. All listeners except `inter_broker_listener_name` are for clients.

@@ -24,7 +24,7 @@ use clap::{
 };
 
 pub(crate) use crate::incident::IncidentArgs;
-use crate::{in_one_line, settings::SettingsFile, usage_error};
+use crate::{data_dir, in_one_line, settings::SettingsFile, usage_error};
 pub(crate) use broker::BrokerArgs;
 pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
 pub(crate) use consume::ConsumeArgs;
@@ -113,7 +113,7 @@ pub(crate) struct Global {
     #[arg(skip)]
     pub(crate) settings: SettingsFile,
     /// The data directory of the embedded broker. Not used with a bootstrap list
-    #[arg(long, global = true, env = "MILENA_DATA", default_value = "./.milena", value_name = "DIR")]
+    #[arg(long, global = true, env = "MILENA_DATA", default_value = data_dir::DEFAULT, value_name = "DIR")]
     pub(crate) data: PathBuf,
     /// Log more to standard error. For details set RUST_LOG, for example RUST_LOG=milena=debug
     #[arg(short, long, global = true)]

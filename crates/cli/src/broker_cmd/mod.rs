@@ -20,6 +20,7 @@ use crate::{
     Outcome,
     args::{BrokerArgs, Global},
     cluster::Lent,
+    data_dir,
     output::Sink,
     say,
     signals::Stop,
@@ -28,6 +29,7 @@ use crate::{
 
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
+    data_dir::refuse_links(&global.data)?;
     let page = MetricsPage::bind(args).await?;
     if let Some(brokers) =
         args.brokers.or_else(|| EmbeddedCluster::broker_count_in(&global.data)).or(args.secured.then_some(1))
@@ -37,6 +39,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     let mut config = config(&global.data, args).await?;
     config.telemetry_receiver = page.receiver();
     try_ports(&global.data, config.listeners.iter().map(|listener| listener.bind))?;
+    let is_secured = config.is_secured();
     let broker = tokio::select! {
         started = start(config) => started?,
         // The start may take long, because it recovers large logs. Stopping now is like killing the broker: the next start recovers them.
@@ -44,6 +47,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
     Lent::forget(&global.data);
+    data_dir::mark_secured(&global.data, is_secured)?;
     let mut out = Sink::stdout();
     let bootstrap = broker.bootstrap();
     let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());

@@ -184,3 +184,27 @@ fn new_data_directory_is_private_and_ignored_by_git() {
     assert_eq!(fs::metadata(sandbox.data()).unwrap().permissions().mode() & 0o777, 0o700);
     assert_eq!(read(&sandbox, ".gitignore"), "*\n");
 }
+
+#[test]
+fn command_does_not_reopen_a_secured_broker_without_login() {
+    let sandbox = Sandbox::new();
+    let line = "broker -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=SCRAM-SHA-256";
+    start(&sandbox, &words(line)).0.kill();
+    assert!(sandbox.run(&words("topics list")).error(1).contains("the secured broker on"));
+    sandbox.broker("0").0.kill();
+    sandbox.ok(&words("topics list"));
+}
+
+#[test]
+fn link_in_the_default_directory_is_not_followed() {
+    for name in ["milena-command", "logs/t-0/00000000000000000000.log"] {
+        let sandbox = Sandbox::with_data(".milena");
+        fs::create_dir_all(sandbox.data().join("logs/t-0")).unwrap();
+        std::os::unix::fs::symlink(sandbox.file("victim", "kept"), sandbox.data().join(name)).unwrap();
+        for command in ["topics list", "broker --brokers 1 --port 0"] {
+            let error = sandbox.run(&words(&format!("{command} --data ./.milena"))).error(1);
+            assert!(error.contains(&format!("{name} is a symbolic link")), "{error}");
+        }
+        assert_eq!(read(&sandbox, "../victim"), "kept");
+    }
+}
