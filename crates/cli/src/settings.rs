@@ -69,6 +69,11 @@ impl SettingsFile {
         Ok(file)
     }
 
+    /// Whether the file has settings for TLS or a login.
+    pub(crate) fn is_secured(&self) -> bool {
+        self.settings.iter().any(|(setting, _)| setting.is_secure_protocol())
+    }
+
     /// Returns the settings that this kind of client has, in the order of the file.
     pub(crate) fn of(&self, kind: ClientKind) -> impl Iterator<Item = &Property> {
         self.settings.iter().filter(move |(_, clients)| clients.contains(&kind)).map(|(setting, _)| setting)

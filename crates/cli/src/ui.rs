@@ -17,7 +17,7 @@ use milena_ui::{AccessConfig, ClusterConfig, ControlSocket, UiServer};
 
 use crate::{
     Outcome,
-    args::{Global, UiArgs},
+    args::{Global, Property, UiArgs},
     cluster::Cluster,
     cluster_cmd::{ControlServer, SocketFiles, short_dir},
     data_dir, incident,
@@ -34,11 +34,14 @@ const REACTION_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
+    let is_secured =
+        global.settings.is_secured() || args.properties.properties.iter().any(Property::is_secure_protocol);
     let server = UiServer::bind(AccessConfig {
         listen: args.listen,
         base_path: args.base_path.clone().unwrap_or_default(),
         public_hosts: args.public_host.clone(),
-        needs_token: args.token,
+        // The page of a data directory can write and cause faults, usually as the super user.
+        needs_token: args.token || is_secured && args.brokers.is_none() && global.bootstrap().is_none(),
         token: env::var("MILENA_UI_TOKEN").ok().filter(|token| !token.is_empty()),
         allows_writes: args.allow_writes || args.brokers.is_some() || global.bootstrap().is_none(),
     });
@@ -46,6 +49,9 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         io::ErrorKind::InvalidInput => usage_error(error),
         _ => error.into(),
     })?;
+    if is_secured && !server.link().contains("?token=") {
+        say("each user of this machine can use the page with your login: --token prevents that");
+    }
     let Some(brokers) = args.brokers else {
         return Cluster::with(global, async |cluster| {
             serve(server, existing(global, args, cluster), args, &stop).await

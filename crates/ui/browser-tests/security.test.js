@@ -32,6 +32,14 @@ test('ui_26_loopback_can_need_a_token', async () => {
   await expectStatus(200, ui, '/api/topics', { json: { name: 'writable' }, headers: { authorization: 'Bearer chosen' } });
 });
 
+test('ui_26_secured_directory_needs_a_token', async () => {
+  const broker = await startBroker('guarded', '--secured');
+  const ui = await startUi(['--data', 'guarded']);
+  await expectStatus(401, ui, '/api/topics');
+  await expectStatus(200, ui, `/api/topics${new URL(ui.address).search}`);
+  await Promise.all([ui.stop(), broker.stop()]);
+});
+
 test('ui_27_foreign_host_is_refused', async () => {
   const ui = await readOnly();
   for (const host of ['evil.example', 'localhost.evil.example', '127.0.0.1.evil.example', 'localhost:80@evil.example', 'evil@localhost', '10.0.0.1', '0.0.0.0']) {
@@ -124,7 +132,7 @@ test('ui_31_secrets_stay_out_of_the_log_and_the_page', async () => {
   assert.doesNotMatch(JSON.stringify(await api(ui, 'about')), /not-shown|password/);
   assert.ok((await api(ui, 'brokers/1/settings')).rows.every(({ sensitive, value }) => !sensitive || value === null));
   const log = await ui.stop();
-  assert.ok(log.length > 0 && !log.includes('confidential'));
+  assert.ok(log.includes('--token prevents that') && !log.includes('confidential'));
 });
 
 test('paths_reach_no_other_file', async () => {

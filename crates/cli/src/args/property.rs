@@ -19,6 +19,11 @@ impl Property {
     pub(crate) fn new(key: &str, value: &str) -> Self {
         Self { key: key.to_owned(), value: value.to_owned() }
     }
+
+    /// Whether this setting turns on TLS or a login.
+    pub(crate) fn is_secure_protocol(&self) -> bool {
+        self.key == "security.protocol" && !self.value.eq_ignore_ascii_case("PLAINTEXT")
+    }
 }
 
 impl Drop for Property {

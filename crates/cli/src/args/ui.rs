@@ -36,7 +36,8 @@ pub(crate) struct UiArgs {
     /// With -b: let the page produce, change topics and move offsets
     #[arg(long)]
     pub(crate) allow_writes: bool,
-    /// Demand a token on loopback too, for a machine with other users. The token is random, or the value of MILENA_UI_TOKEN
+    /// Demand a token on loopback too, for a machine with other users. A secured data directory always has one. The token is
+    /// random, or the value of MILENA_UI_TOKEN
     #[arg(long)]
     pub(crate) token: bool,
     /// A name by which browsers reach the page, such as that of a proxy. May be repeated
