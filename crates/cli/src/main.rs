@@ -34,15 +34,14 @@ mod transactions;
 mod ui;
 mod users;
 
-use std::{
-    error::Error,
-    io::{self, Write as _},
-    process::ExitCode,
-};
+use std::{error::Error, io::Write as _, process::ExitCode};
 
 use tracing_subscriber::EnvFilter;
 
-use crate::args::{Cli, Command, Global};
+use crate::{
+    args::{Cli, Command, Global},
+    output::PrintableStderr,
+};
 
 /// An invalid command line or setting. The exit code is 2, as for errors of the argument parser.
 #[derive(Debug, thiserror::Error)]
@@ -146,7 +145,7 @@ pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
 /// Prints a line to standard error, with the name of the command.
 pub(crate) fn say(text: &str) {
     // Ignore the error: standard error may be closed.
-    let _ = writeln!(io::stderr(), "milena: {text}");
+    let _ = PrintableStderr.write_all(format!("milena: {text}\n").as_bytes());
 }
 
 fn init_log(cli: &Cli) {
@@ -161,7 +160,8 @@ fn init_log(cli: &Cli) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
     let initial = filter.to_string();
     // Ignore errors: if the terminal is closed, reporting the error would panic.
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let log =
+        tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(|| PrintableStderr);
     let log = log.log_internal_errors(false).with_filter_reloading();
     let handle = log.reload_handle();
     log.init();

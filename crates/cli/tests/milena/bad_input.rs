@@ -139,3 +139,9 @@ fn directory_or_port_in_use_is_an_error() {
         assert!(!sandbox.data().with_file_name("elsewhere").exists(), "something is left behind");
     }
 }
+
+#[test]
+fn escape_sequence_in_an_error_of_the_broker_is_removed() {
+    let error = Sandbox::new().run(&["topics", "create", "-t", "t", "-c", "\x1b]0;T\x07=1"]).error(1);
+    assert!(error.contains("?]0;T?") && !error.contains(char::is_control), "{error:?}");
+}
