@@ -121,7 +121,7 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Metadata(args) => metadata_cmd::run(&global, &args).await,
         Command::Users(command) => users::run(&global, &command).await,
         Command::Ui(args) => ui::run(&global, &args).await,
-        Command::Broker(args) => broker_cmd::run(&global, &args).await,
+        Command::Broker(args) => Box::pin(broker_cmd::run(&global, &args)).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,
         Command::Incident(args) => incident::run(&global, &args).await,
         Command::Completions(args) => manuals::print_completions(args.shell),

@@ -42,10 +42,11 @@ pub(crate) struct BrokerArgs {
     /// The host name that clients connect to [default: the one of --host, or localhost if the broker listens on all addresses]
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub(crate) advertise: Option<String>,
-    /// Serve the metrics for Prometheus at /metrics on this port, without TLS and login. The page also has the metrics that clients
-    /// push (KIP-714). 0 lets the system choose the port
-    #[arg(long, value_name = "PORT")]
-    pub(crate) metrics: Option<u16>,
+    /// Serve the metrics for Prometheus at /metrics on this port, without TLS. The page also has the metrics that clients push (KIP-714).
+    /// The address is 127.0.0.1 by default, and 0 lets the system choose the port. If MILENA_METRICS_TOKEN is set, scrapes need that
+    /// bearer token
+    #[arg(long, value_name = "[IP:]PORT", value_parser = address)]
+    pub(crate) metrics: Option<SocketAddr>,
     /// When to write records to the disk (fsync): `every-batch` before each acknowledgement, `interval=MS` after at most that time, `os`
     /// when the operating system does it. Acknowledged records always survive a killed process. Only `every-batch` also protects them from
     /// a power failure
@@ -71,6 +72,11 @@ fn host(text: &str) -> Result<String, String> {
     let expected =
         || "expected a name or an address without a port, such as build7, 10.0.0.7 or ::1".to_owned();
     bare_host(text).map(ToOwned::to_owned).ok_or_else(expected)
+}
+
+fn address(text: &str) -> Result<SocketAddr, &'static str> {
+    let on_loopback = text.parse().map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+    on_loopback.or_else(|_| text.parse()).map_err(|_| "expected a port, or an address such as 0.0.0.0:9404")
 }
 
 fn fsync(text: &str) -> Result<FsyncPolicy, String> {

@@ -2,8 +2,12 @@
 
 use std::{
     collections::VecDeque,
+    env,
     net::IpAddr,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -11,7 +15,7 @@ use anyhow::Context as _;
 use hyper::{
     Request, Response, StatusCode,
     body::Incoming,
-    header::{CONTENT_TYPE, HOST},
+    header::{AUTHORIZATION, CONTENT_TYPE, HOST},
     server::conn::http1,
     service::service_fn,
 };
@@ -19,6 +23,7 @@ use hyper_util::rt::TokioIo;
 use milena::Metrics;
 use milena_broker::TelemetryReceiver;
 use parking_lot::Mutex;
+use subtle::ConstantTimeEq as _;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::{mpsc, oneshot},
@@ -29,7 +34,7 @@ use tokio::{
 use super::pushed_metrics::PushedMetrics;
 use crate::{args::BrokerArgs, say, signals::Stop};
 
-/// Each connection may hold a page. A further one closes the oldest, so that idle sockets cannot stop the scrapes.
+/// Each connection may hold a page. A further one closes the oldest without a valid request, so that strangers cannot stop a scrape.
 const CONNECTIONS_MAX: usize = 4;
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.
@@ -42,13 +47,19 @@ pub(super) struct MetricsPage {
     pushes: Arc<Mutex<PushedMetrics>>,
 }
 
+#[derive(Clone)]
+struct ScrapeAccess {
+    /// Whether the page is on loopback.
+    is_private: bool,
+    token: Option<String>,
+}
+
 impl MetricsPage {
     pub(super) async fn bind(args: &BrokerArgs) -> anyhow::Result<Self> {
         let mut page = Self { listener: None, pushes: Arc::default() };
-        if let Some(port) = args.metrics {
-            let failed =
-                || format!("cannot listen on port {port} of {}: choose another one for --metrics", args.host);
-            let listener = TcpListener::bind((&*args.host, port)).await.with_context(failed)?;
+        if let Some(address) = args.metrics {
+            let failed = || format!("cannot listen on {address}: choose another port for --metrics");
+            let listener = TcpListener::bind(address).await.with_context(failed)?;
             say(&format!("the metrics are at http://{}/metrics", listener.local_addr()?));
             page.listener = Some(listener);
         }
@@ -66,21 +77,30 @@ impl MetricsPage {
     pub(super) async fn serve_until(&self, stop: &Stop, snapshot: impl AsyncFn() -> Metrics) {
         let Some(listener) = &self.listener else { return stop.asked(1).await };
         let (ask, mut asked) = mpsc::channel(1);
-        let (mut connections, mut oldest_first) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
-        let is_private = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
+        let (mut connections, mut oldest_first) =
+            (JoinSet::new(), VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new());
+        let access = ScrapeAccess {
+            is_private: listener.local_addr().is_ok_and(|address| address.ip().is_loopback()),
+            token: env::var("MILENA_METRICS_TOKEN").ok().filter(|token| !token.is_empty()),
+        };
         loop {
             tokio::select! {
                 () = stop.asked(1) => return,
                 accepted = listener.accept() => match accepted {
                     Ok((stream, _)) => {
-                        let scrape = timeout(SCRAPE_TIMEOUT, answer(stream, is_private, ask.clone()));
-                        oldest_first.push_back(connections.spawn(scrape));
-                        let surplus = oldest_first.len().saturating_sub(CONNECTIONS_MAX);
-                        oldest_first.drain(..surplus).for_each(|connection| connection.abort());
+                        if oldest_first.len() == CONNECTIONS_MAX {
+                            let idle = oldest_first.iter().position(|(_, is_scrape)| !is_scrape.load(Ordering::Relaxed));
+                            if let Some((connection, _)) = oldest_first.remove(idle.unwrap_or(0)) {
+                                connection.abort();
+                            }
+                        }
+                        let is_scrape = Arc::default();
+                        let scrape = answer(stream, access.clone(), Arc::clone(&is_scrape), ask.clone());
+                        oldest_first.push_back((connections.spawn(timeout(SCRAPE_TIMEOUT, scrape)), is_scrape));
                     }
                     Err(_) => sleep(ACCEPT_BACKOFF).await,
                 },
-                Some(_) = connections.join_next() => oldest_first.retain(|connection| !connection.is_finished()),
+                Some(_) = connections.join_next() => oldest_first.retain(|(connection, _)| !connection.is_finished()),
                 Some(scrape) = asked.recv() => self.render(snapshot().await, scrape).await,
             }
         }
@@ -99,23 +119,36 @@ impl MetricsPage {
 
 async fn answer(
     stream: TcpStream,
-    is_private: bool,
+    access: ScrapeAccess,
+    is_scrape: Arc<AtomicBool>,
     ask: mpsc::Sender<oneshot::Sender<String>>,
 ) -> hyper::Result<()> {
-    let service =
-        service_fn(move |request: Request<Incoming>| respond(refusal(&request, is_private), ask.clone()));
+    let service = service_fn(move |request: Request<Incoming>| {
+        let refusal = refusal(&request, &access);
+        is_scrape.store(refusal.is_none(), Ordering::Relaxed);
+        respond(refusal, ask.clone())
+    });
     http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await
 }
 
-fn refusal(request: &Request<Incoming>, is_private: bool) -> Option<(StatusCode, &'static str)> {
+fn refusal(request: &Request<Incoming>, access: &ScrapeAccess) -> Option<(StatusCode, &'static str)> {
     let host = request
         .headers()
         .get(HOST)
         .and_then(|host| host.to_str().ok()?.split(':').next())
         .unwrap_or_default();
     // A web site can point its own name to the loopback address (DNS rebinding). Containers use names below `.internal`.
-    if is_private && host.contains('.') && !host.ends_with(".internal") && host.parse::<IpAddr>().is_err() {
+    if access.is_private
+        && host.contains('.')
+        && !host.ends_with(".internal")
+        && host.parse::<IpAddr>().is_err()
+    {
         return Some((StatusCode::MISDIRECTED_REQUEST, "use localhost or an IP address as the host\n"));
+    }
+    let sent =
+        request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+    if access.token.as_ref().is_some_and(|token| token.as_bytes().ct_ne(sent.unwrap_or_default()).into()) {
+        return Some((StatusCode::UNAUTHORIZED, "send MILENA_METRICS_TOKEN as a bearer token\n"));
     }
     let is_scrape = request.method().is_safe() && request.uri().path() == "/metrics";
     (!is_scrape).then_some((StatusCode::NOT_FOUND, "use GET /metrics\n"))

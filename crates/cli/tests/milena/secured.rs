@@ -208,3 +208,17 @@ fn link_in_the_default_directory_is_not_followed() {
         assert_eq!(read(&sandbox, "../victim"), "kept");
     }
 }
+
+#[test]
+fn metrics_09_page_stays_on_loopback_and_can_need_a_token() {
+    let sandbox = Sandbox::new();
+    let line = words("broker --host 0.0.0.0 --port 0 --metrics 0");
+    let mut broker = sandbox.start_with_variable("MILENA_METRICS_TOKEN=chosen", &line);
+    let announcement = broker.first_error();
+    assert!(announcement.contains("http://127.0.0.1:"), "{announcement}");
+    for (token, status) in [("", "401"), ("chose", "401"), ("chosen", "200")] {
+        let mut stream = TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();
+        write!(stream, "GET /metrics HTTP/1.1\r\nAuthorization: Bearer {token}\r\n\r\n").unwrap();
+        assert_eq!(std::io::read_to_string(stream).unwrap().split(' ').nth(1), Some(status));
+    }
+}

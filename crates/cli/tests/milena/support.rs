@@ -87,6 +87,11 @@ impl Sandbox {
         Running::new(self.command(MILENA, args))
     }
 
+    /// Like [`start`](Self::start), with an environment variable such as `NAME=value`.
+    pub(crate) fn start_with_variable(&self, variable: &str, args: &[&str]) -> Running {
+        Running::new(self.command("env", &[&[variable, MILENA][..], args].concat()))
+    }
+
     /// Like [`start`](Self::start), but with SIGHUP ignored, as `nohup` does.
     pub(crate) fn start_with_nohup(&self, args: &[&str]) -> Running {
         let script = ["-c", "trap '' HUP; exec \"$0\" \"$@\"", MILENA];
