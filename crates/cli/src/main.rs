@@ -90,6 +90,9 @@ fn main() -> ExitCode {
 async fn run(cli: Cli) -> anyhow::Result<Outcome> {
     let Cli { mut global, command } = cli;
     global.read_settings()?;
+    if !matches!(command, Command::Mirror(_)) {
+        global.check_file_without_brokers()?;
+    }
     match command {
         Command::Produce(args) => produce::run(&global, &args).await,
         Command::Consume(args) => consume::run(&global, &args).await,

@@ -24,7 +24,7 @@ use clap::{
 };
 
 pub(crate) use crate::incident::IncidentArgs;
-use crate::{data_dir, in_one_line, settings::SettingsFile, usage_error};
+use crate::{data_dir, in_one_line, say, settings::SettingsFile, usage_error};
 pub(crate) use broker::BrokerArgs;
 pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
 pub(crate) use consume::ConsumeArgs;
@@ -75,6 +75,22 @@ impl Cli {
         // A bootstrap list from the environment is ignored: it may be meant for other commands.
         let is_said = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
         cli.global.is_bootstrap_explicit = is_said;
+        let is_data_explicit = matches.value_source("data") == Some(ValueSource::CommandLine);
+        if !is_said
+            && (is_data_explicit
+                || matches!(cli.command, Command::Incident(IncidentArgs { fault: None, .. })))
+        {
+            cli.global.bootstrap = None;
+        }
+        if is_said && cli.global.bootstrap().is_none() && !is_data_explicit {
+            let message =
+                "-b is empty: name the brokers, or the directory of the embedded broker with --data\n";
+            return Err(Self::command().error(ErrorKind::InvalidValue, message));
+        }
+        if is_data_explicit && matches!(cli.command, Command::Ui(UiArgs { brokers: Some(_), .. })) {
+            let message = "`milena ui --brokers` starts brokers in memory: leave --data out, or run `milena broker --brokers N` there\n";
+            return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
+        }
         if cli.global.config_file.is_some()
             && matches!(cli.command, Command::Broker(_) | Command::Cluster(_) | Command::Incident(_))
         {
@@ -112,7 +128,7 @@ pub(crate) struct Global {
     /// The content of `config_file`.
     #[arg(skip)]
     pub(crate) settings: SettingsFile,
-    /// The data directory of the embedded broker. Not used with a bootstrap list
+    /// The data directory of the embedded broker. Not used with the brokers of -b or -F. The option overrides MILENA_BOOTSTRAP
     #[arg(long, global = true, env = "MILENA_DATA", default_value = data_dir::DEFAULT, value_name = "DIR")]
     pub(crate) data: PathBuf,
     /// Log more to standard error. For details set RUST_LOG, for example RUST_LOG=milena=debug
@@ -143,6 +159,25 @@ impl Global {
             self.settings = read(&of_admin)?;
             self.settings.bootstrap = None;
         }
+        Ok(())
+    }
+
+    /// Reports a file of `-F` without brokers. Kafka's tools take such files, so it is often meant for another cluster.
+    ///
+    /// # Errors
+    /// The file asks for TLS or a login, but no broker runs on the data directory.
+    pub(crate) fn check_file_without_brokers(&self) -> anyhow::Result<()> {
+        let Some(file) = self.config_file.as_ref().filter(|_| self.bootstrap().is_none()) else {
+            return Ok(());
+        };
+        let problem = format!("{} has no bootstrap.servers", file.display());
+        if self.settings.is_secured() && milena_broker::running(&self.data).is_none() {
+            return Err(usage_error(format!("{problem}: add -b HOST:PORT")));
+        }
+        say(&format!(
+            "{problem}: using the embedded broker on {} (a cluster: -b HOST:PORT)",
+            self.data.display()
+        ));
         Ok(())
     }
 }

@@ -39,7 +39,7 @@ Examples:
 pub(crate) struct IncidentArgs {
     /// With -b: the shell command that makes the host of one broker fail
     #[arg(long, value_name = "COMMAND")]
-    pub(super) fault: Option<String>,
+    pub(crate) fault: Option<String>,
     /// With -b: the shell command that repairs the host. It runs at the end, also after Ctrl-C
     #[arg(long, value_name = "COMMAND", requires = "fault")]
     pub(super) heal: Option<String>,

@@ -1,6 +1,6 @@
 //! `-F` and `-X`.
 
-use crate::support::Sandbox;
+use crate::support::{Sandbox, words};
 
 #[test]
 fn one_file_serves_all_commands() {
@@ -24,4 +24,30 @@ fn one_file_serves_all_commands() {
 fn malformed_setting_is_not_repeated_in_the_error() {
     let error = Sandbox::new().run(&["metadata", "-X", "sasl.password:MARKER"]).error(2);
     assert!(error.contains("expected key=value") && !error.contains("MARKER"), "{error}");
+}
+
+#[test]
+fn data_option_overrides_the_bootstrap_variable() {
+    let sandbox = Sandbox::new();
+    for line in ["--data data topics create -t t", "topics delete t --data data"] {
+        sandbox.start_with_variable("MILENA_BOOTSTRAP=invalid", &words(line)).finish().ok();
+    }
+    assert!(sandbox.run(&words("ui --brokers 1 --data data")).error(2).contains("leave --data out"));
+}
+
+#[test]
+fn incident_without_a_fault_ignores_the_bootstrap_variable() {
+    let sandbox = Sandbox::new();
+    let mut incident = sandbox.start_with_variable("MILENA_BOOTSTRAP=invalid", &["incident"]);
+    assert!(incident.lines().any(|line| line.contains("embedded")));
+}
+
+#[test]
+fn missing_brokers_do_not_silently_mean_the_embedded_one() {
+    let sandbox = Sandbox::new();
+    assert!(sandbox.run(&words("--bootstrap= produce -t t")).error(2).contains("-b is empty"));
+    sandbox.file("p", "security.protocol=SSL");
+    assert!(sandbox.run(&words("-F p topics list")).error(2).contains("p has no bootstrap.servers: add -b"));
+    sandbox.file("p", "acks=all");
+    assert!(sandbox.run(&words("-F p topics list")).stderr.contains("using the embedded broker"));
 }
