@@ -74,6 +74,13 @@ impl SettingsFile {
         self.settings.iter().any(|(setting, _)| setting.is_secure_protocol())
     }
 
+    /// Warns if the command takes an id from the file. The file may be that of a running service.
+    pub(crate) fn warn_of_shared_id(&self, key: &str, id: &str, effect: &str) {
+        if self.settings.iter().any(|(setting, _)| setting.key == key && setting.value == id) {
+            say(&format!("using {key}={id} of -F: {effect}"));
+        }
+    }
+
     /// Returns the settings that this kind of client has, in the order of the file.
     pub(crate) fn of(&self, kind: ClientKind) -> impl Iterator<Item = &Property> {
         self.settings.iter().filter(move |(_, clients)| clients.contains(&kind)).map(|(setting, _)| setting)

@@ -32,6 +32,13 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
                 "group {group} assigns the partitions: leave -p out, or join no group with -g ''"
             )));
         }
+        Some(group) if args.group.is_none() => {
+            global.settings.warn_of_shared_id(
+                "group.id",
+                group,
+                "its other members skip these records; -g '' joins no group",
+            );
+        }
         None if args.pattern.is_some() => return Err(usage_error("--pattern needs a group: add -g GROUP")),
         _ => {}
     }

@@ -75,6 +75,7 @@ async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop)
         let producer = client::producer(cluster, &[], &settings)?;
         return Ok(pipeline.run(producer, LineInput::new(source)?).await);
     };
+    cluster.settings().warn_of_shared_id("transactional.id", id, "a running producer with this id is fenced");
     // This client also reports an unreachable cluster while the producer starts.
     let admin = transactions::admin(cluster, &settings)?;
     let producer = tokio::select! {

@@ -51,3 +51,13 @@ fn missing_brokers_do_not_silently_mean_the_embedded_one() {
     sandbox.file("p", "acks=all");
     assert!(sandbox.run(&words("-F p topics list")).stderr.contains("using the embedded broker"));
 }
+
+#[test]
+fn ids_from_the_file_are_announced() {
+    let sandbox = Sandbox::new();
+    sandbox.file("p", "group.id=g\ntransactional.id=x");
+    assert!(
+        sandbox.run_with(&words("-F p produce -t t"), "a").stderr.contains("using transactional.id=x of -F")
+    );
+    assert!(sandbox.run(&words("-F p consume -t t -c 1")).stderr.contains("using group.id=g of -F"));
+}
