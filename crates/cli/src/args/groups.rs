@@ -78,6 +78,9 @@ pub(crate) struct ResetArgs {
     /// Print the new offsets, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Change the offsets. Unlike in Kafka's tool, this is the default
+    #[arg(long, conflicts_with = "dry_run")]
+    execute: bool,
     /// Print one JSON object per partition and line
     #[arg(long)]
     pub(crate) json: bool,

@@ -46,6 +46,8 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
     }
     if args.dry_run {
         say("dry run: no offset was changed");
+    } else if errors.is_empty() {
+        say("the offsets were changed (--dry-run only prints them)");
     }
     Ok(report(&errors))
 }

@@ -98,6 +98,12 @@ fn reset_moves_offsets_within_the_log() {
 }
 
 #[test]
+fn reset_reports_that_it_has_changed_offsets() {
+    let end = with_ten_records().run(&words("groups reset --create g -t t --to-latest --execute"));
+    assert!(end.stderr.contains("the offsets were changed"), "{end:?}");
+}
+
+#[test]
 fn reset_does_not_create_a_mistyped_group() {
     let sandbox = with_ten_records();
     assert!(sandbox.run(&words("groups reset typo -t t --to-latest")).error(1).contains("it does not exist"));
