@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -26,7 +27,7 @@ pub(super) struct GroupsSnapshot {
 
 pub(super) struct GroupLag {
     pub(super) description: GroupDescription,
-    /// The partitions with an owner or a committed offset.
+    /// The partitions with an owner or a committed offset, and the other partitions of their topics that have got records.
     pub(super) partitions: BTreeMap<TopicPartition, PartitionLag>,
 }
 
@@ -80,6 +81,7 @@ impl GroupsSnapshot {
             snapshot.groups.push(GroupLag { description, partitions });
         }
         let ends = snapshot.end_offsets(admin).await?;
+        snapshot.groups.iter_mut().for_each(|group| group.add_unread_partitions(&ends));
         for (partition, lag) in snapshot.groups.iter_mut().flat_map(|group| &mut group.partitions) {
             lag.end = ends.get(partition).copied();
         }
@@ -96,7 +98,7 @@ impl GroupsSnapshot {
             let Some(topic) = self.keep_error(topic) else { continue };
             for (partition, info) in partitions_of(&topic)
                 .zip(&topic.partitions)
-                .filter(|(partition, _)| wanted.contains(partition))
+                .filter(|(partition, info)| info.leader.is_some() || wanted.contains(partition))
             {
                 match info.leader {
                     Some(_) => available.push((partition, OffsetSpec::Latest)),
@@ -120,6 +122,22 @@ impl GroupLag {
     /// The sum over the partitions whose lag is known.
     pub(super) fn total(&self) -> Option<i64> {
         self.partitions.values().filter_map(PartitionLag::lag).reduce(i64::saturating_add)
+    }
+
+    /// Whether the total leaves out partitions that may have records.
+    pub(super) fn is_total_partial(&self) -> bool {
+        self.partitions.values().any(|partition| partition.lag().is_none() && partition.end != Some(0))
+    }
+
+    fn add_unread_partitions(&mut self, ends: &Offsets) {
+        let topics: BTreeSet<_> =
+            self.partitions.keys().map(|partition| Arc::clone(&partition.topic)).collect();
+        for topic in topics {
+            let all = TopicPartition::new(Arc::clone(&topic), 0)..=TopicPartition::new(topic, i32::MAX);
+            for (partition, _) in ends.range(all).filter(|(_, end)| **end > 0) {
+                self.partitions.entry(partition.clone()).or_default();
+            }
+        }
     }
 
     pub(super) fn owner(&self, partition: &PartitionLag) -> Option<&MemberDescription> {

@@ -99,7 +99,7 @@ fn render(snapshot: &GroupsSnapshot, detail: Detail, is_json: bool) -> String {
     }
     let described = snapshot.groups.iter().map(|group| {
         let GroupDescription { group_id, group_type, state, members, .. } = &group.description;
-        [text(group_id), text(group_type), text(state), members.len().to_string(), number(group.total())]
+        [text(group_id), text(group_type), text(state), members.len().to_string(), total(group)]
     });
     let listed = snapshot
         .only_listed
@@ -116,11 +116,8 @@ fn description(group: &GroupLag) -> String {
         &group.description;
     let assignor = if assignor.is_empty() { String::new() } else { format!(", assignor {}", text(assignor)) };
     let epoch = group_epoch.map_or_else(String::new, |epoch| format!(", epoch {epoch}"));
-    let mut lines = format!(
-        "group {}: {group_type}, {state}{assignor}{epoch}, lag {}\n",
-        text(group_id),
-        number(group.total())
-    );
+    let mut lines =
+        format!("group {}: {group_type}, {state}{assignor}{epoch}, lag {}\n", text(group_id), total(group));
     if !members.is_empty() {
         let rows = members.iter().map(|member| {
             let instance = member.instance_id.as_deref().unwrap_or_default();
@@ -171,6 +168,7 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
         "epoch": group_epoch,
         "member_count": members.len(),
         "lag": group.total(),
+        "lag_is_partial": group.is_total_partial(),
     });
     if detail == Detail::Partitions {
         let members = members.iter().map(|member| {
@@ -201,6 +199,14 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
 /// Formats a name. Other clients choose the names, so they must not send control characters to the terminal.
 fn text(name: &str) -> String {
     if name.is_empty() { "-".to_owned() } else { name.replace(char::is_control, "?") }
+}
+
+/// Formats the lag of a group. `62+` leaves out partitions whose lag is unknown.
+fn total(group: &GroupLag) -> String {
+    match group.total() {
+        Some(lag) if group.is_total_partial() => format!("{lag}+"),
+        lag => number(lag),
+    }
 }
 
 pub(super) fn number(value: Option<i64>) -> String {

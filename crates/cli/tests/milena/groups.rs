@@ -127,6 +127,17 @@ fn delete_removes_offsets_or_the_group() {
     assert!(sandbox.run(&words("groups describe h")).error(1).contains("there is no consumer group h"));
 }
 
+#[test]
+fn lag_marks_partitions_without_a_commit() {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&words("topics create -t t -p 2"));
+    sandbox.ok(&words("groups reset --create g -t t:0 --to-latest"));
+    assert!(sandbox.ok(&words("groups list")).ends_with(" 0\n"));
+    sandbox.run_with(&words("produce -t t -p 1"), "a\nb").ok();
+    assert!(sandbox.ok(&words("groups list")).ends_with(" 0+\n"));
+    assert!(sandbox.ok(&words("groups describe g")).replace(' ', "").ends_with("\nt1-2--\n"));
+}
+
 fn watch_a_member(protocol: &str) {
     let sandbox = with_ten_records();
     let _broker = sandbox.broker("0");
