@@ -504,7 +504,10 @@ fn is_unavailable(node: &BrokerContext) -> bool {
 fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
     let (fs, path) = (data_dir.file_system(), data_dir.path());
     if fs.exists(&path.join(SINGLE_BROKER_REGISTRY_FILE)) {
-        let reason = format!("{} belongs to a single broker: use another directory", path.display());
+        let reason = format!(
+            "{} belongs to a single broker, and cannot become secured or a cluster: use another data directory (--data)",
+            path.display()
+        );
         return Err(BrokerError::InvalidConfig(reason));
     }
     let present = count_brokers(&**fs, path);

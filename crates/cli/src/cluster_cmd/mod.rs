@@ -99,10 +99,13 @@ fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
 }
 
 fn no_cluster(dir: &Path) -> anyhow::Error {
-    let brokers =
-        EmbeddedCluster::broker_count_in(dir).map_or_else(|| " --brokers 3".to_owned(), |_| String::new());
-    let dir = dir.display();
-    anyhow!("no cluster runs on {dir}: start one with `milena broker{brokers} --data {dir}`")
+    let options = match EmbeddedCluster::broker_count_in(dir) {
+        Some(_) => format!("--data {}", dir.display()),
+        // The directory of a single broker cannot become that of a cluster.
+        None if dir.exists() => "--brokers 3 --data NEW_DIR".to_owned(),
+        None => format!("--brokers 3 --data {}", dir.display()),
+    };
+    anyhow!("no cluster runs on {}: start one with `milena broker {options}`", dir.display())
 }
 
 fn brokers(brokers: &[Broker]) -> String {

@@ -145,3 +145,13 @@ fn escape_sequence_in_an_error_of_the_broker_is_removed() {
     let error = Sandbox::new().run(&["topics", "create", "-t", "t", "-c", "\x1b]0;T\x07=1"]).error(1);
     assert!(error.contains("?]0;T?") && !error.contains(char::is_control), "{error:?}");
 }
+
+#[test]
+fn directory_of_a_single_broker_names_the_way_to_a_cluster() {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&["topics", "create", "-t", "t"]);
+    assert!(
+        sandbox.run(&["broker", "--secured", "-p", "0"]).error(2).contains("another data directory (--data)")
+    );
+    assert!(sandbox.run(&["cluster", "status"]).error(1).contains("--data NEW_DIR"));
+}
