@@ -14,7 +14,7 @@ const EXAMPLES: &str = r"Examples:
   milena consume -t quakes -e -f '%p/%o %k: %s\n'         partition, offset, key and payload
   milena consume -t quakes -e --json | jq -r .key         with jq
   milena consume -t orders -X isolation.level=read_committed     without the records of open and aborted transactions
-  milena consume -t old -e --json | milena produce -t new --json     copies a topic, with keys, headers and timestamps
+  milena consume -t old -e --json | milena produce -t new --json -p any     copies a topic, with keys, headers and timestamps
 
 Format tokens, the same as in kcat:
   %s %S %R   payload, its length (-1 for null), its length as a 32-bit big-endian number

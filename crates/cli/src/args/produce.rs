@@ -11,13 +11,11 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   milena produce -t quakes --json-key net earthquakes.jsonl     one record per line, with the field `net` as key
-  printf 'us:5.3\
-  ci:1.1\
-  ' | milena produce -t quakes -K :     the key is before the colon
+  printf 'us:5.3\\nci:1.1\\n' | milena produce -t quakes -K :     the key is before the colon
   milena produce -t logs -z zstd -X linger.ms=50 /var/log/syslog
   milena produce -t load --rate 1000 events.txt                 1,000 records per second
   milena produce -t orders --transactional-id import orders.txt     all lines or none
-  milena consume -t old -e --json | milena produce -t new --json     copies a topic, with keys, headers and timestamps
+  milena consume -t old -e --json | milena produce -t new --json -p any     copies a topic, with keys, headers and timestamps
   echo 'us:' | milena produce -t quakes -K : -Z                 deletes the key `us` from a compacted topic";
 
 /// Produce lines as records
@@ -244,5 +242,10 @@ mod tests {
         }
         let args = parse(&["--rate", "0.5", "-p", "3"]).unwrap();
         assert_eq!((args.rate, args.partition), (Some(0.5), Some(PartitionArg::At(3))));
+    }
+
+    #[test]
+    fn example_of_the_separator_has_two_lines() {
+        assert!(EXAMPLES.contains(r"printf 'us:5.3\nci:1.1\n' |"));
     }
 }
