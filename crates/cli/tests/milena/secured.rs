@@ -222,3 +222,11 @@ fn metrics_09_page_stays_on_loopback_and_can_need_a_token() {
         assert_eq!(std::io::read_to_string(stream).unwrap().split(' ').nth(1), Some(status));
     }
 }
+
+#[test]
+fn mistyped_principals_get_a_warning() {
+    let sandbox = Sandbox::new();
+    assert!(sandbox.run_with(&words("users add User:bob"), "secret").stderr.contains("add the user bob"));
+    let end = sandbox.run(&words("acls add --deny-principal user:bob --producer -t t"));
+    assert!(end.stderr.contains("user:bob matches no user"), "{end:?}");
+}
