@@ -1,7 +1,7 @@
 //! `milena topics`: lists, creates, describes and deletes topics.
 
 use anyhow::Context as _;
-use milena::{Admin, ConfigEntry, NewTopic, PartitionDescription, TopicDescription};
+use milena::{Admin, ConfigEntry, ErrorCode, NewTopic, PartitionDescription, TopicDescription};
 use serde_json::{Value, json};
 
 use crate::{
@@ -68,11 +68,16 @@ async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
 }
 
 async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
-    let topic = NewTopic::new(&args.topic)
+    let topic = NewTopic::new(args.topic())
         .partitions(args.partitions.unwrap_or(-1))
         .replication_factor(args.replication_factor.unwrap_or(-1))
         .configs(args.configs.iter().map(|config| (&config.key, &config.value)));
-    let created = admin.create_topic(topic).await.context("cannot create the topic")?;
+    let created = match admin.create_topic(topic).await {
+        Err(error) if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
+            return print(&format!("{} exists already\n", args.topic()));
+        }
+        created => created.context("cannot create the topic")?,
+    };
     let plural = |count: i32| if count == 1 { "" } else { "s" };
     let size = match (created.partitions, created.replication_factor) {
         (Some(partitions), Some(replicas)) => {
@@ -81,7 +86,7 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
         }
         _ => String::new(),
     };
-    print(&format!("created {}{size}\n", args.topic))
+    print(&format!("created {}{size}\n", args.topic()))
 }
 
 async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome> {

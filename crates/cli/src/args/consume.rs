@@ -48,7 +48,11 @@ pub(crate) struct ConsumeArgs {
     /// only for partitions without a committed offset; a partition gets one when a record of it is printed
     /// [default: beginning; in a group auto.offset.reset, if it is set]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
+    #[arg(default_value_if("from_beginning", "true", "beginning"))]
     pub(crate) offset: Option<StartAt>,
+    /// Same as -o beginning
+    #[arg(long, conflicts_with = "offset")]
+    from_beginning: bool,
     /// Read only this partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub(crate) partition: Option<i32>,
@@ -130,6 +134,7 @@ mod tests {
     fn offsets() {
         let start = |text| parse(&["-o", text]).ok().and_then(|args| args.offset);
         assert_eq!(parse(&[]).unwrap().offset, None);
+        assert_eq!(parse(&["--from-beginning"]).unwrap().offset, Some(StartAt::Beginning));
         assert_eq!(start("end"), Some(StartAt::End));
         assert_eq!(start("42"), Some(StartAt::Offset(42)));
         assert_eq!(start("-10"), Some(StartAt::Tail(10)));

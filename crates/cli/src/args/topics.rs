@@ -40,8 +40,14 @@ pub(crate) struct ListArgs {
 #[command(after_help = "Example:\n  milena topics create -t quakes -p 6 -c retention.ms=86400000")]
 pub(crate) struct CreateArgs {
     /// The name of the topic
+    #[arg(value_name = "TOPIC", required_unless_present = "topic", conflicts_with = "topic")]
+    name: Option<String>,
+    /// Same as TOPIC without -t
     #[arg(short, long, value_name = "TOPIC")]
-    pub(crate) topic: String,
+    topic: Option<String>,
+    /// Succeed if the topic exists. Its partitions and settings stay as they are
+    #[arg(long)]
+    pub(crate) if_not_exists: bool,
     /// The number of partitions [default: num.partitions of the cluster]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) partitions: Option<i32>,
@@ -80,6 +86,12 @@ pub(crate) struct DeleteArgs {
     topic: Vec<String>,
     #[command(flatten)]
     pub(crate) properties: Properties,
+}
+
+impl CreateArgs {
+    pub(crate) fn topic(&self) -> &str {
+        self.name.as_deref().or(self.topic.as_deref()).unwrap_or_default()
+    }
 }
 
 impl DescribeArgs {

@@ -87,3 +87,11 @@ fn reading_commands_create_no_data_directory() {
     }
     assert!(!data.exists());
 }
+
+#[test]
+fn create_if_not_exists_can_be_repeated() {
+    let sandbox = Sandbox::new();
+    let create = || sandbox.ok(&["topics", "create", "t", "--if-not-exists"]);
+    assert!(create().starts_with("created t"));
+    assert_eq!(create(), "t exists already\n");
+}
