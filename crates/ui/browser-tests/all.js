@@ -1,6 +1,7 @@
 // All tests run in one process, so that they share the browser and the servers.
 
 import './looking.test.js';
+import './details.test.js';
 import './security.test.js';
 import './always.test.js';
 import './breaking.test.js';

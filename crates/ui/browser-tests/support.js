@@ -15,7 +15,7 @@ import { chromium } from 'playwright-core';
 
 export const inRepository = (path) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 export const EARTHQUAKES = inRepository('examples/data/earthquakes.jsonl');
-const MILENA = process.env.MILENA ?? inRepository('target/debug/milena');
+export const MILENA = process.env.MILENA ?? inRepository('target/debug/milena');
 /** Only a failing test waits this long. */
 const TIMEOUT_MS = Number(process.env.UI_TEST_TIMEOUT_MS ?? 90_000);
 

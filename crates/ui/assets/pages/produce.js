@@ -28,12 +28,20 @@ export function ProducePanel({ topic, at, onProduced }) {
     <//>`;
 }
 
-/** @param {Header} header */
-const headerLine = ({ key, value, value_encoding }) => (value === null ? key : `${key} = ${value_encoding ? BASE64 : ''}${value}`);
+/** A value that a line cannot hold is written in base64. @param {Header} header */
+function headerLine({ key, value, value_encoding }) {
+  const name = /^$|^\s|\s$|[\p{Cc}=]/u.test(key) ? JSON.stringify(key) : key;
+  if (value === null) return name;
+  const isPlain = !value_encoding && !value.startsWith(BASE64) && !/^\s|\s$|\p{Cc}/u.test(value);
+  return `${name} = ${isPlain ? value : BASE64 + btoa(Array.from(bytesOf(value, value_encoding), (byte) => String.fromCharCode(byte)).join(''))}`;
+}
 
-/** @param {string} text @returns {Header[]} */
-const parseHeaders = (text) =>
-  parsePairs(text).map(([key, value]) => (value?.startsWith(BASE64) ? { key, value: value.slice(BASE64.length), value_encoding: 'base64' } : { key, value }));
+/** A line that the user has not changed stands for its original header. @param {string} text @param {Header[]} originals @returns {Header[]} */
+function parseHeaders(text, originals) {
+  const unchanged = new Map(originals.map((header) => [headerLine(header), header]));
+  const header = ([key, value]) => (value?.startsWith(BASE64) ? { key, value: value.slice(BASE64.length), value_encoding: 'base64' } : { key, value });
+  return text.split('\n').flatMap((line) => unchanged.get(line) ?? parsePairs(line).map(header));
+}
 
 /** @param {Draft} draft */
 function describeValue({ payload, payload_encoding }) {
@@ -45,11 +53,19 @@ function describeValue({ payload, payload_encoding }) {
 function ProduceForm({ topic, initial: { key, key_encoding, payload, payload_encoding, headers, partition }, onProduced }) {
   const [draft, setDraft] = useState({ key, key_encoding, payload, payload_encoding, headers, partition });
   const [headerText, setHeaderText] = useState(headers.map(headerLine).join('\n'));
+  const [lastValue, setLastValue] = useState(payload ?? '');
   const { run, isBusy, result, error } = useAction();
   const change = (changes) => setDraft({ ...draft, ...changes });
+  // A text area turns each line end into LF.
+  const lineEnd = payload?.match(/\r\n?|\n/)?.[0] ?? '\n';
+  const changeValue = (event) => {
+    const text = event.target.value.replaceAll('\n', lineEnd);
+    setLastValue(text);
+    change({ payload: text });
+  };
   const changeHeaders = (event) => {
     setHeaderText(event.target.value);
-    change({ headers: parseHeaders(event.target.value) });
+    change({ headers: parseHeaders(event.target.value, headers) });
   };
   const send = () => isBusy || run(() => post(api(['topics', topic.name, 'records']), draft).finally(onProduced));
   // This is no <form>: Enter in a field must not send a record (ui_11).
@@ -57,14 +73,13 @@ function ProduceForm({ topic, initial: { key, key_encoding, payload, payload_enc
     <div class="form">
       <${Field} label="Key" hint=${draft.key === null ? 'null' : key_encoding} class="mono" value=${draft.key ?? ''}
         onInput=${(event) => change({ key: event.target.value || null })} />
-      <${Field} label="Value" hint=${describeValue(draft)} class="mono" rows="7" value=${draft.payload ?? ''}
-        onInput=${(event) => change({ payload: event.target.value })} />
+      <${Field} label="Value" hint=${describeValue(draft)} class="mono" rows="7" value=${draft.payload?.replace(/\r\n?/g, '\n') ?? ''} onInput=${changeValue} />
       <${Field} label="Headers" hint="name = value, one a line" class="mono" rows="2" value=${headerText} onInput=${changeHeaders} />
       <div class="row">
         <${PartitionInput} topic=${topic} none="Partition by key" value=${String(draft.partition ?? '')}
           onChange=${(value) => change({ partition: value ? Number(value) : undefined })} />
         <label class="grow">
-          <input type="checkbox" checked=${draft.payload === null} onChange=${(event) => change({ payload: event.target.checked ? null : '' })} />Tombstone
+          <input type="checkbox" checked=${draft.payload === null} onChange=${(event) => change({ payload: event.target.checked ? null : lastValue })} />Tombstone
         </label>
         <${WriteButton} class="primary" aria-disabled=${!!isBusy || !about.writable} onClick=${send}>Produce<//>
       </div>
