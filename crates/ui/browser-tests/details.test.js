@@ -20,3 +20,25 @@ test('ui_11_editing_keeps_the_other_bytes', async () => {
   const copy = await api(ui, 'topics/letters/records/0/1');
   assert.deepEqual([copy.payload, copy.headers], ['a\r\nbc', headers('2')]);
 });
+
+test('next_page_has_the_partition_of_a_broker_that_was_down', async () => {
+  const ui = await startUi(['--brokers', 2, '--port', 0]);
+  const { command_options } = await api(ui, 'about');
+  await milena(['topics', 'create', 'halves', '-p', 2, '-r', 1, '-c', 'retention.ms=-1', ...command_options]);
+  const lines = [0, 1].flatMap((partition) => [1000, 2000].map((ts) => JSON.stringify({ partition, ts, payload: '' })));
+  await milena(['produce', '-t', 'halves', '-J', ...command_options], lines.join('\n'));
+  const read = (from, unavailable) => eventually(async () => {
+    await api(ui, 'cluster?refresh=true');
+    assert.equal((await api(ui, 'topics/halves?cached=true')).leaderless, unavailable);
+    const { end } = await api(ui, `topics/halves/records?from=${from}`);
+    assert.equal(end.unavailable, unavailable);
+    return end;
+  });
+  await api(ui, 'faults', { command: 'kill', broker: 2 });
+  const first = await Promise.all(['newest', 'oldest', 'time:1500'].map((from) => read(from, 1)));
+  assert.ok(first.every(({ next }) => next));
+  await api(ui, 'faults', { command: 'restart', broker: 2 });
+  const second = await Promise.all(first.map(({ next }) => read(next, 0)));
+  assert.deepEqual([...first, ...second].map(({ found }) => found), [2, 2, 1, 2, 2, 1]);
+  await ui.stop();
+});

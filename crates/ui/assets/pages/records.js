@@ -61,7 +61,7 @@ export function RecordsTab({ topic, onChange }) {
   const reading = useReading(api(['topics', topic.name, 'records'], { from, partition, q, cols }), isFollowing);
   const { rows, progress } = reading;
   const download = useAction();
-  useLayoutEffect(() => reading.error && reading.restart(), [useClusterVersion()]);
+  useLayoutEffect(() => void ((reading.error || progress?.unavailable) && reading.restart()), [useClusterVersion()]);
   // "Newest" changes with time, so a link names the offsets.
   const link = new URL(view({ from: progress?.start ?? from }), document.baseURI).href;
   const onProduced = () => {

@@ -8,7 +8,7 @@ use milena::{Consumer, OffsetSpec, PartitionInfo, Producer, StartAt, TopicPartit
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::HistogramCache;
-use super::place::SavedPlaces;
+use super::place::{Place, SavedPlaces};
 use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};
 
@@ -86,10 +86,20 @@ pub(super) async fn offsets_at(
     partitions: &[TopicPartition],
     at: StartAt,
 ) -> ApiResult<BTreeMap<i32, i64>> {
-    if partitions.is_empty() {
+    offsets_of_place(consumer, partitions, &Place::Common(at)).await
+}
+
+/// Like [`offsets_at`], for the partitions that the place has.
+pub(super) async fn offsets_of_place(
+    consumer: &Consumer,
+    partitions: &[TopicPartition],
+    place: &Place,
+) -> ApiResult<BTreeMap<i32, i64>> {
+    let starts: Vec<_> =
+        partitions.iter().filter_map(|id| Some((id.clone(), place.start_of(id.partition)?))).collect();
+    if starts.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let starts: Vec<_> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
     let found = consumer.offsets_for(starts).await?;
     Ok(found.into_iter().map(|(partition, offset)| (partition.partition, offset)).collect())
 }

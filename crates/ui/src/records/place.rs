@@ -15,8 +15,17 @@ const MAX_SAVED_BYTES: usize = 4 << 20;
 pub(super) enum Place {
     /// The same start in all partitions.
     Common(StartAt),
-    /// An offset for each partition that has more records.
-    Offsets(BTreeMap<i32, i64>),
+    /// An offset or a time for each partition that has more records.
+    Starts(BTreeMap<i32, StartAt>),
+}
+
+impl Place {
+    pub(super) fn start_of(&self, partition: i32) -> Option<StartAt> {
+        match self {
+            Self::Common(start) => Some(*start),
+            Self::Starts(starts) => starts.get(&partition).copied(),
+        }
+    }
 }
 
 /// The latest long places by name.
@@ -39,11 +48,17 @@ impl SavedPlaces {
     pub(super) fn format(
         &self,
         direction: ReadDirection,
-        offsets: impl Iterator<Item = (i32, i64)>,
+        starts: impl Iterator<Item = (i32, StartAt)>,
     ) -> Option<String> {
         let kind = if direction == ReadDirection::Backward { "before" } else { "since" };
-        let offsets: Vec<String> =
-            offsets.map(|(partition, offset)| format!("{partition}.{offset}")).collect();
+        let pair = |(partition, start)| match start {
+            StartAt::Offset(offset) => format!("{partition}.{offset}"),
+            StartAt::Timestamp(millis) => format!("{partition}.t{millis}"),
+            // A scan limits each offset to its log.
+            StartAt::Beginning => format!("{partition}.0"),
+            _ => format!("{partition}.{}", i64::MAX),
+        };
+        let offsets: Vec<String> = starts.map(pair).collect();
         let place = format!("{kind}:{}", offsets.join(","));
         if place.len() <= MAX_PLACE_BYTES {
             return (!offsets.is_empty()).then_some(place);
@@ -59,12 +74,16 @@ impl SavedPlaces {
 }
 
 fn parse(text: &str) -> Option<(ReadDirection, Place)> {
-    let pair = |pair: &str| {
-        let (partition, offset) = pair.split_once('.')?;
-        Some((partition.parse::<i32>().ok()?, offset.parse::<i64>().ok()?))
-    };
-    let offsets = |list: &str| list.split(',').map(pair).collect::<Option<_>>().map(Place::Offsets);
     let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number >= 0);
+    let pair = |pair: &str| {
+        let (partition, start) = pair.split_once('.')?;
+        let start = match start.strip_prefix('t') {
+            Some(millis) => StartAt::Timestamp(number(millis)?),
+            None => StartAt::Offset(number(start)?),
+        };
+        Some((partition.parse::<i32>().ok()?, start))
+    };
+    let offsets = |list: &str| list.split(',').map(pair).collect::<Option<_>>().map(Place::Starts);
     Some(match text.split_once(':').unwrap_or((text, "")) {
         ("" | "newest", "") => (ReadDirection::Backward, Place::Common(StartAt::End)),
         ("oldest", "") => (ReadDirection::Forward, Place::Common(StartAt::Beginning)),

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::access::{SHORT_POLL_MS, offsets_at, read_from, split_by_availability};
+use super::access::{SHORT_POLL_MS, offsets_at, offsets_of_place, read_from, split_by_availability};
 use super::follow::follow;
 use super::json::row_line;
 use super::merge::{Block, FoundRow, Merge, ROUND_BYTES, ReadDirection};
@@ -99,8 +99,8 @@ struct Scan {
     selection: Selection,
     direction: ReadDirection,
     merge: Merge,
-    /// The offsets of unavailable partitions. The next page tries them again.
-    postponed: BTreeMap<i32, i64>,
+    /// The starts of unavailable partitions. The next page tries them again.
+    postponed: BTreeMap<i32, StartAt>,
     started_at: Instant,
     totals: ScanTotals,
 }
@@ -130,8 +130,7 @@ impl Scan {
         let offsets = match place {
             Place::Common(StartAt::Beginning) => starts.clone(),
             Place::Common(StartAt::End) => ends.clone(),
-            Place::Common(at) => offsets_at(&consumer, &selection.partitions, at).await?,
-            Place::Offsets(offsets) => offsets,
+            _ => offsets_of_place(&consumer, &selection.partitions, &place).await?,
         };
         let unread = offsets.iter().filter_map(|(id, offset)| {
             let (start, end) = (*starts.get(id)?, *ends.get(id)?);
@@ -146,7 +145,7 @@ impl Scan {
         let postponed = selection
             .unavailable
             .iter()
-            .filter_map(|id| Some((id.partition, *offsets.get(&id.partition)?)))
+            .filter_map(|id| Some((id.partition, place.start_of(id.partition)?)))
             .collect();
         Ok(Self { app, consumer, selection, direction, merge, postponed, started_at: Instant::now(), totals })
     }
@@ -257,7 +256,8 @@ impl Scan {
     }
 
     fn place(&self) -> Option<String> {
-        self.app.records.places.format(self.direction, self.merge.place().chain(self.postponed.clone()))
+        let reached = self.merge.place().map(|(id, offset)| (id, StartAt::Offset(offset)));
+        self.app.records.places.format(self.direction, reached.chain(self.postponed.clone()))
     }
 
     fn progress(&self) -> Value {
