@@ -42,3 +42,22 @@ test('next_page_has_the_partition_of_a_broker_that_was_down', async () => {
   assert.deepEqual([...first, ...second].map(({ found }) => found), [2, 2, 1, 2, 2, 1]);
   await ui.stop();
 });
+
+test('follow_loses_nothing_of_a_pause_or_a_small_burst', async () => {
+  const ui = await quakes();
+  await ui.createTopic('resumed', [], '-p', 1);
+  const page = await open(ui, 'topics/resumed?from=follow');
+  const [produce, values] = [(lines) => ui.run(['produce', '-t', 'resumed'], lines), page.locator('td.cut')];
+  await expectText(statusOf(page), /Following/);
+  await setHidden(page, true);
+  await produce('hidden');
+  await setHidden(page, false);
+  await expectText(values, /^hidden$/);
+  await button(page, 'Pause').click();
+  await produce('paused');
+  await button(page, 'Follow again').click();
+  await expectText(values, /^paused\nhidden$/);
+  await produce(`${'burst\n'.repeat(249)}last`);
+  await expectText(values, /^last\n/);
+  await expectText(statusOf(page), /252 read/);
+});

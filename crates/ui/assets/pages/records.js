@@ -23,11 +23,20 @@ const STOP_REASONS = {
 
 /** @typedef {{ rows: KafkaRecord[], isRunning: boolean, progress?: Progress, error?: Error }} Reading */
 
+/** The rows after the last reported place come again after a pause. @param {KafkaRecord[]} old @param {KafkaRecord[]} rows */
+function withNewest(old, rows) {
+  const idOf = ({ partition, offset }) => `${partition}:${offset}`;
+  const ids = new Set(rows.map(idOf));
+  return [...rows.toReversed(), ...old.filter((row) => !ids.has(idOf(row)))].slice(0, FOLLOWED_ROWS);
+}
+
 /** Reads the lines of `url`. Closing the request stops the server's fetches. */
 function useReading(url, isFollowing) {
   const [reading, setReading] = useState(/** @type {Reading} */ ({ rows: [], isRunning: true }));
   const [restarts, setRestarts] = useState(0);
   const controller = useRef(new AbortController());
+  // After a pause, following continues at the last place that the server has reported.
+  const resumed = useMemo(() => ({ next: '', read: 0 }), [url]);
   const isPaused = !isVisible.use() && isFollowing;
   useLayoutEffect(() => setReading({ rows: [], isRunning: true }), [url, isFollowing || restarts]);
   useLayoutEffect(() => {
@@ -36,10 +45,13 @@ function useReading(url, isFollowing) {
     const update = (change) => signal.aborted || setReading((old) => ({ ...old, ...change(old) }));
     const read = async () => {
       update(() => ({ isRunning: true, error: undefined }));
-      for await (const lines of getLines(url, signal)) {
+      const { next, read: readBefore } = resumed;
+      for await (const lines of getLines(next ? `${url}&resume=${next}` : url, signal)) {
         const rows = lines.filter((line) => 'offset' in line);
         const progress = lines.map((line) => line.progress ?? line.end).findLast(Boolean);
-        const join = (old) => (isFollowing ? [...rows.toReversed(), ...old].slice(0, FOLLOWED_ROWS) : [...old, ...rows]);
+        if (isFollowing && progress) progress.read += readBefore;
+        if (isFollowing && progress?.next) Object.assign(resumed, progress);
+        const join = (old) => (isFollowing ? withNewest(old, rows) : [...old, ...rows]);
         update((old) => ({ rows: rows.length ? join(old.rows) : old.rows, progress: progress ?? old.progress }));
         if (lines.at(-1)?.error) throw new Error(lines.at(-1).error);
       }

@@ -1,16 +1,21 @@
 //! Follows a topic. Of a fast topic, it reads and sends only samples.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use milena::StartAt;
+use milena::{OffsetSpec, StartAt, TopicPartition};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::access::{offsets_at, read_from};
 use super::json::row_line;
-use super::scan::{Selection, size_of_record};
+use super::merge::ReadDirection;
+use super::place::Place;
+use super::scan::{MAX_PROGRESS_PARTITIONS, Selection, size_of_record};
 use crate::app::App;
 use crate::http::{ApiError, ApiResult, BodySender};
+use crate::topics::known_offsets;
 
 const LONG_POLL_MS: u32 = 500;
 /// The limits below are for this interval.
@@ -18,32 +23,47 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const MAX_ROWS: usize = 200;
 const MAX_BYTES: usize = 4 << 20;
 
-pub(super) async fn follow(app: &App, selection: &Selection, out: &BodySender) -> ApiResult<()> {
+/// The next offset of each partition, or its end if its leader has not answered yet.
+type Positions = BTreeMap<TopicPartition, StartAt>;
+
+/// Reads from `place`, and in the other partitions from their end.
+pub(super) async fn follow(
+    app: &App,
+    selection: &Selection,
+    place: &Place,
+    out: &BodySender,
+) -> ApiResult<()> {
     let mut consumer = app.config.consumer(LONG_POLL_MS)?;
-    let all = [&selection.partitions[..], &selection.unavailable].concat();
+    let all = selection.partitions.iter().chain(&selection.unavailable);
     // The first line promises all later records, so the offsets must be known before it.
     let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
-    read_from(
-        &mut consumer,
-        all.iter()
-            .map(|id| (id.clone(), ends.get(&id.partition).copied().map_or(StartAt::End, StartAt::Offset))),
-    )?;
-    let (mut read, mut found, mut is_sampled) = (0_u64, 0, false);
+    let start_of = |partition| match (place.start_of(partition), ends.get(&partition)) {
+        (Some(StartAt::Offset(offset)), end) => StartAt::Offset(end.map_or(offset, |end| offset.min(*end))),
+        (_, end) => end.copied().map_or(StartAt::End, StartAt::Offset),
+    };
+    let mut positions: Positions = all.map(|id| (id.clone(), start_of(id.partition))).collect();
+    read_from(&mut consumer, positions.clone())?;
+    let (mut read, mut found, mut is_sampled, mut next) = (0, 0, false, format_place(app, &positions));
     loop {
-        out.send_line(json!({ "progress": { "read": read, "found": found, "sampled": is_sampled } })).await?;
-        let (ends_at, mut rows, mut bytes) = (Instant::now() + INTERVAL, 0, 0);
+        out.send_line(
+            json!({ "progress": { "read": read, "found": found, "sampled": is_sampled, "next": next } }),
+        )
+        .await?;
+        let (ends_at, read_before, mut rows, mut bytes) = (Instant::now() + INTERVAL, read, 0, 0);
         'interval: while Instant::now() < ends_at {
             let Ok(polled) = timeout_at(ends_at, consumer.poll()).await else { break };
             let records = polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
+            let partition = TopicPartition::new(Arc::clone(&selection.topic), records.partition);
             for record in &records {
+                let record = record?;
                 if rows == MAX_ROWS || bytes >= MAX_BYTES {
-                    is_sampled = true;
+                    positions.insert(partition, StartAt::Offset(record.offset));
                     read_from(&mut consumer, [])?;
                     sleep_until(ends_at).await;
-                    read_from(&mut consumer, all.iter().map(|id| (id.clone(), StartAt::End)))?;
+                    is_sampled |= skip_to_newest(app, &mut positions, read - read_before).await;
+                    read_from(&mut consumer, positions.clone())?;
                     break 'interval;
                 }
-                let record = record?;
                 read += 1;
                 bytes += size_of_record(&record);
                 if selection.search.matches(&record) {
@@ -51,8 +71,37 @@ pub(super) async fn follow(app: &App, selection: &Selection, out: &BodySender) -
                     out.send(row_line(&record, &selection.columns).into()).await?;
                 }
             }
+            positions.insert(partition, StartAt::Offset(records.next_offset));
             tokio::task::yield_now().await;
         }
         found += rows;
+        // Saving a long place with each line would push the useful ones out.
+        next = if positions.len() <= MAX_PROGRESS_PARTITIONS { format_place(app, &positions) } else { None };
     }
+}
+
+fn format_place(app: &App, positions: &Positions) -> Option<String> {
+    let known = positions.iter().filter(|(_, start)| **start != StartAt::End);
+    app.records.places.format(ReadDirection::Forward, known.map(|(id, start)| (id.partition, *start)))
+}
+
+/// Leaves about `count` records to read: those that fit one interval. Returns whether it has skipped any.
+async fn skip_to_newest(app: &App, positions: &mut Positions, count: i64) -> bool {
+    let known: Vec<_> =
+        positions.iter().filter(|(_, start)| **start != StartAt::End).map(|(id, _)| id.clone()).collect();
+    let ends = known_offsets(&app.admin, &known, OffsetSpec::Latest).await;
+    let mut unread = Vec::new();
+    for (id, start) in positions {
+        if let (StartAt::Offset(offset), Some(&end)) = (start, ends.get(id))
+            && *offset < end
+        {
+            unread.push((offset, end));
+        }
+    }
+    let (share, mut has_skipped) = ((count / unread.len().max(1) as i64).max(1), false);
+    for (offset, end) in unread {
+        has_skipped |= *offset < end - share;
+        *offset = (end - share).max(*offset);
+    }
+    has_skipped
 }

@@ -31,7 +31,7 @@ const SEARCH_BYTES: usize = 256 << 20;
 const MAX_HELD_BYTES: usize = 4 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_NAMED_PARTITIONS: usize = 5;
-const MAX_PROGRESS_PARTITIONS: usize = 200;
+pub(super) const MAX_PROGRESS_PARTITIONS: usize = 200;
 /// About the bytes of a record without key, value and headers.
 const RECORD_OVERHEAD: usize = 8;
 
@@ -39,6 +39,8 @@ const RECORD_OVERHEAD: usize = 8;
 #[serde(default)]
 pub(crate) struct ListParams {
     from: String,
+    /// With `from=follow`: the `next` of an earlier response.
+    resume: String,
     partition: Option<i32>,
     q: String,
     cols: String,
@@ -47,7 +49,7 @@ pub(crate) struct ListParams {
 
 /// The records that a request asks for.
 pub(super) struct Selection {
-    topic: Arc<str>,
+    pub(super) topic: Arc<str>,
     pub(super) partitions: Vec<TopicPartition>,
     /// They have no leader, or it does not answer.
     pub(super) unavailable: Vec<TopicPartition>,
@@ -77,10 +79,11 @@ pub(crate) async fn list(
     let selection =
         Selection { topic: Arc::clone(&topic.name), partitions, unavailable, search, columns: params.cols };
     if params.from == "follow" {
+        let (_, place) = app.records.places.parse(&params.resume)?;
         let permit = app.records.admit_follower()?;
         return Ok(stream(JSON_LINES, move |out| async move {
             let _permit = permit;
-            follow(&app, &selection, &out).await
+            follow(&app, &selection, &place, &out).await
         }));
     }
     let (direction, place) = app.records.places.parse(&params.from)?;
