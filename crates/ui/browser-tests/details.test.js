@@ -1,6 +1,7 @@
 // Cases in which the page could lose, change or hide data.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import {
   MILENA, api, button, eventually, expectCount, expectText, field, launch, milena, open, parseLines, quakes, request, rowsOf, setHidden, startUi, statusOf,
@@ -60,4 +61,18 @@ test('follow_loses_nothing_of_a_pause_or_a_small_burst', async () => {
   await produce(`${'burst\n'.repeat(249)}last`);
   await expectText(values, /^last\n/);
   await expectText(statusOf(page), /252 read/);
+});
+
+test('assigned_partitions_without_a_commit_are_shown', async () => {
+  const { run, createTopic, bootstrap } = await quakes();
+  await createTopic('stuck', [0, 1, 2].map((partition) => ({ partition, payload: 'a' })), '-p', 3);
+  await run(['groups', 'reset', 'stuck', '--create', '-t', 'stuck:0', '--to-latest']);
+  const member = launch(MILENA, ['consume', '-b', bootstrap, '-g', 'stuck', '-t', 'stuck', '-X', 'enable.auto.commit=false']);
+  await once(member.child.stdout, 'data');
+  // A new server polls the groups at once.
+  const ui = await startUi(['-b', bootstrap]);
+  const page = await open(ui, 'groups/stuck?filter=stuck');
+  await expectText(page.locator('.head'), /stuck has no commit in 2 partitions/);
+  await expectText(rowsOf(page, 'Offsets'), /^stuck-0110.*\nstuck-1–1–.*\nstuck-2–1–/);
+  await Promise.all([member.stop(), ui.stop()]);
 });

@@ -38,8 +38,10 @@ export function GroupsPage({ name }) {
 }
 
 /** @param {GroupList} list */
-function summary({ rows: [worst], total, omitted, after }) {
+function summary({ rows, total, omitted, after }) {
+  const [worst, uncommitted] = [rows[0], rows.find((group) => group.uncommitted)];
   const count = `${counted(total, 'group')}.${omitted ? ` ${int(omitted)} more are not watched.` : ''}`;
+  if (!worst?.lag && uncommitted) return `${count} ${uncommitted.name} has no commit in ${counted(uncommitted.uncommitted, 'partition')} with records.`;
   if (after || worst?.lag == null) return count;
   if (!worst.lag) return `${count} No group lags.`;
   const lag = `${counted(worst.lag, 'record')}${worst.behind_ms === null ? '' : `, ${span(worst.behind_ms)}`}`;
@@ -57,7 +59,7 @@ export function GroupTable({ groups, selected, children }) {
       <td class="name"><a data-row href=${path(['groups', group.name], { filter, after })} aria-current=${group.name === selected || null}><b>${group.name}</b></a></td>
       <td class=${group.state === 'Stable' ? 'muted' : 'warn'}>${group.state}</td>
       <td class="num">${int(group.members)}</td>
-      <td class="num ${group.growing_since ? 'warn' : ''}">${int(group.lag)}</td>
+      <td class="num ${group.growing_since ? 'warn' : ''}">${int(group.lag)}${group.lag !== null && group.uncommitted > 0 && '+'}</td>
       <td class="num" title="The age of the first unread record, in the partition with the largest lag">${span(group.behind_ms)}</td>
       <td><${Spark} values=${group.lags} colour=${group.growing_since ? 'warn' : ''} /></td>
     </tr>`;
@@ -86,7 +88,7 @@ function GroupCard({ name, tag }) {
         <${Table} label="Offsets" columns=${['Partition', '#Committed', '#End', '#Lag', 'Member']}>
           ${group.partitions.rows.map(({ topic, partition, committed, end, lag, client_id, host }) => html`
             <tr key="${topic}-${partition}">
-              <td class="name"><a data-row href=${path(['topics', topic], { partition, from: `offset:${committed}` })}>${topic}-${partition}</a></td>
+              <td class="name"><a data-row href=${path(['topics', topic], { partition, from: `offset:${committed ?? 0}` })}>${topic}-${partition}</a></td>
               ${[committed, end, lag].map((number) => html`<td class="num">${int(number)}</td>`)}
               <td class="mono muted name">${member({ client_id, host })}</td>
             </tr>`)}

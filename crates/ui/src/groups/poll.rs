@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{OffsetSpec, TopicPartition};
+use milena::{GroupDescription, OffsetSpec, TopicPartition};
 use tokio::time::{Instant, timeout_at};
 
 use super::snapshot::{
@@ -84,8 +84,14 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     }
     let descriptions = app.admin.describe_groups(&names).timeout(POLL_TIMEOUT).await?;
     let offsets = app.admin.list_group_offsets(&names).timeout(POLL_TIMEOUT).await?;
-    let partitions: BTreeSet<TopicPartition> =
-        offsets.iter().flat_map(|(_, offsets)| offsets).flat_map(BTreeMap::keys).cloned().collect();
+    let assigned = descriptions.iter().flat_map(|(_, description)| description).flat_map(assigned_partitions);
+    let partitions: BTreeSet<TopicPartition> = offsets
+        .iter()
+        .flat_map(|(_, offsets)| offsets)
+        .flat_map(BTreeMap::keys)
+        .chain(assigned)
+        .cloned()
+        .collect();
     let mut ends = known_offsets(&app.admin, &Vec::from_iter(partitions), OffsetSpec::Latest).await;
     // A partition without a leader keeps its last end. Otherwise its lag would seem to be gone.
     for old in snapshot.groups.values().flat_map(|group| &group.partitions) {
@@ -101,9 +107,10 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
                 continue;
             }
         };
-        let lags = offsets.into_iter().map(|(id, committed)| PartitionLag {
+        let ids: BTreeSet<_> = offsets.keys().chain(assigned_partitions(&description)).cloned().collect();
+        let lags = ids.into_iter().map(|id| PartitionLag {
             end: ends.get(&id).copied(),
-            committed: committed.offset,
+            committed: offsets.get(&id).map(|committed| committed.offset),
             id,
         });
         let (history, first_unread) =
@@ -117,6 +124,10 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
         snapshot.groups.insert(name, group);
     }
     outcome
+}
+
+fn assigned_partitions(group: &GroupDescription) -> impl Iterator<Item = &TopicPartition> {
+    group.members.iter().flat_map(|member| &member.assignment)
 }
 
 async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
@@ -133,7 +144,9 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
     };
     let deadline = Instant::now() + POLL_TIMEOUT;
     for group in due {
-        let Some(PartitionLag { id, committed, end: Some(end) }) = group.partitions.first().cloned() else {
+        let Some(PartitionLag { id, committed: Some(committed), end: Some(end) }) =
+            group.partitions.first().cloned()
+        else {
             continue;
         };
         let read = timeout_at(deadline, first_record(&mut consumer, &id, committed..end)).await;

@@ -44,7 +44,8 @@ pub(super) struct GroupLag {
 #[derive(Clone)]
 pub(super) struct PartitionLag {
     pub(super) id: TopicPartition,
-    pub(super) committed: i64,
+    /// `None` for a partition that is only assigned.
+    pub(super) committed: Option<i64>,
     pub(super) end: Option<i64>,
 }
 
@@ -59,7 +60,7 @@ pub(super) struct FirstUnread {
 
 impl PartitionLag {
     pub(super) fn lag(&self) -> Option<i64> {
-        Some(self.end?.saturating_sub(self.committed).max(0))
+        Some(self.end?.saturating_sub(self.committed?).max(0))
     }
 }
 
@@ -76,7 +77,17 @@ impl GroupLag {
     /// Whether `first_unread` is still the first unread record.
     pub(super) fn knows_first_unread(&self) -> bool {
         let both = self.first_unread.as_ref().zip(self.partitions.first());
-        both.is_some_and(|(unread, slowest)| unread.position == (slowest.id.clone(), slowest.committed))
+        both.is_some_and(|(unread, slowest)| {
+            unread.position.0 == slowest.id && Some(unread.position.1) == slowest.committed
+        })
+    }
+
+    /// Counts the assigned partitions that have got records, but no commit. Their lag is unknown.
+    fn uncommitted(&self) -> usize {
+        self.partitions
+            .iter()
+            .filter(|partition| partition.committed.is_none() && partition.end > Some(0))
+            .count()
     }
 
     fn behind_ms(&self) -> Option<i64> {
@@ -89,8 +100,7 @@ impl GroupLag {
     }
 
     fn topics(&self) -> BTreeSet<&str> {
-        let assigned = self.description.members.iter().flat_map(|member| &member.assignment);
-        self.partitions.iter().map(|partition| &partition.id).chain(assigned).map(|id| &*id.topic).collect()
+        self.partitions.iter().map(|partition| &*partition.id.topic).collect()
     }
 
     pub(super) fn row(&self, topic: Option<&str>) -> Value {
@@ -99,6 +109,7 @@ impl GroupLag {
             "state": self.description.state,
             "members": self.description.members.len(),
             "lag": self.lag(topic),
+            "uncommitted": self.uncommitted(),
             "behind_ms": self.behind_ms(),
             "lags": self.history.spark(),
             "growing_since": self.history.growing_since(),
