@@ -76,3 +76,16 @@ test('assigned_partitions_without_a_commit_are_shown', async () => {
   await expectText(rowsOf(page, 'Offsets'), /^stuck-0110.*\nstuck-1–1–.*\nstuck-2–1–/);
   await Promise.all([member.stop(), ui.stop()]);
 });
+
+test('page_moves_the_same_partitions_as_its_command', async () => {
+  const ui = await quakes();
+  await ui.run(['groups', 'reset', 'partial', '--create', '-t', 'quakes:0', '--to-latest']);
+  for (const [move, options] of [
+    [{ to: 'earliest', topic: 'quakes' }, '-t quakes --to-earliest'],
+    [{ to: 'latest' }, '--all-topics --to-latest'],
+    [{ to: { shift: -1 } }, '--all-topics --shift-by -1'],
+  ]) {
+    const planned = parseLines(await ui.run(`groups reset partial --dry-run --json ${options}`.split(' ')));
+    assert.deepEqual((await api(ui, 'groups/partial/offsets?dry_run=true', move)).rows, planned.map(({ group, ...row }) => row));
+  }
+});

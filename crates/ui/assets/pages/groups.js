@@ -125,6 +125,11 @@ function lagChart(name, points) {
   return html`<${Chart} label=${label} height=${180} draw=${draw} />`;
 }
 
+function effectOf(move) {
+  if (move.old === null) return 'first commit';
+  return move.new === move.old ? 'none' : `${int(Math.abs(move.new - move.old))} ${move.new < move.old ? 'read again' : 'skipped'}`;
+}
+
 /** @param {{ group: GroupDetail }} props */
 function MoveForm({ group: { name, topics, members } }) {
   const [{ to, time, number, topic, partition, confirm }, field] = useFields({ to: 'earliest', time: '', number: '0', topic: '', partition: '', confirm: '' });
@@ -157,7 +162,7 @@ function MoveForm({ group: { name, topics, members } }) {
               <td class="name">${row.topic}-${row.partition}</td>
               <td class="num">${int(row.old)}</td>
               <td class="num">${int(row.new)}</td>
-              <td class="muted">${row.new === row.old ? 'none' : `${int(Math.abs(row.new - row.old))} ${row.new < row.old ? 'read again' : 'skipped'}`}</td>
+              <td class="muted">${effectOf(row)}</td>
             </tr>`)}
           ${rows.length > PREVIEW_ROWS && html`<tr><td colspan="4" class="muted">and ${counted(rows.length - PREVIEW_ROWS, 'more partition')}</td></tr>`}
         <//>`}

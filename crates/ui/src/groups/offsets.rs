@@ -1,5 +1,7 @@
 //! Moves the offsets of a group, like `milena groups reset`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
@@ -7,8 +9,9 @@ use milena::{OffsetSpec, TopicPartition};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::app::AppState;
+use crate::app::{App, AppState};
 use crate::http::{ApiError, ApiResult, check_confirmation};
+use crate::topics::find_topic;
 
 #[derive(Deserialize)]
 // A misspelled `dry_run` must not move offsets.
@@ -22,7 +25,7 @@ pub(crate) struct MoveParams {
 #[serde(deny_unknown_fields)]
 pub(crate) struct OffsetMove {
     to: MoveTarget,
-    /// By default, all topics and partitions with a committed offset.
+    /// By default, all topics with a committed offset.
     topic: Option<String>,
     partition: Option<i32>,
     confirm: Option<String>,
@@ -54,11 +57,7 @@ pub(crate) async fn move_offsets(
             format!("group {group} has members: stop its consumers first"),
         ));
     }
-    let mut committed = app.admin.list_group_offsets([&group]).await?.all()?.pop().unwrap_or_default();
-    committed.retain(|id, _| {
-        request.topic.as_ref().is_none_or(|topic| *id.topic == **topic)
-            && request.partition.is_none_or(|partition| id.partition == partition)
-    });
+    let committed = select_partitions(&app, &group, &request).await?;
     if committed.is_empty() {
         return Err(ApiError::not_found(&format!("committed offset of group {group} for these partitions")));
     }
@@ -69,7 +68,9 @@ pub(crate) async fn move_offsets(
         MoveTarget::Latest => ends.clone(),
         MoveTarget::Time(at) => list(OffsetSpec::AtTimestamp(at)).await?.all()?,
         MoveTarget::Offset(offset) => vec![Some(offset); committed.len()],
-        MoveTarget::Shift(by) => committed.values().map(|old| Some(old.offset.saturating_add(by))).collect(),
+        MoveTarget::Shift(by) => {
+            committed.values().map(|old| old.map(|old| old.saturating_add(by))).collect()
+        }
     };
     let mut moved: Vec<(TopicPartition, i64)> = Vec::new();
     for (((id, wanted), start), end) in committed.keys().zip(wanted).zip(starts).zip(ends) {
@@ -82,8 +83,33 @@ pub(crate) async fn move_offsets(
         app.admin.alter_group_offsets(&group, moved.clone()).await?.all()?;
         app.groups.refresh().await;
     }
-    let rows = moved.iter().zip(committed.values()).map(|((id, new), old)| {
-        json!({ "topic": id.topic, "partition": id.partition, "old": old.offset, "new": new })
-    });
+    let rows = moved.iter().zip(committed.values()).map(
+        |((id, new), old)| json!({ "topic": id.topic, "partition": id.partition, "old": old, "new": new }),
+    );
     Ok(Json(json!({ "dry_run": params.dry_run, "rows": rows.collect::<Value>() })))
+}
+
+/// Returns the partitions to move, with their committed offsets. Only a shift needs a committed offset.
+async fn select_partitions(
+    app: &App,
+    group: &str,
+    request: &OffsetMove,
+) -> ApiResult<BTreeMap<TopicPartition, Option<i64>>> {
+    let committed = app.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
+    let topics: BTreeSet<&str> = match &request.topic {
+        Some(topic) => [topic.as_str()].into(),
+        None => committed.keys().map(|id| &*id.topic).collect(),
+    };
+    let mut selected = BTreeMap::new();
+    for topic in topics {
+        for info in &find_topic(app, topic).await?.partitions[..] {
+            let id = TopicPartition::new(topic, info.partition);
+            let old = committed.get(&id).map(|old| old.offset);
+            let can_move = old.is_some() || !matches!(request.to, MoveTarget::Shift(_));
+            if can_move && request.partition.is_none_or(|partition| id.partition == partition) {
+                selected.insert(id, old);
+            }
+        }
+    }
+    Ok(selected)
 }
