@@ -28,6 +28,8 @@ struct Term {
     orders: &'static [Ordering],
     text: String,
     finder: Finder<'static>,
+    /// The term as it was typed. A record without the field can have it as text, such as the key `user:42`.
+    typed: Finder<'static>,
 }
 
 enum Subject {
@@ -71,11 +73,23 @@ impl Term {
         let (name, after_name) = input.split_at(name_length);
         // 10:42 and https://example.com are words.
         let is_name = name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
-        let (subject, orders, operand) =
-            match OPERATORS.iter().find(|(sign, _)| is_name && after_name.starts_with(sign)) {
-                Some((sign, orders)) => (Subject::named(name), *orders, &after_name[sign.len()..]),
+        // Pasted JSON, such as `"status": "paid",`.
+        let member = input
+            .strip_prefix('"')
+            .and_then(|rest| rest.split_once("\":"))
+            .filter(|(name, _)| !name.contains(['"', '\\']));
+        let (subject, orders, operand) = match OPERATORS
+            .iter()
+            .find(|(sign, _)| is_name && after_name.starts_with(sign))
+        {
+            Some((sign, orders)) => (Subject::named(name), *orders, &after_name[sign.len()..]),
+            None => match member {
+                Some((_, value)) if value.starts_with(['{', '[']) => (Subject::Anywhere, &[][..], input),
+                Some((name, value)) => (Subject::Field(name.to_owned()), &[Equal][..], value.trim_start()),
                 None => (Subject::Anywhere, &[][..], input),
-            };
+            },
+        };
+        let is_separator = |c: char| c.is_whitespace() || member.is_some() && ",}".contains(c);
         let (text, rest) = if operand.starts_with('"') {
             let mut strings = serde_json::Deserializer::from_str(operand).into_iter::<String>();
             let text = strings
@@ -84,7 +98,7 @@ impl Term {
                 .ok_or(r#"a quoted text is not closed: end it with ", and write \" and \\ in it"#)?;
             (text, &operand[strings.byte_offset()..])
         } else {
-            let (text, rest) = operand.split_once(char::is_whitespace).unwrap_or((operand, ""));
+            let (text, rest) = operand.split_at(operand.find(is_separator).unwrap_or(operand.len()));
             let is_operator = OPERATORS.iter().any(|(sign, _)| *sign == text);
             if text.is_empty() || is_operator {
                 return Err(
@@ -94,30 +108,28 @@ impl Term {
             }
             (text.to_owned(), rest)
         };
-        Ok((Self { is_negated, subject, orders, finder: Finder::new(&text).into_owned(), text }, rest))
+        let [finder, typed] =
+            [&text[..], &input[..input.len() - rest.len()]].map(|text| Finder::new(text).into_owned());
+        Ok((Self { is_negated, subject, orders, text, finder, typed }, rest.trim_start_matches(is_separator)))
     }
 
     fn is_in(&self, record: &ConsumerRecord) -> bool {
         let accepts = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.accepts(bytes, self.orders));
         match &self.subject {
-            Subject::Anywhere => {
-                accepts(record.value.as_deref())
-                    || accepts(record.key.as_deref())
-                    || record.headers.iter().any(|header| {
-                        accepts(Some(header.key.as_bytes())) || accepts(header.value.as_deref())
-                    })
-            }
+            Subject::Anywhere => is_anywhere(&self.finder, record),
             Subject::Key => accepts(record.key.as_deref()),
             Subject::Header(name) => record
                 .headers
                 .iter()
                 .any(|header| header.key.as_bytes() == name.as_bytes() && accepts(header.value.as_deref())),
             Subject::Field(path) => {
-                let mut is_found = false;
+                let mut is_found = None;
                 visit_fields(record.value.as_deref().unwrap_or_default(), path, &mut |json| {
-                    is_found |= self.accepts_json(json);
+                    *is_found.get_or_insert(false) |= self.accepts_json(json);
                 });
-                is_found
+                is_found.unwrap_or_else(|| {
+                    is_anywhere(&self.typed, record) || path == "value" && accepts(record.value.as_deref())
+                })
             }
         }
     }
@@ -148,6 +160,16 @@ impl Term {
         };
         order.is_some_and(|order| orders.contains(&order))
     }
+}
+
+fn is_anywhere(finder: &Finder<'_>, record: &ConsumerRecord) -> bool {
+    let is_in = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| finder.find(bytes).is_some());
+    is_in(record.value.as_deref())
+        || is_in(record.key.as_deref())
+        || record
+            .headers
+            .iter()
+            .any(|header| is_in(Some(header.key.as_bytes())) || is_in(header.value.as_deref()))
 }
 
 impl Subject {
@@ -195,5 +217,19 @@ mod tests {
     #[test]
     fn deep_json_does_not_overflow_the_stack() {
         assert!(!matches("a=1", &"[".repeat(1_000_000)));
+    }
+
+    #[test]
+    fn pasted_text_finds_its_record() {
+        for (search, found, other) in [
+            ("user:42", "user:42", r#"{"user":1,"a":"user:42"}"#),
+            ("level=ERROR msg", "level=ERROR x msg", "level=INFO msg=ERROR"),
+            ("value:paid", "is paid", "open"),
+            (r#""status":"paid""#, r#"{"a":{"status":"paid"}}"#, r#"{"status":"unpaid","previous":"paid"}"#),
+            (r#""a": 1, "b": "x"}"#, r#"{"a":1,"b":"x"}"#, r#"{"a":12,"b":"x"}"#),
+            (r#""a":[1,2]"#, r#"{"a":[1,2]}"#, r#"{"a":[1,3]}"#),
+        ] {
+            assert!(matches(search, found) && !matches(search, other), "{search}");
+        }
     }
 }
