@@ -143,6 +143,12 @@ impl Term {
             None if self.orders.is_empty() && Decimal::parse(json).is_some() => {
                 self.accepts(json.as_bytes(), &[Equal])
             }
+            // null is not later than a date.
+            None if self.orders.iter().any(|order| order.is_ne())
+                && Decimal::parse(json).and(Decimal::parse(&self.text)).is_none() =>
+            {
+                false
+            }
             None => self.accepts(json.as_bytes(), self.orders),
         }
     }
@@ -231,5 +237,11 @@ mod tests {
         ] {
             assert!(matches(search, found) && !matches(search, other), "{search}");
         }
+    }
+
+    #[test]
+    fn only_strings_are_compared_with_a_date() {
+        assert!(!matches("t>2026-01-01", r#"{"t":null,"t":true,"t":{},"t":3}"#));
+        assert!(matches("t>2026-01-01 u=null", r#"{"t":"2026-02-01","u":null}"#));
     }
 }
