@@ -7,6 +7,8 @@ use serde_json::value::RawValue;
 
 /// Calls `found` with the unchanged text of each field at `path`, such as `a.b`. Arrays and duplicate keys can give several.
 pub(super) fn visit_fields<'de>(json: &'de [u8], path: &str, found: &mut dyn FnMut(&'de str)) {
+    // The schema registry's format has a zero and a schema id before the JSON.
+    let json = if let [0, _, _, _, _, framed @ ..] = json { framed } else { json };
     if matches!(json.trim_ascii_start().first(), Some(b'{' | b'[')) {
         // Invalid JSON has no fields after its error.
         let _ = FieldFinder { path, found }.deserialize(&mut serde_json::Deserializer::from_slice(json));

@@ -244,4 +244,9 @@ mod tests {
         assert!(!matches("t>2026-01-01", r#"{"t":null,"t":true,"t":{},"t":3}"#));
         assert!(matches("t>2026-01-01 u=null", r#"{"t":"2026-02-01","u":null}"#));
     }
+
+    #[test]
+    fn fields_are_found_after_a_schema_id() {
+        assert!(matches("id:5", "\0\0\0\0\x07{\"id\":5}"));
+    }
 }
