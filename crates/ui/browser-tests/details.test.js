@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import {
-  MILENA, api, button, eventually, expectCount, expectText, field, launch, milena, open, parseLines, quakes, request, rowsOf, setHidden, startUi, statusOf,
+  MILENA, api, button, eventually, expectCount, expectText, field, launch, milena, open, parseLines, quakes, rowsOf, setHidden, startUi, statusOf,
 } from './support.js';
 
 test('ui_11_editing_keeps_the_other_bytes', async () => {
@@ -88,4 +88,20 @@ test('page_moves_the_same_partitions_as_its_command', async () => {
     const planned = parseLines(await ui.run(`groups reset partial --dry-run --json ${options}`.split(' ')));
     assert.deepEqual((await api(ui, 'groups/partial/offsets?dry_run=true', move)).rows, planned.map(({ group, ...row }) => row));
   }
+});
+
+test('committed_only_hides_an_aborted_transaction', async () => {
+  const ui = await quakes();
+  await ui.createTopic('aborted', [{ payload: 'kept' }], '-p', 1);
+  const producer = launch(MILENA, ['produce', '-b', ui.bootstrap, '-t', 'aborted', '--transactional-id', 'aborted']);
+  producer.child.stdin.write('dropped\n');
+  await ui.run(['consume', '-t', 'aborted', '-c', 2]);
+  producer.child.stdout.resume();
+  producer.child.kill('SIGINT');
+  await producer.closed;
+  const page = await open(ui, 'topics/aborted');
+  await expectText(page.locator('td.cut'), /^dropped\nkept$/);
+  await field(page, 'Committed only').check();
+  await expectText(page.locator('td.cut'), /^kept$/);
+  await expectText(statusOf(page), /there are no more/);
 });

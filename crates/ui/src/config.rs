@@ -64,7 +64,18 @@ impl ClusterConfig {
 
     /// Starts a consumer with small fetches, whatever the user's file says. The memory limit depends on them (ui_06).
     pub(crate) fn consumer(&self, fetch_max_wait_ms: u32) -> milena::Result<Consumer> {
-        Consumer::from_properties(with_defaults(ClientKind::Consumer, &self.consumer_settings))
+        self.isolated_consumer(fetch_max_wait_ms, false)
+    }
+
+    /// Like [`consumer`](Self::consumer). `is_committed_only` overrides the user's isolation.level.
+    pub(crate) fn isolated_consumer(
+        &self,
+        fetch_max_wait_ms: u32,
+        is_committed_only: bool,
+    ) -> milena::Result<Consumer> {
+        let mut settings = with_defaults(ClientKind::Consumer, &self.consumer_settings);
+        settings.extend(is_committed_only.then_some(("isolation.level", "read_committed")));
+        Consumer::from_properties(settings)
             .set("fetch.min.bytes", "1")
             .set("fetch.max.bytes", "1048576")
             .set("max.partition.fetch.bytes", "262144")

@@ -68,9 +68,9 @@ function useReading(url, isFollowing) {
 
 /** @param {{ topic: Topic, onChange(): void }} props */
 export function RecordsTab({ topic, onChange }) {
-  const { from = 'newest', partition, q, cols, at, produce } = route.use().query;
+  const { from = 'newest', partition, committed, q, cols, at, produce } = route.use().query;
   const isFollowing = from === 'follow';
-  const reading = useReading(api(['topics', topic.name, 'records'], { from, partition, q, cols }), isFollowing);
+  const reading = useReading(api(['topics', topic.name, 'records'], { from, partition, committed, q, cols }), isFollowing);
   const { rows, progress } = reading;
   const download = useAction();
   useLayoutEffect(() => void ((reading.error || progress?.unavailable) && reading.restart()), [useClusterVersion()]);
@@ -149,11 +149,12 @@ function followStatus({ progress, isRunning, stop, restart }) {
 
 /** @param {Reading} reading */
 function noRows({ progress, isRunning }) {
-  const { from = 'newest', q, partition } = route.value.query;
+  const { from = 'newest', q, partition, committed } = route.value.query;
   if (from === 'follow') return html`<${Empty} title="Waiting for new records" />`;
   if (isRunning) return html`<${Skeleton} />`;
   if (progress?.reason !== 'end' || progress.unavailable) return html`<${Empty} title="Nothing found so far">${moreLink(progress)}<//>`;
   if (q && progress.read) return html`<${Empty} title="No record matches"><p>All terms must match. Upper and lower case differ.</p><//>`;
+  if (committed) return html`<${Empty} title="No committed records here" />`;
   return html`<${Empty} title=${from.includes(':') ? 'No records from here on' : `This ${partition ? 'partition' : 'topic'} is empty`} />`;
 }
 
@@ -213,10 +214,11 @@ async function saveRows(rows) {
 
 /** @param {string} topic @param {KafkaRecord[]} rows */
 function consumeCommand(topic, rows) {
-  const { from = 'newest', partition, q } = route.value.query;
+  const { from = 'newest', partition, committed, q } = route.value.query;
   const [kind, number] = from.split(':');
   const starts = { follow: 'end', oldest: 'beginning', time: `@${number}`, offset: number };
   const start = starts[kind] ?? (rows.length ? `@${Math.min(...rows.map((row) => row.ts))}` : 'beginning');
-  const line = milena(['consume', '-t', topic, !!partition && ['-p', partition], '-o', start, from !== 'follow' && '-e', '-J']);
+  const isolation = !!committed && ['-X', 'isolation.level=read_committed'];
+  const line = milena(['consume', '-t', topic, !!partition && ['-p', partition], '-o', start, from !== 'follow' && '-e', '-J', isolation]);
   return q ? `${line}  # without the search` : line;
 }

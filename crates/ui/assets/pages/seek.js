@@ -26,7 +26,7 @@ export function PartitionInput({ topic, none, value, onChange }) {
 
 /** @param {{ topic: Topic, onRepeat(): void }} props */
 export function SeekBar({ topic, onRepeat }) {
-  const { from = 'newest', partition = '', q = '' } = route.value.query;
+  const { from = 'newest', partition = '', committed, q = '' } = route.value.query;
   const [kind, number] = from.split(':');
   const [start, setStart] = useState(kind);
   useLayoutEffect(() => setStart({ before: 'newest', since: 'oldest' }[kind] ?? kind), [from]);
@@ -55,6 +55,9 @@ export function SeekBar({ topic, onRepeat }) {
       ${start === 'time' && html`<label><input type="datetime-local" step="any" required aria-label="Time, ${zoneName()}" ...${field('time')} /> ${zoneName()}</label>`}
       ${start === 'offset' && html`<input type="number" min="0" required aria-label="Offset" ...${field('offset')} />`}
       <${PartitionInput} topic=${topic} none="All partitions" value=${partition} onChange=${(partition) => seek(start, { partition })} />
+      <label class="muted" title="Leave out the records of open and aborted transactions">
+        <input type="checkbox" checked=${!!committed} onChange=${() => seek(start, { committed: !committed })} />Committed only
+      </label>
       <input type="search" class="grow" data-search aria-label="Search key, value and headers" title=${SEARCH_HELP}
         placeholder='Search: word key:us mag>=4.5 place:"Mill Creek" -test' ...${field('q')} />
       <button>Search</button>

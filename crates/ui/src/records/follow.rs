@@ -33,7 +33,7 @@ pub(super) async fn follow(
     place: &Place,
     out: &BodySender,
 ) -> ApiResult<()> {
-    let mut consumer = app.config.consumer(LONG_POLL_MS)?;
+    let mut consumer = app.config.isolated_consumer(LONG_POLL_MS, selection.is_committed_only)?;
     let all = selection.partitions.iter().chain(&selection.unavailable);
     // The first line promises all later records, so the offsets must be known before it.
     let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;

@@ -42,6 +42,7 @@ pub(crate) struct ListParams {
     /// With `from=follow`: the `next` of an earlier response.
     resume: String,
     partition: Option<i32>,
+    committed: bool,
     q: String,
     cols: String,
     limit: Option<usize>,
@@ -53,6 +54,7 @@ pub(super) struct Selection {
     pub(super) partitions: Vec<TopicPartition>,
     /// They have no leader, or it does not answer.
     pub(super) unavailable: Vec<TopicPartition>,
+    pub(super) is_committed_only: bool,
     pub(super) search: Search,
     pub(super) columns: String,
 }
@@ -76,8 +78,14 @@ pub(crate) async fn list(
         None => &topic.partitions[..],
     };
     let [partitions, unavailable] = split_by_availability(&app, chosen).await?;
-    let selection =
-        Selection { topic: Arc::clone(&topic.name), partitions, unavailable, search, columns: params.cols };
+    let selection = Selection {
+        topic: Arc::clone(&topic.name),
+        partitions,
+        unavailable,
+        is_committed_only: params.committed,
+        search,
+        columns: params.cols,
+    };
     if params.from == "follow" {
         let (_, place) = app.records.places.parse(&params.resume)?;
         let permit = app.records.admit_follower()?;
@@ -127,7 +135,7 @@ impl Scan {
         place: Place,
         limit: usize,
     ) -> ApiResult<Self> {
-        let consumer = app.config.consumer(SHORT_POLL_MS)?;
+        let consumer = app.config.isolated_consumer(SHORT_POLL_MS, selection.is_committed_only)?;
         let starts = offsets_at(&consumer, &selection.partitions, StartAt::Beginning).await?;
         let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
         let offsets = match place {
