@@ -105,3 +105,14 @@ test('committed_only_hides_an_aborted_transaction', async () => {
   await expectText(page.locator('td.cut'), /^kept$/);
   await expectText(statusOf(page), /there are no more/);
 });
+
+test('ui_22_go_to_has_the_exact_name_first', async () => {
+  const ui = await quakes();
+  for (const name of ['dlq.orders', 'orders']) await api(ui, 'topics', { name });
+  await eventually(async () => assert.equal((await api(ui, 'topics?filter=orders&limit=1&cached=true')).rows[0].name, 'orders'));
+  const page = await open(ui, '');
+  await field(page, 'Go to a topic or group').fill('orders');
+  await expectText(rowsOf(page, 'Matches'), /^orderstopic\ndlq/);
+  for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
+  await expectText(page.locator('h1'), /dlq.orders/);
+});

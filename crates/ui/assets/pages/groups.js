@@ -39,7 +39,8 @@ export function GroupsPage({ name }) {
 
 /** @param {GroupList} list */
 function summary({ rows, total, omitted, after }) {
-  const [worst, uncommitted] = [rows[0], rows.find((group) => group.uncommitted)];
+  const worst = rows.find((group) => group.growing_since) ?? rows.toSorted((a, b) => (b.lag ?? -1) - (a.lag ?? -1))[0];
+  const uncommitted = rows.find((group) => group.uncommitted);
   const count = `${counted(total, 'group')}.${omitted ? ` ${int(omitted)} more are not watched.` : ''}`;
   if (!worst?.lag && uncommitted) return `${count} ${uncommitted.name} has no commit in ${counted(uncommitted.uncommitted, 'partition')} with records.`;
   if (after || worst?.lag == null) return count;

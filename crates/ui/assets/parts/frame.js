@@ -48,17 +48,24 @@ function GoTo() {
   const [filter, setFilter] = useState('');
   const useMatches = (kind) => {
     const rows = useApi(filter && api([`${kind}s`], { filter, limit: 6, cached: true })).data?.rows ?? [];
-    return rows.map(({ name }) => html`
-      <tr><td class="cut"><a data-row href=${path([`${kind}s`, name])}>${name}</a></td><td class="muted">${kind}</td></tr>`);
+    return rows.map(({ name }) => ({ name, kind }));
   };
-  const matches = [...useMatches('topic'), ...useMatches('group')];
+  const found = [...useMatches('topic'), ...useMatches('group')].sort((a, b) => Number(b.name === filter) - Number(a.name === filter));
+  const matches = found.map(({ name, kind }) => html`
+    <tr><td class="cut"><a data-row href=${path([`${kind}s`, name])}>${name}</a></td><td class="muted">${kind}</td></tr>`);
+  const moveFocus = (event) => {
+    const [step, stops] = [{ ArrowDown: 1, ArrowUp: -1 }[event.key], [...event.currentTarget.querySelectorAll('input, a')]];
+    if (!step) return;
+    event.preventDefault();
+    stops[stops.indexOf(event.target) + step]?.focus();
+  };
   const openFirst = (event) => {
     event.preventDefault();
     event.target.querySelector('a')?.click();
   };
   const label = 'Go to a topic or group';
   return html`
-    <form class="goto" onSubmit=${openFirst}>
+    <form class="goto" onSubmit=${openFirst} onKeyDown=${moveFocus}>
       <input data-search placeholder=${label} aria-label=${label} value=${filter} onInput=${(event) => setFilter(event.target.value)} />
       <kbd>/</kbd>
       ${filter && html`

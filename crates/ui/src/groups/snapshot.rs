@@ -152,7 +152,7 @@ pub(crate) struct GroupParams {
 }
 
 impl GroupsSnapshot {
-    /// Returns the groups that fall behind first, then by lag.
+    /// Returns the group with the filter's name first, then those that fall behind, then by lag.
     pub(super) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
         let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
         let is_named = |name: &str| name.to_lowercase().contains(&filter);
@@ -161,8 +161,13 @@ impl GroupsSnapshot {
             is_named(&group.description.group_id) || group.topics().into_iter().any(is_named)
         });
         groups.retain(|group| topic.is_none_or(|topic| group.topics().contains(topic)));
-        groups
-            .sort_by_cached_key(|group| (group.history.growing_since().is_none(), Reverse(group.lag(topic))));
+        groups.sort_by_cached_key(|group| {
+            (
+                group.description.group_id != params.filter,
+                group.history.growing_since().is_none(),
+                Reverse(group.lag(topic)),
+            )
+        });
         let mut list = paging
             .to_json(groups.len(), paging.select(&groups, MAX_ROWS).iter().map(|group| group.row(topic)));
         list["omitted"] = self.omitted.len().into();

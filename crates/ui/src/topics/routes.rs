@@ -64,7 +64,8 @@ pub(crate) async fn list(
     topics.retain(|topic| !params.problems || topic.has_problems());
     let usage = app.usage.latest();
     match params.sort {
-        TopicOrder::Problems => {}
+        TopicOrder::Problems if filter.is_empty() => {}
+        TopicOrder::Problems => topics.sort_by_key(|topic| *topic.info.name != *params.filter),
         TopicOrder::Name => topics.sort_by_key(|&topic| &topic.info.name),
         TopicOrder::Partitions => topics.sort_by_key(|topic| Reverse(topic.info.partitions.len())),
         TopicOrder::Size => {
