@@ -97,9 +97,14 @@ test('ui_22_keyboard_reaches_a_record', async () => {
   await press('j', 'Enter');
   await expectCount(rowsOf(page, 'Records'), 50);
   await press('j', 'j', 'j', 'k', 'Enter');
-  await expectCount(rowsOf(page, 'Records').nth(1).locator('[aria-current]:focus'), 1);
+  await expectCount(rowsOf(page, 'Records').nth(1).locator('[aria-current]'), 1);
+  await expectCount(page.locator('aside :focus'), 1);
+  await press('j', 'Enter');
+  await expectCount(page.locator('aside :focus'), 1);
   await button(page, 'Produce again').waitFor();
-  await press('Escape', '?');
+  await press('Tab', 'Escape');
+  await expectCount(rowsOf(page, 'Records').nth(2).locator(':focus'), 1);
+  await press('?');
   await expectText(page.getByRole('dialog'), /Next row/);
   await press('Escape');
   await expectCount(page.locator('aside, dialog'), 0);

@@ -19,7 +19,8 @@ const all = (selector) => [...document.querySelectorAll(selector)];
 
 function focusRow(step) {
   const rows = all('main [data-row]');
-  const current = rows.findIndex((row) => row === document.activeElement);
+  const isInPanel = document.activeElement?.matches('aside :not([data-row])');
+  const current = rows.findIndex((row) => (isInPanel ? row.hasAttribute('aria-current') : row === document.activeElement));
   rows[Math.max(0, current + step)]?.focus();
 }
 

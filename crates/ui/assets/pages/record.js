@@ -17,10 +17,16 @@ export const completeRecord = async (record) => (record.cut ? get(api(['topics',
 /** The card beside a list, or above it on a narrow screen. */
 export function Panel({ label, title, actions, closed, children }) {
   const header = useRef(/** @type {any} */ (null));
-  useLayoutEffect(() => void header.current.scrollIntoView({ block: 'nearest' }), []);
+  useLayoutEffect(() => {
+    const opener = /** @type {HTMLElement | null} */ (document.querySelector('main :focus') ?? document.querySelector('[data-row][aria-current]'));
+    header.current.scrollIntoView({ block: 'nearest' });
+    header.current.focus({ preventScroll: true });
+    // The focus returns after the panel is gone, unless the user or the next panel has moved it (ui_22).
+    return () => queueMicrotask(() => document.activeElement === document.body && opener?.focus());
+  }, []);
   return html`
     <aside class="card" aria-label=${label}>
-      <header ref=${header}><h2>${title}</h2>${actions}<button class="bare" data-close aria-label="Close" onClick=${() => go(view(closed))}>✕</button></header>
+      <header ref=${header} tabindex="-1"><h2>${title}</h2>${actions}<button class="bare" data-close aria-label="Close" onClick=${() => go(view(closed))}>✕</button></header>
       ${children}
     </aside>`;
 }
