@@ -116,3 +116,12 @@ test('ui_22_go_to_has_the_exact_name_first', async () => {
   for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
   await expectText(page.locator('h1'), /dlq.orders/);
 });
+
+test('ui_09_keys_and_headers_are_shown_as_they_are', async () => {
+  const ui = await quakes();
+  const records = [{ key: 'a ', headers: [{ key: 'trace', value: 'boom\n\tat a' }] }, { key: '\u202eabc' }, { key: 'AAABm1a8qAA=', key_encoding: 'base64' }];
+  await ui.createTopic('keys', records.map((record) => ({ ...record, payload: '' })), '-p', 1);
+  const page = await open(ui, 'topics/keys?from=oldest&at=0:0');
+  await expectText(page.locator('td.name'), /^a␣\n\\u202eabc\nint64, or schema/);
+  assert.match(await page.locator('.facts').innerText(), /boom\n\tat a/);
+});

@@ -24,8 +24,15 @@ export function kindOf(text, encoding, isCut = false) {
   }
 }
 
-/** Returns the schema id, if the bytes look like the schema registry's format. @param {Uint8Array} bytes */
-export const schemaId = (bytes) => (bytes.length > 5 && bytes[0] === 0 && new DataView(bytes.buffer).getUint32(1)) || null;
+/** Names the schema id, if the bytes look like the schema registry's format. So do most numbers of 8 bytes. @param {Uint8Array} bytes */
+export function schemaTag(bytes) {
+  const id = bytes.length > 5 && bytes[0] === 0 && new DataView(bytes.buffer).getUint32(1);
+  return id ? `${bytes.length === 8 ? 'int64, or ' : ''}schema ${id}` : null;
+}
+
+/** Marks spaces at the edges, and escapes characters that are invisible or reorder the text. @param {string} text */
+const visible = (text) =>
+  text.replace(/^ | $/g, '␣').replace(/[\p{Bidi_Control}\u200b\ufeff]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** @param {Uint8Array} bytes */
 const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
@@ -67,8 +74,8 @@ export function colouredJson(text, isIndented = false) {
 export function inline(text, encoding, { isCut = false, length = 240 } = {}) {
   if (!text) return html`<i class="muted">${text === null ? 'null' : 'empty'}</i>`;
   const kind = kindOf(text, encoding, isCut);
-  if (kind === 'Text') return text.slice(0, length);
-  if (kind === 'JSON') return colouredJson(text.slice(0, length));
+  if (kind === 'Text') return visible(text).slice(0, length);
+  if (kind === 'JSON') return colouredJson(visible(text).slice(0, length));
   const bytes = bytesOf(text, encoding);
-  return html`<span class="tag">${schemaId(bytes) ? `schema ${schemaId(bytes)}` : 'hex'}</span> ${hex(bytes.subarray(0, length / 3))}`;
+  return html`<span class="tag">${schemaTag(bytes) ?? 'hex'}</span> ${hex(bytes.subarray(0, length / 3))}`;
 }

@@ -4,7 +4,7 @@ import { html, useLayoutEffect, useMemo, useRef, useState } from '../vendor/prea
 import { api, get, useApi } from '../lib/api.js';
 import { ago, dateTime, milena, size, zoneName } from '../lib/format.js';
 import { go, view } from '../lib/router.js';
-import { bytesOf, colouredJson, hexDump, inline, kindOf, schemaId } from '../lib/values.js';
+import { bytesOf, colouredJson, hexDump, inline, kindOf, schemaTag } from '../lib/values.js';
 import { Command, CopyButton, LoadState, Segments, Table, WriteButton } from '../parts/common.js';
 
 const FIRST_BYTES = 64 * 1024;
@@ -84,7 +84,7 @@ function Value({ record }) {
   return html`
     <div class="row pad ruled">
       <${Segments} options=${{ ...(found === 'JSON' && { JSON: 'JSON' }), Text: 'Text', Hex: 'Hex' }} value=${kind} onChange=${setKind} />
-      <span class="grow">${schemaId(bytes) && html`<span class="tag">schema ${schemaId(bytes)}</span>`}</span>
+      <span class="grow">${schemaTag(bytes) && html`<span class="tag">${schemaTag(bytes)}</span>`}</span>
       <span class="muted">${size(record.payload_len)}</span>
     </div>
     <pre class="ruled" tabindex="0">${content}</pre>`;
