@@ -125,3 +125,12 @@ test('ui_09_keys_and_headers_are_shown_as_they_are', async () => {
   await expectText(page.locator('td.name'), /^a␣\n\\u202eabc\nint64, or schema/);
   assert.match(await page.locator('.facts').innerText(), /boom\n\tat a/);
 });
+
+test('killed_broker_has_no_roles', async () => {
+  const ui = await startUi(['--brokers', 1, '--port', 0]);
+  const page = await open(ui, 'faults');
+  await expectText(rowsOf(page, 'Brokers'), /controller/);
+  await api(ui, 'faults', { command: 'kill', broker: 1 });
+  await expectText(rowsOf(page, 'Brokers'), /:\d+killed.*–Restart/);
+  await ui.stop();
+});

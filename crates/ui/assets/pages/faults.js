@@ -84,15 +84,17 @@ function BrokerRow({ broker: { broker: id, address, state, controller, leads }, 
   const own = faults.filter((fault) => !fault.ended_at && [fault.broker, fault.a, fault.b].includes(id));
   const remedy = { down: 'Restart', paused: 'Resume' }[state] ?? 'Heal';
   const states = [...new Set(own.map((fault) => FAULTS[fault.command].state))];
+  // If all brokers are down, no controller takes their roles away.
+  const isController = controller && state !== 'down';
   // The button that heals takes the key of the one that was pressed, so it keeps the focus (ui_22).
   return html`
     <tr>
-      <td class="spaced"><${BrokerName} id=${id} /><span class="mono muted">${address}</span>${controller && html`<span class="tag">controller</span>`}</td>
+      <td class="spaced"><${BrokerName} id=${id} /><span class="mono muted">${address}</span>${isController && html`<span class="tag">controller</span>`}</td>
       <td class="spaced">
         ${states.map((text) => html`<span class="tag bad">${text}</span>`)}
         ${own.length ? html`<span class="muted">${span(now() - own[0].began_at)}</span>` : html`<span class="ok">serves</span>`}
       </td>
-      <td class="num wide-only">${int(leads)}</td>
+      <td class="num wide-only">${int(state === 'down' ? null : leads)}</td>
       <td>
         <span class="segments" role="group" aria-label="Broker ${id}">
           ${own.length
