@@ -53,6 +53,8 @@ impl AbortedTxn {
 #[derive(Debug)]
 pub(crate) struct TransactionIndex {
     path: PathBuf,
+    /// The empty file that says that the index must exist. Kafka has none.
+    flag_path: PathBuf,
     file: OnceLock<SharedFile>,
     /// Sorted by the offsets of the markers. Never locked while a thread waits for the disk.
     entries: RwLock<Vec<AbortedTxn>>,
@@ -60,8 +62,8 @@ pub(crate) struct TransactionIndex {
 
 impl TransactionIndex {
     /// Creates an empty index. Call [`load`](Self::load) if the file exists.
-    pub(crate) fn new(path: PathBuf) -> Self {
-        Self { path, file: OnceLock::new(), entries: RwLock::default() }
+    pub(crate) fn new(path: PathBuf, flag_path: PathBuf) -> Self {
+        Self { path, flag_path, file: OnceLock::new(), entries: RwLock::default() }
     }
 
     /// Reads the file, or creates it. Returns false if it is corrupt, and must be rebuilt.
@@ -114,6 +116,7 @@ impl TransactionIndex {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
+        fs.open(&self.flag_path, OpenMode::Create).at(&self.flag_path)?;
         let file = fs.open(&self.path, OpenMode::Create).at(&self.path)?;
         Ok(self.file.get_or_init(|| file))
     }

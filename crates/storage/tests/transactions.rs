@@ -174,12 +174,15 @@ fn transactions_45_index_is_rebuilt_cut_and_deleted() {
 
 #[test]
 fn transactions_45_deleted_indexes_are_rebuilt() {
-    let fs = disk();
-    log_of(&fs, "a a- a a+").close().unwrap();
-    fs.remove_file(Path::new(INDEX)).unwrap();
-    fs.remove_file(&Path::new(INDEX).with_extension("index")).unwrap();
-    let log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 4, ..options(compacted()) });
-    assert_eq!(read_committed(&log).0, [2]);
+    for suffixes in [&["txnindex"][..], &["txnindex", "hasaborts", "index"]] {
+        let fs = disk();
+        log_of(&fs, "a a- a a+").close().unwrap();
+        for suffix in suffixes {
+            fs.remove_file(&Path::new(INDEX).with_extension(suffix)).unwrap();
+        }
+        let log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 4, ..options(compacted()) });
+        assert_eq!(read_committed(&log).0, [2], "{suffixes:?}");
+    }
 }
 
 #[test]

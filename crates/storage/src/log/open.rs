@@ -21,8 +21,8 @@ use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
 use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::producer_state::{ProducerStateManager, SNAPSHOT_SUFFIX, read_snapshot};
 use crate::segment::{
-    INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file, remove_files,
-    segment_file,
+    HAS_ABORTS_SUFFIX, INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file,
+    remove_files, segment_file,
 };
 
 /// Size of the log's end that is read for producers' recent batches, because a snapshot contains only the last batch of each. Enough for
@@ -99,6 +99,12 @@ impl Log {
             poisoned: None,
         };
         log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
+        for segment in log.shared.segments().iter() {
+            // A missing index may have been empty. Create it, or each start would scan the log again.
+            if files.with_aborts.contains(&segment.base_offset()) && !segment.txn_index.has_file() {
+                segment.txn_index.load(&*log.fs)?;
+            }
+        }
         Ok(log)
     }
 
@@ -278,6 +284,7 @@ struct LogFiles {
     segments: BTreeSet<i64>,
     offset_indexes: BTreeSet<i64>,
     txn_indexes: BTreeSet<i64>,
+    with_aborts: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
 }
 
@@ -298,6 +305,7 @@ impl LogFiles {
             segments: offsets_in_names(&entries, LOG_SUFFIX),
             offset_indexes: offsets_in_names(&entries, INDEX_SUFFIX),
             txn_indexes: offsets_in_names(&entries, TXN_INDEX_SUFFIX),
+            with_aborts: offsets_in_names(&entries, HAS_ABORTS_SUFFIX),
             snapshots: offsets_in_names(&entries, SNAPSHOT_SUFFIX),
         };
         for name in entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()) {
@@ -320,6 +328,9 @@ impl LogFiles {
             // Most segments have no transaction index. But deleting all index files is a common repair.
             let is_intact = if self.txn_indexes.contains(&base) {
                 segment.txn_index.load(fs)?
+            } else if self.with_aborts.contains(&base) {
+                tracing::warn!(segment = %segment.path().display(), "rebuilding the missing transaction index");
+                false
             } else {
                 self.offset_indexes.contains(&base)
             };

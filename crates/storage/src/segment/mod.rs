@@ -26,8 +26,10 @@ pub(crate) const INDEX_SUFFIX: &str = "index";
 const TIME_INDEX_SUFFIX: &str = "timeindex";
 /// `.txnindex`: aborted transactions.
 pub(crate) const TXN_INDEX_SUFFIX: &str = "txnindex";
+/// `.hasaborts`: an empty file beside each `.txnindex`. Most segments have no such index, so its loss would not show otherwise.
+pub(crate) const HAS_ABORTS_SUFFIX: &str = "hasaborts";
 /// All files of a segment except the batches.
-pub(crate) const INDEXES: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX];
+pub(crate) const INDEXES: [&str; 4] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, HAS_ABORTS_SUFFIX, TXN_INDEX_SUFFIX];
 
 /// The path of a segment's file: the base offset with 20 digits, and a suffix.
 pub(crate) fn segment_file(dir: &Path, base_offset: i64, suffix: &str) -> PathBuf {
@@ -95,7 +97,7 @@ impl LogSegment {
             next_offset: AtomicI64::new(base_offset),
             offset_index: OffsetIndex::open(fs, &named(INDEX_SUFFIX))?,
             time_index: TimeIndex::open(fs, &named(TIME_INDEX_SUFFIX))?,
-            txn_index: TransactionIndex::new(named(TXN_INDEX_SUFFIX)),
+            txn_index: TransactionIndex::new(named(TXN_INDEX_SUFFIX), named(HAS_ABORTS_SUFFIX)),
             progress: Mutex::new(SegmentProgress::new(base_offset, now_ms)),
             path,
         })
