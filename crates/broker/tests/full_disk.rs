@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::DeleteTopicsRequest;
+use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::{DeleteTopicsRequest, IncrementalAlterConfigsRequest};
 use milena_storage::fs::{DiskFaults, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
 use support::{Client, SOON, batch};
 
@@ -104,5 +105,32 @@ async fn retention_frees_space_on_a_full_disk() {
     fill(&mut client, "t").await;
     faults.set_full(true);
     assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(produce_until_accepted(&mut client, "t").await, MEGABYTES as i64);
+}
+
+#[tokio::test]
+async fn retention_can_be_lowered_on_a_full_disk() {
+    let faults = DiskFaults::default();
+    let disk = faults.wrap(MemoryFileSystem::shared());
+    let (_broker, mut client) = start(&disk).await;
+    client.create_topic("t", 1, &[("segment.bytes", "1048576")]).await;
+    client.create_topic("expired", 1, &[("retention.bytes", "0")]).await;
+    fill(&mut client, "t").await;
+    assert_eq!(client.produce("expired", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
+    faults.set_full(true);
+    // When this segment is deleted, the broker has recovered its logs with the old settings.
+    let recovered = async {
+        while disk.exists("data/logs/expired-0/00000000000000000000.log".as_ref()) {
+            client.produce("t", 0, batch(&["a"])).await;
+        }
+    };
+    tokio::time::timeout(SOON, recovered).await.unwrap();
+    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+
+    let setting =
+        AlterableConfig { name: "retention.bytes".into(), value: Some("0".into()), ..Default::default() };
+    let topic = AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs: vec![setting] };
+    let alter = IncrementalAlterConfigsRequest { resources: vec![topic], ..Default::default() };
+    assert_eq!(client.call(1, &alter).await.responses[0].error_code, ErrorCode::NONE);
     assert_eq!(produce_until_accepted(&mut client, "t").await, MEGABYTES as i64);
 }

@@ -60,7 +60,10 @@ impl LogDirFailureHandler {
                 let node = self.node.clone();
                 let Ok(next) = blocking(move || try_to_bring_back(&node, state)).await else { return };
                 if next == OfflineDirState::Full && state != next {
-                    tracing::warn!(dir, "the disk is full: free some space, or delete topics");
+                    tracing::warn!(
+                        dir,
+                        "the disk is full: free some space, delete topics, or lower their retention"
+                    );
                 }
                 state = next;
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use milena_storage::{LogHandle, LogManager, StorageError, TopicPartition};
+use milena_storage::{LogConfig, LogHandle, LogManager, StorageError, TopicPartition};
 
 use super::{HostedPartition, HostedTopic, HostedTopics, ReplicaManager};
 use crate::cluster_state::ClusterState;
@@ -61,6 +61,8 @@ impl ReplicaManager {
     pub(crate) fn delete_old_segments_offline(&self) {
         let known = self.high_watermarks.lock().clone();
         for log in self.logs.logs() {
+            // Changed settings reach only online partitions, but a shorter retention is the usual cure for a full disk.
+            log.log().lock().set_config(self.log_config(&log.topic_partition().topic));
             let high_watermark = known.get(log.topic_partition()).copied().unwrap_or(0);
             delete_old_segments(&log, self.clock.now_ms(), || high_watermark);
         }
@@ -87,7 +89,11 @@ impl ReplicaManager {
 pub(super) fn delete_old_segments(log: &LogHandle, now_ms: i64, high_watermark: impl Fn() -> i64) {
     match log.delete_old_segments(now_ms, high_watermark) {
         Ok(0) => {}
-        Ok(count) => tracing::info!(partition = %log.topic_partition(), count, "deleted old segments"),
+        Ok(count) => {
+            let LogConfig { retention_ms, retention_bytes, .. } = *log.log().lock().config();
+            let log_start_offset = log.reader().log_start_offset();
+            tracing::info!(partition = %log.topic_partition(), count, log_start_offset, retention_ms, retention_bytes, now_ms, "deleted old segments");
+        }
         Err(error) => {
             tracing::error!(partition = %log.topic_partition(), %error, "old segments cannot be deleted: the next retention check tries again");
         }
