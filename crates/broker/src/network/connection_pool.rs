@@ -13,13 +13,18 @@ use super::inter_broker::InterBrokerConnection;
 use super::response_timeout::ResponseTimeout;
 use crate::metadata_cache::BrokerInfo;
 
-const CONNECTIONS_PER_BROKER: usize = 8;
+/// The range of the limit for the connections to one broker. Each transaction that waits for a slow replica occupies one.
+const MIN_LIMIT: usize = 8;
+const MAX_LIMIT: usize = 256;
+/// A pool uses one in this many of a listener's connections. The rest is for other pools and for replication.
+const LISTENER_SHARE: usize = 16;
 
 /// Opens connections when requests need them, and keeps them for later requests.
 #[derive(Debug)]
 pub(crate) struct ConnectionPool {
     connector: BrokerConnector,
     listener: String,
+    connections_per_broker: usize,
     brokers: Mutex<BTreeMap<i32, Arc<PooledConnections>>>,
 }
 
@@ -30,10 +35,10 @@ struct PooledConnections {
     timeout: Mutex<ResponseTimeout>,
 }
 
-impl Default for PooledConnections {
-    fn default() -> Self {
+impl PooledConnections {
+    fn new(limit: usize) -> Self {
         Self {
-            permits: Semaphore::new(CONNECTIONS_PER_BROKER),
+            permits: Semaphore::new(limit),
             idle: Mutex::default(),
             timeout: Mutex::new(ResponseTimeout::new()),
         }
@@ -41,8 +46,10 @@ impl Default for PooledConnections {
 }
 
 impl ConnectionPool {
-    pub(crate) fn new(connector: BrokerConnector, listener: &str) -> Self {
-        Self { connector, listener: listener.to_owned(), brokers: Mutex::default() }
+    /// `max_connections` is the limit of the other brokers' listeners.
+    pub(crate) fn new(connector: BrokerConnector, listener: &str, max_connections: usize) -> Self {
+        let connections_per_broker = (max_connections / LISTENER_SHARE).clamp(MIN_LIMIT, MAX_LIMIT);
+        Self { connector, listener: listener.to_owned(), connections_per_broker, brokers: Mutex::default() }
     }
 
     /// Sends a request and waits for its response. After an error, the broker may still receive the request.
@@ -54,7 +61,8 @@ impl ConnectionPool {
         request: &R,
     ) -> io::Result<R::Response> {
         let endpoint = broker.endpoint(&self.listener).ok_or(io::ErrorKind::AddrNotAvailable)?;
-        let pooled = Arc::clone(self.brokers.lock().entry(broker.id).or_default());
+        let new = || Arc::new(PooledConnections::new(self.connections_per_broker));
+        let pooled = Arc::clone(self.brokers.lock().entry(broker.id).or_insert_with(new));
         let exchange = Box::pin(async {
             // The semaphore is never closed.
             let _permit = pooled.permits.acquire().await;
@@ -76,5 +84,35 @@ impl ConnectionPool {
             pooled.idle.lock().clear();
         }
         response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+    use std::time::Duration;
+
+    use milena_protocol::messages::WriteTxnMarkersRequest;
+    use tokio::net::TcpListener;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::faults::Host;
+    use crate::metadata_cache::BrokerEndpoint;
+
+    #[tokio::test]
+    async fn unanswered_requests_do_not_block_further_ones() {
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = silent.local_addr().unwrap().port();
+        let endpoint = BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "127.0.0.1".to_owned(), port };
+        let broker = BrokerInfo { id: 2, rack: None, endpoints: vec![endpoint] };
+        let pool = ConnectionPool::new(BrokerConnector::new(Host::alone(1), &[]), "INTERNAL", 1_000);
+        let request = WriteTxnMarkersRequest::default();
+        let mut calls: Vec<_> = (0..20).map(|_| Box::pin(pool.call(&broker, "test", 1, &request))).collect();
+        for call in &mut calls {
+            // Each call is polled only once, so none can time out and free its connection.
+            assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+            timeout(Duration::from_secs(30), silent.accept()).await.unwrap().unwrap();
+        }
     }
 }

@@ -124,7 +124,9 @@ pub(crate) fn create_context(
     let share_deps =
         RuntimeDeps { write_timeout: share.write_timeout, ..deps.with_config(share.state_topic.clone()) };
     let groups = GroupCoordinator::new(deps);
-    let pool = || ConnectionPool::new(connector.clone(), config.inter_broker_listener());
+    let pool = || {
+        ConnectionPool::new(connector.clone(), config.inter_broker_listener(), config.socket.max_connections)
+    };
     let transaction_channels =
         TransactionChannels { to_coordinators: pool(), to_leaders: pool(), fence: MarkerFence::default() };
     if let Err(error) = disk_reserve.allocate() {
