@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
 
 use super::connection::serve;
 use super::connection_quotas::ConnectionQuotas;
@@ -23,6 +24,7 @@ use crate::tasks::{ClientMemory, Clock, TaskGate};
 
 /// Pause after an error of `accept`. Usually the process has no file descriptors left, and trying again at once would only use CPU time.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A listener with a port that does not accept connections yet.
 pub(crate) struct BoundListener {
@@ -148,6 +150,7 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
     let mut stopping = shared.stopping.clone();
     let mut connections = JoinSet::new();
     let name: Arc<str> = listener.config.name.as_str().into();
+    let mut warned_at: Option<Instant> = None;
     loop {
         tokio::select! {
             accepted = listener.socket.accept() => match accepted {
@@ -168,7 +171,10 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
                     spawn_connection(&shared, &mut connections, stream, session, pending_login);
                 }
                 Err(error) => {
-                    tracing::warn!(listener = %name, %error, "cannot accept connections");
+                    if warned_at.is_none_or(|at| at.elapsed() >= ACCEPT_WARNING_INTERVAL) {
+                        warned_at = Some(Instant::now());
+                        tracing::warn!(listener = %name, %error, "cannot accept connections: check the limit of open files (`ulimit -n`)");
+                    }
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
