@@ -329,7 +329,7 @@ impl Default for SocketConfig {
         Self {
             request_max_bytes: 100 * 1024 * 1024,
             queued_max_request_bytes: 256 * 1024 * 1024,
-            max_connections: 2_000,
+            max_connections: 20_000,
             max_connections_per_ip: i32::MAX as usize,
             max_connection_creation_rate: i32::MAX as u32,
             quota_window_num: 11,

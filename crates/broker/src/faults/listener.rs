@@ -6,8 +6,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
 
-use tokio::net::TcpListener;
-
 use super::Host;
 use super::link::{Direction, Link};
 use super::listener_socket::ListenerSocket;
@@ -31,7 +29,7 @@ impl FaultyListener {
         let link = Link::Accepted { at: host.broker, is_for_clients };
         let socket = match host.network.take_unclosed_listener(host.broker, name) {
             Some(socket) => socket,
-            None => Arc::new(ListenerSocket::new(name, link, TcpListener::bind(address).await?)),
+            None => Arc::new(ListenerSocket::bind(name, link, address).await?),
         };
         host.network.add_listener(&socket);
         let link_state = LinkState::new(host.network.clone(), host.network.new_link(), link, Direction::In);

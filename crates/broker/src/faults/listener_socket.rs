@@ -10,8 +10,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::link::Link;
 
-/// The backlog that tokio uses.
-const BACKLOG: i32 = 1024;
+/// Linux's default maximum. With tokio's 128, clients that connect together wait a second for the retry of their SYN.
+const BACKLOG: i32 = 4096;
 /// The backlog while connections are blocked. With 0, the kernel would assume a SYN flood.
 const BLOCKED_BACKLOG: i32 = 1;
 /// Number of connections that fill the queue: one more than the backlog, and others in case one is being accepted at this moment.
@@ -28,8 +28,10 @@ pub(super) struct ListenerSocket {
 }
 
 impl ListenerSocket {
-    pub(super) fn new(name: &str, link: Link, socket: TcpListener) -> Self {
-        Self { name: name.to_owned(), link, socket, fillers: Mutex::default() }
+    pub(super) async fn bind(name: &str, link: Link, address: SocketAddr) -> io::Result<Self> {
+        let socket = TcpListener::bind(address).await?;
+        SockRef::from(&socket).listen(BACKLOG)?;
+        Ok(Self { name: name.to_owned(), link, socket, fillers: Mutex::default() })
     }
 
     pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -69,5 +71,24 @@ impl ListenerSocket {
         // Returns an error, because the connection is in progress.
         let _in_progress = filler.connect(&address.into());
         Ok(filler)
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn burst_of_connections_fits_into_the_backlog() {
+        let link = Link::Accepted { at: 1, is_for_clients: true };
+        let listener = ListenerSocket::bind("test", link, ([127, 0, 0, 1], 0).into()).await.unwrap();
+        let system_limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
+        for _ in 0..system_limit.trim().parse().unwrap_or(128).min(300) {
+            std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), Duration::from_secs(30))
+                .unwrap();
+        }
     }
 }

@@ -117,7 +117,8 @@ impl ConnectionQuotas {
         while self.connections.lock().by_number.len() >= limit() {
             if let Some((address, idle)) = self.connections.lock().evict_idle() {
                 let reason = format!(
-                    "idle for {idle:?}, and max.connections={} is reached: a new connection replaces it",
+                    "idle for {idle:?}, and max.connections={} is reached: a new connection replaces it. \
+                     For more connections, raise this setting and `ulimit -n`",
                     limit()
                 );
                 return Some(Evicted { address, reason });
