@@ -21,6 +21,8 @@ pub struct BrokerStatus {
     pub is_controller: bool,
     /// Number of partitions that it leads, according to the controller.
     pub leads: usize,
+    /// Whether its partitions are offline because its disk is full or broken.
+    pub has_failed_disk: bool,
     /// Descriptions of its active faults.
     pub faults: Vec<String>,
 }
@@ -74,6 +76,7 @@ impl EmbeddedCluster {
             },
             is_controller: controller == Some(*id),
             leads: leaders().filter(|partition| partition.leader == *id).count(),
+            has_failed_disk: brokers.get(id).is_some_and(|broker| broker.node().replica_manager.is_offline()),
             faults: self.faults(*id).unwrap_or_default(),
         };
         self.members.iter().map(status).collect()

@@ -66,6 +66,8 @@ pub(super) struct Broker {
     pub(super) state: String,
     pub(super) controller: bool,
     pub(super) leads: usize,
+    #[serde(default)]
+    pub(super) failed_disk: bool,
     pub(super) faults: Vec<String>,
 }
 

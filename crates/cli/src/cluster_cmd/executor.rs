@@ -172,6 +172,7 @@ fn status(cluster: &EmbeddedCluster) -> Vec<Broker> {
         state: broker.state.to_string(),
         controller: broker.is_controller,
         leads: broker.leads,
+        failed_disk: broker.has_failed_disk,
         faults: broker.faults,
     });
     brokers.collect()

@@ -9,8 +9,8 @@ mod server;
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
-    path::Path,
-    time::Duration,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, anyhow};
@@ -29,6 +29,10 @@ use crate::{
     say,
 };
 
+/// How long a `milena broker` may need to lock its directory, or to open its socket after the brokers have started.
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Outcome> {
     let (dir, command, limit) = (global.data.clone(), args.command, Duration::from_millis(args.timeout));
     let mut asked = json!(command);
@@ -39,8 +43,8 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
     // The waiting thread does not prevent the process from ending.
     let answer = tokio::time::timeout(limit, asking).await.map_err(|_| {
         anyhow!(
-            "the cluster on {} has not answered for {limit:?}: the command may still be running. `milena cluster status` \
-             shows whether it answers at all, and --timeout lets it take longer",
+            "the cluster on {} has not answered for {limit:?}: it may still be starting, or running the command. \
+             `milena cluster status` shows whether it answers at all, and --timeout lets it take longer",
             global.data.display()
         )
     })???;
@@ -61,21 +65,10 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
 
 /// Sends a command and waits for the response. Blocks: a clean shutdown of a broker may take long.
 fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
-    let socket = match DataDirState::of(dir)? {
-        DataDirState::Running(_) => SocketFiles::find(dir),
-        DataDirState::Busy => {
-            return Err(anyhow!("the brokers on {} are starting or stopping", dir.display()));
-        }
-        // A cluster in memory has only its socket in the directory. The socket of a killed cluster refuses connections.
-        DataDirState::Free => {
-            let socket = SocketFiles::find(dir).filter(|socket| os::connect_socket(socket).is_ok());
-            Some(socket.ok_or_else(|| no_cluster(dir))?)
-        }
-    };
-    let Some(socket) = socket else {
+    let Some(socket) = wait_for_cluster(dir)? else {
         if EmbeddedCluster::broker_count_in(dir).is_some() {
             return Err(anyhow!(
-                "the cluster on {} has no control socket: it is starting or stopping, or runs in a program of its own",
+                "the cluster on {} has no control socket: it is stopping, or runs in a program of its own",
                 dir.display()
             ));
         }
@@ -96,6 +89,33 @@ fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
         return Err(anyhow!("the cluster on {} has ended before it answered", dir.display()));
     }
     serde_json::from_str(&answer).with_context(asking)
+}
+
+/// Waits for brokers that are starting. Returns their control socket, if they have one.
+fn wait_for_cluster(dir: &Path) -> anyhow::Result<Option<PathBuf>> {
+    loop {
+        // The socket comes first: a cluster in memory has no lock, and a check of the lock can disturb a broker that starts.
+        if let Some(socket) = wait_for_socket(dir) {
+            return Ok(Some(socket));
+        }
+        match DataDirState::of(dir)? {
+            DataDirState::Busy => {}
+            DataDirState::Running(_) => return Ok(wait_for_socket(dir).or_else(|| SocketFiles::find(dir))),
+            DataDirState::Free => return Err(no_cluster(dir)),
+        }
+    }
+}
+
+fn wait_for_socket(dir: &Path) -> Option<PathBuf> {
+    let deadline = Instant::now() + SOCKET_TIMEOUT;
+    loop {
+        // The socket of a killed cluster refuses connections.
+        let socket = SocketFiles::find(dir).filter(|socket| os::connect_socket(socket).is_ok());
+        if socket.is_some() || Instant::now() >= deadline {
+            return socket;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
 }
 
 fn no_cluster(dir: &Path) -> anyhow::Error {
@@ -122,7 +142,7 @@ fn brokers(brokers: &[Broker]) -> String {
         [
             broker.broker.to_string(),
             broker.address.clone(),
-            broker.state.clone(),
+            format!("{}{}", broker.state, if broker.failed_disk { ", disk failed" } else { "" }),
             role.to_owned(),
             broker.leads.to_string(),
             broker.faults.join(", "),

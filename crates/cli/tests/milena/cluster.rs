@@ -227,3 +227,31 @@ fn control_socket_works_for_long_data_paths() {
     assert!(cluster.finish().status.success());
     assert!(!Path::new(&path).exists(), "the socket is left behind");
 }
+
+#[test]
+fn command_waits_for_brokers_that_start() {
+    let (running, starting) = (Sandbox::new(), Sandbox::new());
+    let _cluster = running.cluster();
+    // Brokers that start have locked their directory, but have no socket yet.
+    std::fs::create_dir_all(starting.data()).unwrap();
+    let lock = std::fs::File::create(starting.data().join(".lock")).unwrap();
+    lock.lock().unwrap();
+    let patient = starting.start(&["cluster", "status", "--json", "--timeout", "300s"]);
+    let error = starting.run(&["cluster", "status", "--timeout", "1500ms"]).error(1);
+    assert!(error.contains("may still be starting"), "{error}");
+    std::fs::copy(running.data().join("milena.control"), starting.data().join("milena.control")).unwrap();
+    assert_eq!(patient.finish().ok().lines().count(), 3);
+}
+
+#[test]
+fn status_shows_a_failed_disk() {
+    let sandbox = Sandbox::new();
+    let _cluster = sandbox.cluster();
+    sandbox.ok(&["topics", "create", "-t", "t", "-r", "3"]);
+    let shows_failure = || sandbox.ok(&["cluster", "status"]).contains("running, disk failed");
+    assert!(!shows_failure());
+    sandbox.ok(&["cluster", "disk-full", "3"]);
+    let mut producer = sandbox.start(&["produce", "-t", "t"]);
+    producer.stdin().write_all(b"a\n").unwrap();
+    assert!((0..10_000).any(|_| shows_failure()));
+}
