@@ -45,7 +45,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
     /// Where to start: beginning, end, an offset, -N for the last N records of each partition, or @MILLISECONDS for a time. In a group,
-    /// only for partitions without a committed offset; a partition gets one when a record of it is printed
+    /// only for partitions without a committed offset; the next run continues where this one ends
     /// [default: beginning; in a group auto.offset.reset, if it is set]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     #[arg(default_value_if("from_beginning", "true", "beginning"))]

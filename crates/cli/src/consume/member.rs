@@ -54,6 +54,11 @@ pub(super) async fn consume(
         progress: Arc::default(),
         start: args.offset.filter(|start| !matches!(start, StartAt::Beginning | StartAt::End)),
         commit_interval: commits.then(|| millis.map_or(COMMIT_INTERVAL, Duration::from_millis)),
+        commits_start: commits
+            && match args.offset {
+                Some(start) => !matches!(start, StartAt::Beginning),
+                None => setting(global, args, "auto.offset.reset").is_some_and(|reset| reset != "earliest"),
+            },
         is_verbose: global.verbose,
     };
     if args.exit_at_end {
@@ -116,6 +121,8 @@ struct Member {
     start: Option<StartAt>,
     /// `None` if the member commits nothing.
     commit_interval: Option<Duration>,
+    /// Whether partitions without records get an offset too. Otherwise a second run with `-o end` would skip the records in between.
+    commits_start: bool,
     is_verbose: bool,
 }
 
@@ -125,6 +132,8 @@ struct MemberProgress {
     ends: BTreeMap<TopicPartition, Option<i64>>,
     /// The offsets after the records that were written out since the last commit.
     uncommitted: BTreeMap<TopicPartition, i64>,
+    /// The partitions whose start must still be committed. They have returned no records, so their position is that start.
+    unread: BTreeSet<TopicPartition>,
     /// The end of the last rebalance. `None` during a rebalance.
     assigned_at: Option<Instant>,
     is_in_listener: bool,
@@ -142,13 +151,12 @@ impl Member {
         while !printer.is_done() {
             match self.poll(consumer).await {
                 Some(Ok(Some(records))) => {
+                    let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
+                    self.progress.lock().unread.remove(&partition);
                     if let Some(next_offset) = printer.print(&records, i64::MAX)?
                         && self.commit_interval.is_some()
                     {
-                        self.progress
-                            .lock()
-                            .uncommitted
-                            .insert(TopicPartition::new(records.topic, records.partition), next_offset);
+                        self.progress.lock().uncommitted.insert(partition, next_offset);
                     }
                 }
                 Some(Ok(None)) => break,
@@ -183,7 +191,7 @@ impl Member {
     }
 
     async fn commit(&self, control: &GroupControl) -> milena::Result<()> {
-        let offsets = self.progress.lock().uncommitted.clone();
+        let offsets = self.progress.lock().offsets_to_commit(control);
         if !offsets.is_empty() {
             control.commit_offsets(offsets).await?;
             self.progress.lock().uncommitted.clear();
@@ -210,6 +218,7 @@ impl Member {
         progress.assigned_at = None;
         for partition in partitions {
             progress.ends.remove(partition);
+            progress.unread.remove(partition);
             progress.uncommitted.remove(partition);
         }
     }
@@ -230,6 +239,9 @@ impl RebalanceListener for Member {
     ) -> milena::Result<()> {
         self.progress.lock().is_in_listener = true;
         let sought = self.seek_to_start(control, partitions).await;
+        if self.commits_start && sought.is_ok() {
+            self.progress.lock().unread.extend(partitions.iter().cloned());
+        }
         self.progress.lock().ends.extend(partitions.iter().map(|partition| (partition.clone(), None)));
         self.progress.lock().assigned_at = Some(Instant::now());
         self.end_event("assigned", partitions);
@@ -250,6 +262,15 @@ impl RebalanceListener for Member {
 }
 
 impl MemberProgress {
+    fn offsets_to_commit(&mut self, control: &GroupControl) -> BTreeMap<TopicPartition, i64> {
+        self.unread.retain(|partition| {
+            let start = control.position(partition);
+            self.uncommitted.extend(start.map(|start| (partition.clone(), start)));
+            start.is_none()
+        });
+        self.uncommitted.clone()
+    }
+
     fn is_at_end(&mut self, control: &GroupControl) -> bool {
         if self.ends.is_empty() {
             let has_timed_out = self.assigned_at.is_some_and(|at| at.elapsed() >= EMPTY_ASSIGNMENT_TIMEOUT);

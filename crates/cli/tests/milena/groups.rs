@@ -49,6 +49,15 @@ fn start_applies_only_without_a_committed_offset() {
 }
 
 #[test]
+fn start_at_the_end_is_committed_without_records() {
+    let sandbox = with_ten_records();
+    let consume = words("consume -g g -t t -o end -e");
+    assert_eq!(sandbox.ok(&consume), "");
+    sandbox.run_with(&words("produce -t t"), "between").ok();
+    assert_eq!(sandbox.ok(&consume), "between\n");
+}
+
+#[test]
 fn group_id_in_the_file_joins_that_group() {
     let sandbox = with_ten_records();
     sandbox.file("p", "group.id=g\nacks=all\nsession.timeout.ms=45000");
