@@ -140,7 +140,7 @@ pub(crate) struct ReassignArgs {
     /// A topic, or some of its partitions. May be repeated
     #[arg(short, long, value_name = "TOPIC[:N,…]", requires = "goal")]
     pub(crate) topic: Vec<TopicSelector>,
-    /// Spread the replicas evenly over these brokers, with few moves. Racks are not considered
+    /// Spread the replicas evenly over these brokers, with few moves. The replicas of a partition go to different racks
     #[arg(long, value_name = "ID,…", value_delimiter = ',', requires = "topic")]
     pub(crate) brokers: Vec<i32>,
     /// Change the number of replicas

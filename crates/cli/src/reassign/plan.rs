@@ -79,11 +79,12 @@ pub(super) async fn planned_moves(
         let from = current.remove(&at).with_context(|| format!("there is no partition {at}"))?;
         moves.insert(at, ReplicaMove { from, to });
     }
+    let alive = admin.describe_cluster().await?.brokers;
     if args.file.is_none() {
-        spread(&mut moves, &args.brokers, args.replication_factor.map(usize::from))?;
+        let racks = alive.iter().filter_map(|broker| Some((broker.id, broker.rack.as_deref()?))).collect();
+        spread(&mut moves, &args.brokers, &racks, args.replication_factor.map(usize::from))?;
     }
     moves.retain(|_, one| one.from != one.to);
-    let alive = admin.describe_cluster().await?.brokers;
     for id in moves.values().flat_map(ReplicaMove::added) {
         ensure!(alive.iter().any(|broker| broker.id == id), "the cluster has no live broker {id}");
     }
@@ -103,11 +104,24 @@ fn read_plan(path: &Path) -> anyhow::Result<Replicas> {
     Ok(targets)
 }
 
-/// Sets the targets so that the brokers differ by at most one replica. Replicas stay where that allows it.
-fn spread(moves: &mut Moves, brokers: &[NodeId], factor: Option<usize>) -> anyhow::Result<()> {
+/// Sets the targets. The goals, in this order: different racks within a partition, the same number of replicas on each broker, few moves.
+fn spread(
+    moves: &mut Moves,
+    brokers: &[NodeId],
+    racks: &BTreeMap<NodeId, &str>,
+    factor: Option<usize>,
+) -> anyhow::Result<()> {
     let mut load: BTreeMap<NodeId, usize> = brokers.iter().map(|id| (*id, 0)).collect();
-    let emptiest = |load: &BTreeMap<NodeId, usize>, taken: &[NodeId]| {
-        load.keys().copied().filter(|id| !taken.contains(id)).min_by_key(|id| load[id])
+    let in_same_rack = |id: NodeId, replicas: &[NodeId]| {
+        racks
+            .get(&id)
+            .map_or(0, |rack| replicas.iter().filter(|other| racks.get(other) == Some(rack)).count())
+    };
+    let best_broker = |load: &BTreeMap<NodeId, usize>, taken: &[NodeId]| {
+        load.keys()
+            .copied()
+            .filter(|id| !taken.contains(id))
+            .min_by_key(|id| (in_same_rack(*id, taken), load[id]))
     };
     for one in moves.values_mut() {
         one.to = one
@@ -122,7 +136,7 @@ fn spread(moves: &mut Moves, brokers: &[NodeId], factor: Option<usize>) -> anyho
     for (at, one) in moves.iter_mut() {
         let factor = factor.unwrap_or(one.from.len());
         while one.to.len() < factor {
-            let id = emptiest(&load, &one.to)
+            let id = best_broker(&load, &one.to)
                 .with_context(|| format!("{at} needs {factor} brokers: name more, or use -r"))?;
             *load.entry(id).or_default() += 1;
             one.to.push(id);
@@ -131,11 +145,14 @@ fn spread(moves: &mut Moves, brokers: &[NodeId], factor: Option<usize>) -> anyho
     let mut has_changed = true;
     while std::mem::take(&mut has_changed) {
         for one in moves.values_mut() {
-            if let Some(new) = emptiest(&load, &one.to)
-                && let Some(old) = one.to.iter_mut().max_by_key(|id| load[&**id])
-                && load[&*old] > load[&new] + 1
-            {
-                *load.entry(std::mem::replace(old, new)).or_default() -= 1;
+            let improvements = one.to.iter().enumerate().filter_map(|(index, &old)| {
+                let others: Vec<_> = one.to.iter().copied().filter(|id| *id != old).collect();
+                let new = best_broker(&load, &others)?;
+                let cost = (in_same_rack(old, &others), load[&old]);
+                (cost > (in_same_rack(new, &others), load[&new] + 1)).then_some((cost, index, new))
+            });
+            if let Some((_, index, new)) = improvements.max() {
+                *load.entry(std::mem::replace(&mut one.to[index], new)).or_default() -= 1;
                 *load.entry(new).or_default() += 1;
                 has_changed = true;
             }
@@ -149,15 +166,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn replicas_go_to_different_racks() {
+        let racks = BTreeMap::from([(1, "a"), (2, "a"), (3, "a"), (4, "b")]);
+        for from in [vec![1], vec![1, 2], vec![1, 2, 4]] {
+            let one = ReplicaMove { from, to: Vec::new() };
+            let mut moves: Moves = (0..12).map(|id| (TopicPartition::new("t", id), one.clone())).collect();
+            spread(&mut moves, &[1, 2, 3, 4], &racks, Some(2)).unwrap();
+            let replicas = [1, 2, 3, 4].map(|id| moves.values().filter(|one| one.to.contains(&id)).count());
+            assert_eq!(replicas, [4, 4, 4, 12], "{one:?}");
+        }
+    }
+
+    #[test]
     fn only_the_share_of_a_new_broker_moves() {
         let on_three = |id: i32| ReplicaMove { from: vec![id % 3 + 1, (id + 1) % 3 + 1], to: Vec::new() };
         let mut moves: Moves = (0..12_000).map(|id| (TopicPartition::new("t", id), on_three(id))).collect();
-        spread(&mut moves, &[1, 2, 3, 4], None).unwrap();
+        spread(&mut moves, &[1, 2, 3, 4], &BTreeMap::new(), None).unwrap();
         assert_eq!(
             [1, 2, 3, 4].map(|id| moves.values().filter(|one| one.to.contains(&id)).count()),
             [6_000; 4]
         );
         assert_eq!(moves.values().flat_map(ReplicaMove::added).count(), 6_000);
-        assert!(spread(&mut moves, &[1], None).unwrap_err().to_string().contains("needs 2 brokers"));
+        assert!(
+            spread(&mut moves, &[1], &BTreeMap::new(), None)
+                .unwrap_err()
+                .to_string()
+                .contains("needs 2 brokers")
+        );
     }
 }
