@@ -130,7 +130,7 @@ impl<'a> Pipeline<'a> {
     }
 
     pub(super) fn end(mut self, halt: Option<Halt>) -> End {
-        self.harvest();
+        self.outstanding.harvest(|settled| settle(&mut self.totals, settled));
         self.progress.clear();
         let (interrupted, error) = match halt {
             None => (false, None),
@@ -298,6 +298,9 @@ impl<'a> Pipeline<'a> {
         self.since_harvest = 0;
         let totals = &mut self.totals;
         self.outstanding.harvest(|settled| settle(totals, settled));
+        if let Some(warning) = self.totals.take_warning(Instant::now()) {
+            self.progress.say(&warning);
+        }
         let (acknowledged, failed) = (self.totals.records_acknowledged(), self.totals.records_failed());
         self.progress.show(self.bytes_read, acknowledged, self.outstanding.len(), failed);
     }

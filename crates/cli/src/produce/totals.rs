@@ -1,6 +1,10 @@
 //! The results of all records: counts, offsets, latencies and errors.
 
-use std::{collections::BTreeMap, fmt::Display, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    time::{Duration, Instant},
+};
 
 use hdrhistogram::Histogram;
 
@@ -8,6 +12,8 @@ use crate::output::{Align, count, size, table};
 
 /// The maximum number of different errors to list. Further ones are counted together.
 const MAX_DISTINCT_ERRORS: usize = 20;
+/// The time from a failure to its warning. A command that ends earlier prints only its totals.
+const WARNING_DELAY: Duration = Duration::from_secs(10);
 /// The maximum latency in the histogram: one hour.
 const MAX_LATENCY_US: u64 = 3_600_000_000;
 
@@ -20,6 +26,8 @@ pub(crate) struct Totals {
     partitions: BTreeMap<i32, Offsets>,
     latencies: Option<Histogram<u64>>,
     errors: Vec<Failure>,
+    /// The first failure since the last warning: its time and its error.
+    unreported: Option<(Instant, String)>,
 }
 
 /// The records of a partition.
@@ -46,6 +54,7 @@ impl Totals {
             partitions: BTreeMap::new(),
             latencies: Histogram::new_with_max(MAX_LATENCY_US, 3).ok(),
             errors: Vec::new(),
+            unreported: None,
         }
     }
 
@@ -75,6 +84,7 @@ impl Totals {
     pub(crate) fn failed(&mut self, line: u64, error: impl Display) {
         self.failed += 1;
         let text = error.to_string();
+        self.unreported.get_or_insert_with(|| (Instant::now(), text.clone()));
         let known = self.errors.iter_mut().find(|failure| failure.text == text);
         if let Some(failure) = known {
             failure.records += 1;
@@ -87,6 +97,12 @@ impl Totals {
                 None => self.errors.push(Failure { text, records: 1, first_line: line }),
             }
         }
+    }
+
+    /// Returns a line about new failures, if one is due. An input such as `tail -f` has no end at which the totals would show them.
+    pub(crate) fn take_warning(&mut self, now: Instant) -> Option<String> {
+        let (_, error) = self.unreported.take_if(|(at, _)| now >= *at + WARNING_DELAY)?;
+        Some(format!("{} failed so far; a recent error: {error}", records(self.failed)))
     }
 
     pub(crate) fn records_acknowledged(&self) -> u64 {
@@ -158,6 +174,17 @@ fn milliseconds(duration: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_failures_get_one_delayed_warning() {
+        let (mut totals, started_at) = (Totals::new(), Instant::now());
+        totals.failed(1, "too large");
+        totals.failed(2, "too large");
+        assert_eq!(totals.take_warning(started_at), None);
+        let later = Instant::now() + WARNING_DELAY;
+        assert_eq!(totals.take_warning(later).unwrap(), "2 records failed so far; a recent error: too large");
+        assert_eq!(totals.take_warning(later), None);
+    }
 
     #[test]
     fn report_has_rates_waits_and_partitions() {
