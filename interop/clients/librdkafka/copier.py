@@ -8,7 +8,11 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 
 def reset_watchdog():
-    """Exits with a traceback after 45 s without a commit. This member can stall when a broker of Kafka 4.4.0 is killed."""
+    """Exits with a traceback after 45 s without a commit.
+
+    After the kill of a broker, librdkafka can stay in send_offsets_to_transaction without sending TxnOffsetCommit. Its consumer still
+    sends heartbeats, so it keeps its partitions, and blocks the next rebalance of all members for max.poll.interval.ms.
+    """
     faulthandler.dump_traceback_later(45, exit=True)
 
 
