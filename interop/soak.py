@@ -1,0 +1,215 @@
+#!/usr/bin/env python3
+"""Runs a cluster on disk and long-lived clients under random faults, and watches their resources (Linux).
+
+Fails if a process ends early, or if a record is lost, duplicated, out of order or from an aborted transaction.
+DIRECTORY keeps the data, the log of each process, faults.log and samples.csv.
+"""
+
+import argparse
+import collections
+import os
+import random
+import re
+import signal
+import statistics
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+KEYS = 100
+RECORDS_PER_TICK = 50
+TICK_SECONDS = 0.25
+TOPICS = {
+    "idempotent": "-c retention.ms=600000",
+    "transactional": "-c retention.ms=600000",
+    "compacted": "-c cleanup.policy=compact",
+}
+FAULTS = [
+    "kill {0}", "stop {0}", "pause {0}", "black-hole {0}", "partition {0} {1}", "partition-clients {0}", "delay {0} 300",
+    "throttle {0} 20000", "disk-full {0}", "slow-disk {0} 100", "clock-skew {0} 20000", "clock-skew {0} -- -20000",
+    "intercept Produce lose-answer --times 3", "intercept EndTxn disconnect --times 3",
+]
+
+
+class Reader:
+    """Counts the records of one consumer or one group. Record N has the value N and the key N % KEYS."""
+
+    def __init__(self, name, is_group):
+        self.name, self.is_group = name, is_group
+        self.seen, self.last_of_key = set(), {}
+        self.counts = collections.Counter()
+
+    def read(self, lines):
+        for line in lines:
+            if line.startswith("aborted"):
+                self.counts["aborted"] += 1
+                continue
+            number = int(line)
+            if number in self.seen:
+                self.counts["repeated"] += 1
+            elif not self.is_group and number < self.last_of_key.get(number % KEYS, -1):
+                self.counts["out of order"] += 1
+            self.seen.add(number)
+            self.last_of_key[number % KEYS] = number
+
+    def is_correct(self, sent):
+        # A member that loses its partitions reads its uncommitted records again.
+        return len(self.seen) == sent and set(self.counts) <= ({"repeated"} if self.is_group else set())
+
+
+class Soak:
+    def __init__(self, milena, seconds, seed):
+        self.command = [milena, "--data", "data"]
+        self.started_at, self.seconds = time.monotonic(), seconds
+        self.random = random.Random(seed)
+        self.processes, self.readers, self.problems = {}, [], []
+        self.samples = collections.defaultdict(list)
+        self.sent = self.faults = 0
+
+    def elapsed(self):
+        return time.monotonic() - self.started_at
+
+    def is_running(self):
+        return self.elapsed() < self.seconds
+
+    def run(self, arguments):
+        return subprocess.check_output(self.command + arguments.split(), text=True, timeout=120)
+
+    def spawn(self, name, arguments):
+        with open(f"{name}.log", "a") as log:
+            return subprocess.Popen(self.command + arguments.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
+
+    def start(self, name, arguments):
+        self.processes[name] = self.spawn(name, arguments)
+        return self.processes[name]
+
+    def start_cluster(self):
+        settings = "-X min.insync.replicas=2 -X log.retention.check.interval.ms=10000"
+        self.start("cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}").stdout.readline()
+        for topic, cleanup in TOPICS.items():
+            self.run(f"topics create -t {topic} -p 4 -r 3 -c segment.ms=60000 {cleanup}")
+
+    def start_clients(self):
+        for topic in TOPICS:
+            transactions = "--transactional-id soak --transaction-size 200" if topic == "transactional" else ""
+            self.start(f"produce-{topic}", f"produce -t {topic} -K : -H padding={'x' * 100} {transactions}")
+        for topic, protocol in [("idempotent", "classic"), ("transactional", "consumer")]:
+            consume = f"consume -t {topic} -X isolation.level=read_committed"
+            self.start_reader(f"consume-{topic}", consume, members=1)
+            self.start_reader(f"group-{protocol}", f"{consume} -g {protocol} -X group.protocol={protocol}", members=2)
+
+    def start_reader(self, name, arguments, members):
+        self.readers.append(Reader(name, is_group=members > 1))
+        for member in range(members):
+            in_background(self.readers[-1].read, self.start(f"{name}-{member}", arguments).stdout)
+
+    def produce(self):
+        producers = [self.processes[f"produce-{topic}"] for topic in TOPICS]
+        while self.is_running():
+            lines = "".join(f"{number % KEYS}:{number}\n" for number in range(self.sent, self.sent + RECORDS_PER_TICK))
+            for producer in producers:
+                if producer.poll() is None:
+                    print(lines, end="", file=producer.stdin, flush=True)
+            self.sent += RECORDS_PER_TICK
+            time.sleep(TICK_SECONDS)
+        for topic, producer in zip(TOPICS, producers):
+            producer.communicate(timeout=180)
+            if producer.returncode != 0:
+                self.problems.append(f"produce-{topic} failed")
+
+    def inject_faults(self):
+        with open("faults.log", "w", buffering=1) as log:
+            while self.is_running():
+                aborter = self.spawn("aborter", "produce -t transactional --transactional-id aborter")
+                print("aborted", file=aborter.stdin, flush=True)
+                fault = self.random.choice(FAULTS).format(*self.random.sample([1, 2, 3], 2))
+                seconds = self.random.randint(2, 15)
+                print(time.strftime("%H:%M:%S", time.gmtime()), fault, f"for {seconds} s", file=log)
+                if subprocess.call(self.command + f"cluster --for {seconds}s {fault}".split(), stdout=log, stderr=log) == 0:
+                    self.faults += 1
+                time.sleep(seconds + 5)
+                aborter.send_signal(self.random.choice([signal.SIGINT, signal.SIGKILL]))
+                aborter.wait()
+
+    def sample(self):
+        with open("samples.csv", "w", buffering=1) as csv:
+            print("seconds,process,rss_kib,files,threads,cpu_seconds", file=csv)
+            while self.is_running():
+                for name, process in self.processes.items():
+                    if process.poll() is None:
+                        self.samples[name].append(resources(process.pid))
+                        print(int(self.elapsed()), name, *self.samples[name][-1], sep=",", file=csv)
+                time.sleep(10)
+
+    def check(self):
+        deadline = time.monotonic() + 120
+        while any(len(reader.seen) < self.sent for reader in self.readers) and time.monotonic() < deadline:
+            time.sleep(1)
+        print(f"{self.faults} faults, {self.sent} records for each topic")
+        for reader in self.readers:
+            print(f"{reader.name}: {len(reader.seen)} records", dict(reader.counts) or "")
+            if not reader.is_correct(self.sent):
+                self.problems.append(f"{reader.name} got wrong records")
+        compacted = Reader("compacted", is_group=False)
+        compacted.read(self.run("consume -t compacted -e").splitlines())
+        print(f"compacted: {len(compacted.seen)} records are left")
+        if compacted.counts or set(compacted.last_of_key.values()) != set(range(self.sent - KEYS, self.sent)):
+            self.problems.append("the compacted topic has wrong records")
+        for name, process in self.processes.items():
+            if not name.startswith("produce") and process.poll() is not None:
+                self.problems.append(f"{name} ended early")
+
+    def print_resources(self):
+        print("the median of each quarter of the run:")
+        for name, samples in self.samples.items():
+            quarters = [samples[len(samples) * n // 4:len(samples) * (n + 1) // 4] for n in range(4)]
+            rss, files, threads = ([statistics.median_low(s[column] for s in q) for q in quarters if q] for column in range(3))
+            print(f"{name:24} RSS {rss} KiB, files {files}, threads {threads}; {samples[-1][3]} s of CPU in all")
+
+    def stop(self):
+        for process in reversed(self.processes.values()):
+            process.kill()
+            process.wait()
+
+
+def resources(pid):
+    status = dict(re.findall(r"(\w+):\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))
+    ticks = sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
+    return int(status["VmRSS"]), len(os.listdir(f"/proc/{pid}/fd")), int(status["Threads"]), ticks // os.sysconf("SC_CLK_TCK")
+
+
+def in_background(function, *arguments):
+    thread = threading.Thread(target=function, args=arguments, daemon=True)
+    thread.start()
+    return thread
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("milena", type=os.path.abspath, help="the path of the command")
+    parser.add_argument("directory", help="a new directory")
+    parser.add_argument("--minutes", type=int, default=60)
+    parser.add_argument("--seed", type=int, default=1)
+    options = parser.parse_args()
+    os.makedirs(options.directory)
+    os.chdir(options.directory)
+    os.environ.pop("MILENA_BOOTSTRAP", None)
+    soak = Soak(options.milena, options.minutes * 60, options.seed)
+    try:
+        soak.start_cluster()
+        soak.start_clients()
+        in_background(soak.sample)
+        faults = in_background(soak.inject_faults)
+        soak.produce()
+        faults.join()
+        soak.check()
+        soak.print_resources()
+    finally:
+        soak.stop()
+    sys.exit("\n".join(soak.problems) or None)
+
+
+if __name__ == "__main__":
+    main()
