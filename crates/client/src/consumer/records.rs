@@ -9,7 +9,7 @@ use milena_core::{
     record::{Record, RecordBuf},
 };
 use milena_protocol::records::{
-    AnyRecordBatch, AnyRecords, Headers, NO_TIMESTAMP, RecordsError, TimestampType,
+    AnyRecordBatch, AnyRecords, Headers, NO_TIMESTAMP, Record as DecodedRecord, RecordsError, TimestampType,
 };
 
 use crate::error::{Error, Result};
@@ -200,6 +200,7 @@ pub struct ConsumerRecordsIter<'a> {
 impl Iterator for ConsumerRecordsIter<'_> {
     type Item = Result<ConsumerRecord>;
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         self.cursor.next(self.records)
     }
@@ -216,7 +217,35 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// Returns the next record. Each call must get the same `records`.
+    #[inline(always)]
     pub(crate) fn next(&mut self, records: &ConsumerRecords) -> Option<Result<ConsumerRecord>> {
+        let record = if let Some(AnyRecords::Current(open)) = &mut self.open
+            && let Some(record) = open.next_within(records.from..records.next_offset.saturating_sub(1))
+        {
+            record
+        } else {
+            match self.next_slowly(records)? {
+                Ok(record) => record,
+                Err(error) => return Some(Err(error)),
+            }
+        };
+        let batch = records.batches.get(self.batch)?;
+        Some(Ok(ConsumerRecord {
+            topic: Arc::clone(&records.topic),
+            partition: records.partition,
+            offset: record.offset,
+            leader_epoch: leader_epoch_of(batch),
+            timestamp: record.timestamp,
+            timestamp_type: batch.timestamp_type(),
+            key: record.key,
+            value: record.value,
+            headers: record.headers,
+        }))
+    }
+
+    /// Handles the first record of a batch, the last record of a poll, old formats and errors.
+    #[inline(never)]
+    fn next_slowly(&mut self, records: &ConsumerRecords) -> Option<Result<DecodedRecord>> {
         loop {
             let batch = records.batches.get(self.batch)?;
             let next = match &mut self.open {
@@ -235,17 +264,7 @@ impl Cursor {
                     {
                         records.bookmark.set(records.next_offset, rest);
                     }
-                    return Some(Ok(ConsumerRecord {
-                        topic: Arc::clone(&records.topic),
-                        partition: records.partition,
-                        offset: record.offset,
-                        leader_epoch: leader_epoch_of(batch),
-                        timestamp: record.timestamp,
-                        timestamp_type: batch.timestamp_type(),
-                        key: record.key,
-                        value: record.value,
-                        headers: record.headers,
-                    }));
+                    return Some(Ok(record));
                 }
                 ended => {
                     self.open = None;

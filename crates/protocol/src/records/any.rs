@@ -80,6 +80,7 @@ impl AnyRecordBatch {
     }
 
     /// Whether the producer or the broker has set the timestamps.
+    #[inline]
     pub fn timestamp_type(&self) -> TimestampType {
         match self {
             Self::Current(batch) => batch.header().attributes.timestamp_type(),

@@ -167,6 +167,7 @@ impl BatchBuilder {
     }
 
     /// The current size of the batch in bytes, with its header.
+    #[inline]
     pub fn len(&self) -> usize {
         self.buffer.len()
     }
@@ -194,11 +195,13 @@ impl BatchBuilder {
     }
 
     /// Whether the batch has no records.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.summary.record_count == 0
     }
 
     /// The number of records.
+    #[inline]
     pub fn record_count(&self) -> u32 {
         self.summary.record_count
     }
@@ -297,6 +300,7 @@ impl BatchBuilder {
         1 + varint::size(self.timestamp_delta(timestamp)) + varint::size(index) + payload
     }
 
+    #[inline]
     fn timestamp_delta(&self, timestamp: i64) -> i64 {
         if self.is_empty() { 0 } else { timestamp.wrapping_sub(self.summary.base_timestamp) }
     }
@@ -460,10 +464,12 @@ fn write_short<const N: usize>(buffer: &mut Vec<u8>, write: impl FnOnce(&mut [u8
     buffer.truncate(start + written);
 }
 
+#[inline]
 pub(super) fn nullable_size(bytes: Option<&[u8]>) -> usize {
     varint::size(length_of(bytes)) + bytes.map_or(0, <[u8]>::len)
 }
 
+#[inline]
 fn length_of(bytes: Option<&[u8]>) -> i64 {
     bytes.map_or(-1, |bytes| bytes.len() as i64)
 }

@@ -1,5 +1,6 @@
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 use std::str::Utf8Error;
 
 use bytes::Bytes;
@@ -91,13 +92,40 @@ impl Records {
         }
     }
 
+    /// Returns the next record if it is valid and has one of these offsets. Otherwise it stays for [`next`](Self::next).
+    ///
+    /// This is the fast path of consumers. It is inlined, because moving a record costs more than decoding it.
+    #[inline(always)]
+    pub fn next_within(&mut self, offsets: Range<i64>) -> Option<Record> {
+        if self.done || self.left == 0 {
+            return None;
+        }
+        let mut cursor = Cursor::new(&self.body, self.at);
+        let fields = Fields::read(&mut cursor).ok()?;
+        if !offsets.contains(&self.offset_of(&fields)) {
+            return None;
+        }
+        (self.at, self.left) = (cursor.position(), self.left - 1);
+        Some(self.record_of(&fields))
+    }
+
     fn read(&mut self) -> Result<Record, RecordsError> {
         let mut cursor = Cursor::new(&self.body, self.at);
         let fields = Fields::read(&mut cursor)?;
         self.at = cursor.position();
+        Ok(self.record_of(&fields))
+    }
+
+    #[inline]
+    fn offset_of(&self, fields: &Fields) -> i64 {
+        self.base_offset.wrapping_add(i64::from(fields.offset_delta))
+    }
+
+    #[inline(always)]
+    fn record_of(&self, fields: &Fields) -> Record {
         let own = self.base_timestamp.wrapping_add(fields.timestamp_delta);
-        Ok(Record {
-            offset: self.base_offset.wrapping_add(i64::from(fields.offset_delta)),
+        Record {
+            offset: self.offset_of(fields),
             timestamp: self.log_append_time.unwrap_or(own),
             key: fields.key.map(|span| self.slice(span)),
             value: fields.value.map(|span| self.slice(span)),
@@ -105,9 +133,10 @@ impl Records {
                 0 => Headers::default(),
                 count => Headers { bytes: self.slice(fields.headers), count },
             },
-        })
+        }
     }
 
+    #[inline(always)]
     fn slice(&self, span: Span) -> Bytes {
         self.body.slice(span.start..span.end)
     }
@@ -145,7 +174,7 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    #[inline]
+    #[inline(always)]
     pub(super) fn read(cursor: &mut Cursor<'_>) -> Result<Self, RecordsError> {
         let length = cursor.varint("the length of a record")?;
         let mut inside = cursor.split(length, "a record is longer than the batch")?;
@@ -170,6 +199,7 @@ impl Fields {
     }
 }
 
+#[inline(always)]
 fn read_header(cursor: &mut Cursor<'_>) -> Result<(Span, Option<Span>), RecordsError> {
     let length = cursor.varint("a header key's length")?;
     let key = cursor.take(length, "a header's key")?;

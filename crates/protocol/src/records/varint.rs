@@ -8,6 +8,7 @@ pub(super) const MAX_VARINT: usize = 5;
 /// The maximum size of a 64-bit varint in bytes.
 pub(super) const MAX_VARLONG: usize = 10;
 
+#[inline]
 const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
@@ -58,15 +59,16 @@ pub(super) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
+    #[inline]
     pub(super) fn new(bytes: &'a [u8], at: usize) -> Self {
         Self { rest: bytes.get(at..).unwrap_or_default(), end: bytes.len() }
     }
 
     /// Returns a cursor for the next `length` bytes and skips them here. The positions are still relative to the original bytes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn split(&mut self, length: i32, what: &'static str) -> Result<Self, RecordsError> {
         let split = usize::try_from(length).ok().and_then(|length| self.rest.split_at_checked(length));
-        let (taken, rest) = split.ok_or(RecordsError::Malformed { what })?;
+        let Some((taken, rest)) = split else { return Err(RecordsError::Malformed { what }) };
         self.rest = rest;
         Ok(Self { rest: taken, end: self.end - rest.len() })
     }
@@ -83,13 +85,15 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     pub(super) fn u8(&mut self, what: &'static str) -> Result<u8, RecordsError> {
-        let (byte, rest) = self.rest.split_first().ok_or(RecordsError::Malformed { what })?;
+        let Some((byte, rest)) = self.rest.split_first() else {
+            return Err(RecordsError::Malformed { what });
+        };
         self.rest = rest;
         Ok(*byte)
     }
 
     /// A varint of at most 5 bytes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn varint(&mut self, what: &'static str) -> Result<i32, RecordsError> {
         // Ignores more than 32 bits, like the shift in Java.
         let raw = self.raw::<MAX_VARINT>(what)? as u32;
@@ -97,13 +101,13 @@ impl<'a> Cursor<'a> {
     }
 
     /// A varint of at most 10 bytes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn varlong(&mut self, what: &'static str) -> Result<i64, RecordsError> {
         let raw = self.raw::<MAX_VARLONG>(what)?;
         Ok((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
     }
 
-    #[inline]
+    #[inline(always)]
     fn raw<const MAX: usize>(&mut self, what: &'static str) -> Result<u64, RecordsError> {
         // Most lengths and deltas need only one or two bytes.
         match self.rest {
@@ -115,24 +119,30 @@ impl<'a> Cursor<'a> {
                 self.rest = rest;
                 Ok(u64::from(first & 0x7f) | u64::from(*second) << 7)
             }
-            _ => self.raw_long::<MAX>(what),
+            _ => {
+                let Some((value, rest)) = Self::raw_long::<MAX>(self.rest) else {
+                    return Err(RecordsError::Malformed { what });
+                };
+                self.rest = rest;
+                Ok(value)
+            }
         }
     }
 
-    fn raw_long<const MAX: usize>(&mut self, what: &'static str) -> Result<u64, RecordsError> {
+    /// Returns the value and the bytes after it. With `&mut self`, the caller could not keep its cursor in registers.
+    fn raw_long<const MAX: usize>(bytes: &[u8]) -> Option<(u64, &[u8])> {
         let mut value = 0u64;
-        for (i, &byte) in self.rest.iter().take(MAX).enumerate() {
+        for (i, &byte) in bytes.iter().take(MAX).enumerate() {
             value |= u64::from(byte & 0x7f) << (7 * i);
             if byte < 0x80 {
-                self.rest = self.rest.get(i + 1..).unwrap_or_default();
-                return Ok(value);
+                return Some((value, bytes.get(i + 1..)?));
             }
         }
-        Err(RecordsError::Malformed { what })
+        None
     }
 
     /// Skips `length` bytes. Returns their range.
-    #[inline]
+    #[inline(always)]
     pub(super) fn take(&mut self, length: i32, what: &'static str) -> Result<Span, RecordsError> {
         let start = self.position();
         self.split(length, what)?;
@@ -140,7 +150,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a length and skips this number of bytes. A negative length means null, like in Kafka.
-    #[inline]
+    #[inline(always)]
     pub(super) fn nullable(&mut self, what: &'static str) -> Result<Option<Span>, RecordsError> {
         let length = self.varint(what)?;
         if length < 0 { Ok(None) } else { self.take(length, what).map(Some) }
