@@ -30,6 +30,7 @@ pub struct Record<'a> {
 
 impl<'a> Record<'a> {
     /// Creates a record for `topic`, without key, value and headers.
+    #[inline]
     pub const fn to(topic: &'a str) -> Self {
         Self {
             topic,
@@ -51,12 +52,14 @@ impl<'a> Record<'a> {
 
     /// Sets the key. Records with the same key go to the same partition.
     #[must_use]
+    #[inline]
     pub fn key<T: AsRef<[u8]> + ?Sized>(self, key: &'a T) -> Self {
         self.maybe_key(Some(key))
     }
 
     /// Sets or removes the key.
     #[must_use]
+    #[inline]
     pub fn maybe_key<T: AsRef<[u8]> + ?Sized>(mut self, key: Option<&'a T>) -> Self {
         self.key = key.map(AsRef::as_ref);
         self
@@ -64,6 +67,7 @@ impl<'a> Record<'a> {
 
     /// Sets the value.
     #[must_use]
+    #[inline]
     pub fn value<T: AsRef<[u8]> + ?Sized>(mut self, value: &'a T) -> Self {
         self.value = Some(value.as_ref());
         self
@@ -71,6 +75,7 @@ impl<'a> Record<'a> {
 
     /// Sets the partition.
     #[must_use]
+    #[inline]
     pub const fn partition(mut self, partition: i32) -> Self {
         self.partition = Some(partition);
         self
@@ -78,6 +83,7 @@ impl<'a> Record<'a> {
 
     /// Sets the timestamp, in milliseconds since the Unix epoch.
     #[must_use]
+    #[inline]
     pub fn timestamp(mut self, at: impl Into<Timestamp>) -> Self {
         self.timestamp = Some(at.into().0);
         self
@@ -85,6 +91,7 @@ impl<'a> Record<'a> {
 
     /// Sets the headers.
     #[must_use]
+    #[inline]
     pub const fn headers(mut self, headers: &'a [Header<'a>]) -> Self {
         self.headers = headers;
         self

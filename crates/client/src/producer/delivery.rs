@@ -28,6 +28,7 @@ impl Delivery {
 
     /// Returns the partition of the record. A queued record without a key can still move to another partition, if the
     /// broker of this one stops responding.
+    #[inline]
     pub fn partition(&self) -> i32 {
         self.0.partition()
     }
@@ -38,6 +39,7 @@ impl Delivery {
     }
 
     /// Returns the record's result, if there is one yet.
+    #[inline]
     pub fn result(&mut self) -> Option<Result<RecordMetadata>> {
         let outcome = self.0.result()?;
         Some(outcome.map_err(|error| self.failed(&error)))
@@ -89,6 +91,7 @@ impl Deliveries {
     }
 
     /// Adds a delivery at the end.
+    #[inline]
     pub fn push(&mut self, delivery: Delivery) {
         self.0.push_back(delivery);
     }
@@ -104,6 +107,7 @@ impl Deliveries {
     }
 
     /// Returns the result of the oldest record, if there is one yet.
+    #[inline]
     pub fn try_next(&mut self) -> Option<Result<RecordMetadata>> {
         let outcome = self.0.front_mut()?.result()?;
         self.0.pop_front();

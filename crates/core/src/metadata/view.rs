@@ -111,6 +111,7 @@ pub struct MetadataHandle {
 
 impl MetadataHandle {
     /// The current view. Takes no lock. Hold the guard only briefly.
+    #[inline]
     pub fn view(&self) -> Guard<Arc<MetadataView>> {
         self.shared.view.load()
     }

@@ -91,6 +91,7 @@ impl BatchCompletion {
     }
 
     /// The partition.
+    #[inline]
     pub fn partition(&self) -> i32 {
         self.partition.load(Ordering::Relaxed)
     }
@@ -141,6 +142,7 @@ impl BatchCompletion {
     }
 
     /// Returns the result of the record at this index.
+    #[inline]
     fn read(&self, index: u32, outcome: &Outcome, timestamp: i64) -> Result<RecordMetadata, ProduceError> {
         match outcome {
             Outcome::Acknowledged { base_offset, log_append_time } => Ok(RecordMetadata {
@@ -198,12 +200,14 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    #[inline]
     pub(crate) fn new(completion: Arc<BatchCompletion>, index: u32, timestamp: i64) -> Self {
         Self { completion, index, slot: Slot::NONE, timestamp }
     }
 
     /// The partition of the record. It may change until the record is sent: a record without a key moves to another partition if the leader
     /// stops responding.
+    #[inline]
     pub fn partition(&self) -> i32 {
         self.completion.partition()
     }
@@ -215,6 +219,7 @@ impl Delivery {
     }
 
     /// The record's result, if it is available.
+    #[inline]
     pub fn result(&mut self) -> Option<Result<RecordMetadata, ProduceError>> {
         loop {
             let (completion, index) = match self.completion.outcome.get()? {
@@ -236,6 +241,7 @@ impl Delivery {
         self.slot = Slot::NONE;
     }
 
+    #[inline]
     fn read(&self, outcome: &Outcome) -> Result<RecordMetadata, ProduceError> {
         if !matches!(outcome, Outcome::Acknowledged { .. }) && self.slot != Slot::SEEN {
             self.completion.unseen.remove_unread();
@@ -273,10 +279,16 @@ impl Future for Delivery {
 }
 
 impl Drop for Delivery {
+    #[inline]
     fn drop(&mut self) {
-        if self.slot == Slot::SEEN {
-            return;
+        if self.slot != Slot::SEEN {
+            self.drop_unseen();
         }
+    }
+}
+
+impl Delivery {
+    fn drop_unseen(&mut self) {
         match self.completion.outcome.get() {
             None => self.completion.forget(&self.slot),
             Some(Outcome::Split(_)) => {
@@ -492,6 +504,7 @@ impl CompletedBatch<'_> {
     }
 
     /// The partition.
+    #[inline]
     pub fn partition(&self) -> i32 {
         self.completion.partition()
     }

@@ -136,6 +136,7 @@ impl PartitionQueue {
         }
     }
 
+    #[inline]
     pub(crate) fn lock(&self) -> parking_lot::MutexGuard<'_, QueueState> {
         self.state.lock()
     }

@@ -122,6 +122,7 @@ impl BuiltInPartitioner {
     }
 
     /// The partition for the next record without a key. `None` if the topic has no partitions.
+    #[inline]
     pub fn partition(&self, topic: &TopicInfo) -> Option<i32> {
         let current = self.current.load(Ordering::Relaxed);
         let usable =
