@@ -10,20 +10,20 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use milena_core::{engine::Event, network::ConnectionId};
-use milena_protocol::frame::FrameReader;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
     sync::mpsc,
 };
 
-use crate::transport::{ChannelBuilder, Connector, alert_or};
+use crate::{
+    receive_buffer::ReceiveBuffer,
+    transport::{ChannelBuilder, Connector, alert_or},
+};
 
 /// The maximum number of slices in one vectored write.
 const MAX_SLICES: usize = 64;
-/// The minimum free space in the read buffer.
-const READ_CHUNK: usize = 64 << 10;
 
 /// A frame to write, as the driver queues it.
 pub(crate) struct Outgoing {
@@ -72,7 +72,7 @@ struct Connection<'a, S> {
     id: ConnectionId,
     stream: S,
     events: &'a mpsc::Sender<Event>,
-    inbox: BytesMut,
+    inbox: ReceiveBuffer,
     outbox: Outbox,
     /// Whether bytes were written since the last flush. The stream may still buffer them.
     needs_flush: bool,
@@ -92,7 +92,7 @@ enum Progress {
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     fn new(id: ConnectionId, stream: S, events: &'a mpsc::Sender<Event>) -> Self {
-        let (inbox, outbox) = (BytesMut::new(), Outbox::default());
+        let (inbox, outbox) = (ReceiveBuffer::default(), Outbox::default());
         Self { id, stream, events, inbox, outbox, needs_flush: false, unreported: 0 }
     }
 
@@ -102,7 +102,6 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         frames: &mut mpsc::UnboundedReceiver<Outgoing>,
         max_frame: usize,
     ) -> io::Result<()> {
-        let reader = FrameReader::new(max_frame);
         loop {
             match poll_fn(|cx| self.poll_progress(frames, cx)).await? {
                 Progress::Transmitted(count) => {
@@ -120,7 +119,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                     }
                 }
                 Progress::Received => {
-                    while let Some(frame) = reader.next_frame(&mut self.inbox).map_err(io::Error::other)? {
+                    while let Some(frame) = self.inbox.next_frame(max_frame).map_err(io::Error::other)? {
                         report(self.events, Event::Received { connection: self.id, frame }).await?;
                     }
                 }
@@ -171,9 +170,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
 
     /// Reads once into the buffer.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.inbox.reserve(READ_CHUNK);
         // The future has no state, so it can be created again for each poll.
-        match ready!(pin!(self.stream.read_buf(&mut self.inbox)).poll(cx)) {
+        match ready!(pin!(self.stream.read_buf(self.inbox.make_room())).poll(cx)) {
             Ok(0) => {}
             // TLS without close_notify. Frames have a length, so an attacker cannot shorten one unnoticed.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}

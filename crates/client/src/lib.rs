@@ -175,6 +175,7 @@ mod group_consumer;
 mod metadata;
 mod meters;
 mod producer;
+mod receive_buffer;
 mod security;
 mod transact_session;
 mod transport;

@@ -1,0 +1,111 @@
+//! [`ReceiveBuffer`]: the memory into which a connection reads.
+//!
+//! Kafka: `NetworkReceive`.
+
+use std::{collections::VecDeque, mem};
+
+use bytes::{Bytes, BytesMut};
+use milena_protocol::frame::{FrameError, FrameReader};
+
+/// The minimum free space for a read. A larger frame gets a buffer of its own.
+const READ_CHUNK: usize = 64 << 10;
+/// The number of buffers of large frames that a connection keeps.
+const RING_SIZE: usize = 4;
+
+/// The received bytes that are no complete frame yet.
+///
+/// Large frames reuse a ring of buffers. Growing a new buffer for each would copy the frame, and cost a page fault for each 4 KiB.
+#[derive(Default)]
+pub(crate) struct ReceiveBuffer {
+    bytes: BytesMut,
+    /// The buffers of the last large frames, oldest first. Each is free when the application has dropped its records.
+    ring: VecDeque<BytesMut>,
+    /// A length field may be wrong. So only complete frames decide how much memory is allocated in advance.
+    largest_frame: usize,
+}
+
+impl ReceiveBuffer {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    /// Returns the buffer for the next read.
+    pub(crate) fn make_room(&mut self) -> &mut BytesMut {
+        let length = self.bytes.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize);
+        let needed = length.saturating_add(2 * READ_CHUNK);
+        if length > READ_CHUNK && length / 2 <= self.largest_frame && self.bytes.capacity() < needed {
+            let mut buffer = self.take_buffer(needed);
+            buffer.extend_from_slice(&self.bytes);
+            self.bytes = buffer;
+        }
+        self.bytes.reserve(READ_CHUNK);
+        &mut self.bytes
+    }
+
+    /// See [`FrameReader::next_frame`].
+    pub(crate) fn next_frame(&mut self, max_frame: usize) -> Result<Option<Bytes>, FrameError> {
+        let Some(frame) = FrameReader::new(max_frame).next_frame(&mut self.bytes)? else { return Ok(None) };
+        self.largest_frame = self.largest_frame.max(frame.len());
+        // Small frames empty the ring, so that a consumer that has caught up frees the memory.
+        if frame.len() <= READ_CHUNK || self.ring.len() == RING_SIZE {
+            self.ring.pop_front();
+        }
+        if frame.len() > READ_CHUNK && self.bytes.is_empty() {
+            self.ring.push_back(mem::take(&mut self.bytes));
+        }
+        Ok(Some(frame))
+    }
+
+    fn take_buffer(&mut self, capacity: usize) -> BytesMut {
+        // A buffer can reclaim more than its unused end only if its frame was dropped.
+        let free = self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
+        let free = free.and_then(|index| self.ring.remove(index));
+        // With the surplus, the buffer also fits a slightly larger frame.
+        free.filter(|buffer| buffer.capacity() >= capacity)
+            .unwrap_or_else(|| BytesMut::with_capacity(capacity + capacity / 4))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LARGE: usize = 1 << 20;
+
+    fn receive(buffer: &mut ReceiveBuffer, byte: u8, length: usize) -> Bytes {
+        let wire = [&(length as u32).to_be_bytes()[..], &vec![byte; length]].concat();
+        let frame = wire.chunks(READ_CHUNK).find_map(|chunk| {
+            buffer.make_room().extend_from_slice(chunk);
+            buffer.next_frame(usize::MAX).expect("a valid length")
+        });
+        frame.expect("a complete frame")
+    }
+
+    #[test]
+    fn buffer_is_reused_only_after_its_frame_is_dropped() {
+        let mut buffer = ReceiveBuffer::default();
+        let [first, second, third] = [1, 2, 3].map(|byte| receive(&mut buffer, byte, LARGE));
+        let address = second.as_ptr();
+        drop(second);
+        let fourth = receive(&mut buffer, 4, LARGE + 1_000);
+        assert_eq!((fourth.as_ptr(), buffer.ring.len()), (address, 3));
+        assert!(first == vec![1; LARGE] && third == vec![3; LARGE] && fourth == vec![4; LARGE + 1_000]);
+    }
+
+    #[test]
+    fn small_frames_free_the_ring() {
+        let mut buffer = ReceiveBuffer::default();
+        let _held = [0; 2 * RING_SIZE].map(|byte| receive(&mut buffer, byte, LARGE));
+        assert_eq!(buffer.ring.len(), RING_SIZE);
+        let _small = [0; RING_SIZE].map(|byte| receive(&mut buffer, byte, 10));
+        assert!(buffer.ring.is_empty());
+    }
+
+    #[test]
+    fn length_field_alone_allocates_nothing() {
+        let mut buffer = ReceiveBuffer::default();
+        receive(&mut buffer, 0, LARGE);
+        buffer.make_room().extend_from_slice(&i32::MAX.to_be_bytes());
+        assert!(buffer.make_room().capacity() <= 2 * READ_CHUNK);
+    }
+}
