@@ -1,13 +1,11 @@
 //! Reads all records back. Each acknowledged record must be in the topic once, and in order.
 
 use std::collections::HashSet;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use milena::{Consumer, StartAt, TopicPartition};
 
-/// The timeout for reading.
-const READ_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::bench::block_on;
 
 /// The content of a topic: the first eight bytes of each value as a number, in order, by partition.
 #[derive(Debug, Clone, Default)]
@@ -20,8 +18,7 @@ pub struct Verdict {
     pub lost: u64,
     /// Duplicate records.
     pub twice: u64,
-    /// Records that come after a later one of their partition. None if the program does not number its records, or does not
-    /// report their partitions.
+    /// Records that come after a later one of their partition. None if the program does not number its records.
     pub disordered: Option<u64>,
 }
 
@@ -31,14 +28,7 @@ impl Found {
     /// # Errors
     /// The topic cannot be read within two minutes.
     pub fn read(bootstrap: &str, topic: &str, partitions: usize) -> Result<Self> {
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().context("a tokio runtime")?;
-        let reading = async {
-            tokio::time::timeout(READ_TIMEOUT, read(bootstrap, topic, partitions))
-                .await
-                .context("reading back")?
-        };
-        runtime.block_on(reading)
+        block_on(read(bootstrap, topic, partitions))
     }
 
     /// The number of records.
@@ -47,16 +37,9 @@ impl Found {
         self.0.iter().map(|partition| partition.len() as u64).sum()
     }
 
-    /// Whether there are no records.
+    /// Checks the records of a program that numbers them from 0 to `sent`.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// Checks the records of a program that numbers them from 0 to `sent`. `placed` means that the program selects the
-    /// partitions, so the order can be checked.
-    #[must_use]
-    pub fn judge_numbered(&self, sent: u64, acknowledged: u64, placed: bool) -> Verdict {
+    pub fn judge_numbered(&self, sent: u64, acknowledged: u64) -> Verdict {
         let distinct: HashSet<u64> = self.0.iter().flatten().copied().collect();
         let known = distinct.iter().filter(|number| **number < sent).count() as u64;
         let disordered = |partition: &Vec<u64>| {
@@ -71,7 +54,7 @@ impl Found {
         Verdict {
             lost: acknowledged.saturating_sub(known),
             twice: self.len() - distinct.len() as u64,
-            disordered: placed.then(|| self.0.iter().map(disordered).sum()),
+            disordered: Some(self.0.iter().map(disordered).sum()),
         }
     }
 
@@ -84,15 +67,6 @@ impl Found {
             twice: found.saturating_sub(sent),
             disordered: None,
         }
-    }
-}
-
-impl Verdict {
-    /// `lost / twice / out of order`.
-    #[must_use]
-    pub fn describe(&self) -> String {
-        let disordered = self.disordered.map_or_else(|| "-".to_owned(), |count| count.to_string());
-        format!("{} / {} / {disordered}", self.lost, self.twice)
     }
 }
 
@@ -130,8 +104,8 @@ mod tests {
     fn lost_duplicate_and_reordered_records_are_counted() {
         let found = Found(vec![vec![0, 2, 4], vec![1, 5, 3, 3]]);
         let verdict = Verdict { lost: 0, twice: 1, disordered: Some(2) };
-        assert_eq!(found.judge_numbered(6, 6, true), verdict);
-        assert_eq!(found.judge_numbered(8, 7, false), Verdict { lost: 1, twice: 1, disordered: None });
+        assert_eq!(found.judge_numbered(6, 6), verdict);
+        assert_eq!(found.judge_numbered(8, 7), Verdict { lost: 1, ..verdict });
         assert_eq!(found.judge_counted(6, 6), Verdict { lost: 0, twice: 1, disordered: None });
         assert_eq!(found.judge_counted(9, 9), Verdict { lost: 2, twice: 0, disordered: None });
     }

@@ -1,23 +1,93 @@
-//! Shared code of the benchmark programs: clusters and faults, the programs of all clients and their output, and the resources of
-//! processes.
+//! The benchmarks. README.md describes the commands, and `sections/` has the measurements.
 
+mod bench;
+mod broker;
 mod check;
-pub mod contest;
+mod client;
 mod host_down;
-pub mod plot;
+mod page;
+mod plot;
 mod program;
-mod report;
-mod stage;
-mod table;
-pub mod wire;
+mod results;
+mod sections;
+mod targets;
+mod wire;
+mod workload;
 
-pub use check::{Found, Verdict};
-pub use host_down::PortDown;
-pub use milena_bench_programs::{Figures, Pace, Process, RecordTiming, Usage, Waits, monotonic};
-pub use program::{Client, Ended, Program, ProgramKind, Running};
-pub use report::{Report, TwoLoops};
-pub use stage::{ClusterKind, HostDown, Stage};
-pub use table::{greatest, median, table};
+use std::path::{Path, PathBuf};
 
-/// The default folder with the sources of the other clients.
-pub const PEERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/peers");
+use anyhow::{Result, ensure};
+use clap::Parser;
+use clap::builder::PossibleValuesParser;
+
+use crate::bench::Bench;
+use crate::client::Client;
+use crate::sections::{QUICK, SECTIONS};
+
+const WORKSPACE: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Builds all clients, measures them, and writes docs/benchmarks.md. The sections with a dead host need root and iptables
+#[derive(Parser)]
+struct Args {
+    /// Repeat only these sections, and keep the results of the others
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SECTIONS.iter().map(|section| section.name)))]
+    only: Vec<String>,
+    /// Measure nothing, and write the page from the saved results
+    #[arg(long, conflicts_with = "only")]
+    render: bool,
+    /// Try the sections with few records. The page goes to the folder of this program
+    #[arg(long)]
+    smoke: bool,
+    /// Use the programs as they were built before
+    #[arg(long)]
+    no_build: bool,
+    /// Run this number of embedded brokers until standard input ends
+    #[arg(long, hide = true)]
+    serve: Option<i32>,
+    #[arg(long, hide = true)]
+    data: Option<PathBuf>,
+}
+
+/// The command `all`.
+///
+/// # Errors
+/// A build or a section has failed. The other sections have their results.
+pub fn all() -> Result<()> {
+    let args = Args::parse();
+    if let Some(brokers) = args.serve {
+        return broker::serve(brokers, args.data);
+    }
+    let docs = if args.smoke { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
+    if args.render {
+        return page::write(&docs);
+    }
+    let mut failed = Vec::new();
+    if !args.no_build && !Client::build_all(&Client::ALL) {
+        failed.push("a build");
+    }
+    let mut bench = Bench::new(args.smoke)?;
+    for section in SECTIONS
+        .iter()
+        .filter(|section| args.only.is_empty() || args.only.iter().any(|name| name == section.name))
+    {
+        let results = bench.measure(section.name, section.run, section.columns);
+        println!("## {} ({} s)\n\n{}", section.title, results.seconds, page::table(section, &results));
+        failed.extend((!results.errors.is_empty()).then_some(section.name));
+        results.save(&docs, section.name)?;
+        page::write(&docs)?;
+    }
+    ensure!(failed.is_empty(), "failed: {}. Repeat a section with --only", failed.join(","));
+    Ok(())
+}
+
+/// The command `quick`.
+///
+/// # Errors
+/// A build or a run has failed.
+pub fn quick() -> Result<()> {
+    ensure!(Client::build_all(&Client::FASTEST), "a build has failed");
+    let results = Bench::new(false)?.measure(QUICK.name, QUICK.run, QUICK.columns);
+    println!("{}\n\n{}", QUICK.text, page::table(&QUICK, &results));
+    ensure!(results.errors.is_empty(), "a run has failed");
+    Ok(())
+}

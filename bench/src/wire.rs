@@ -1,6 +1,5 @@
 //! A small blocking client. The benchmarks use it to observe the cluster independently of the measured clients.
 
-use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::thread;
@@ -8,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
-use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use milena_protocol::messages::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use milena_protocol::records::RecordBatches;
+use milena_protocol::messages::{
+    CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest,
+    FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse,
+};
 use milena_protocol::{Decoder, ErrorCode, Message as _, Request, decode_response_header, encode_request};
 
 /// The timeout for connecting and for a response.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for creating a topic, and for the recovery of all replicas.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How often to check the cluster while waiting.
@@ -26,10 +26,7 @@ const ANSWER_MAX: usize = 64 << 20;
 const METADATA: i16 = 12;
 const CREATE_TOPICS: i16 = 7;
 const DELETE_TOPICS: i16 = 5;
-const FETCH: i16 = 12;
-
-/// The maximum number of bytes in a fetch response.
-const FETCH_BYTES: i32 = 16 << 20;
+const FIND_COORDINATOR: i16 = 3;
 
 /// A connection to one broker.
 #[derive(Debug)]
@@ -64,7 +61,7 @@ impl Wire {
     /// Connects to `host:port`.
     ///
     /// # Errors
-    /// The connection fails or takes longer than two seconds.
+    /// The connection fails or takes longer than 30 s.
     pub fn connect(address: &str) -> Result<Self> {
         let resolved: SocketAddr =
             address.to_socket_addrs()?.next().with_context(|| format!("no address {address}"))?;
@@ -143,48 +140,21 @@ impl View {
     }
 }
 
-/// Counts the batches and records in some partitions of a topic on a single broker.
+/// Returns a group id (type 0) or a transactional id (type 1) that this broker coordinates.
 ///
 /// # Errors
-/// The broker has returned an error or an invalid batch.
-pub fn count_batches(bootstrap: &str, topic: &str, partitions: &[i32]) -> Result<(u64, u64)> {
-    let mut wire = Wire::connect(bootstrap)?;
-    let mut offsets: BTreeMap<i32, i64> = partitions.iter().map(|partition| (*partition, 0)).collect();
-    let (mut batches, mut records) = (0, 0);
-    while !offsets.is_empty() {
-        let asked = offsets.iter().map(|(partition, offset)| FetchPartition {
-            partition: *partition,
-            fetch_offset: *offset,
-            partition_max_bytes: FETCH_BYTES,
-            ..Default::default()
-        });
-        let topics =
-            vec![FetchTopic { topic: topic.to_owned(), partitions: asked.collect(), ..Default::default() }];
-        let request = FetchRequest {
-            replica_id: -1,
-            session_epoch: -1,
-            max_bytes: FETCH_BYTES,
-            topics,
-            ..Default::default()
-        };
-        for partition in wire.ask(&request, FETCH)?.responses.into_iter().flat_map(|topic| topic.partitions) {
-            let (id, code) = (partition.partition_index, partition.error_code);
-            ensure!(code.is_ok(), "fetching {topic}-{id}: {code}");
-            let mut next = offsets.get(&id).copied().unwrap_or(0);
-            for batch in RecordBatches::new(partition.records.unwrap_or_default()) {
-                let header = *batch?.header();
-                batches += 1;
-                records += u64::try_from(header.record_count)?;
-                next = header.next_offset();
-            }
-            if next >= partition.high_watermark {
-                offsets.remove(&id);
-            } else {
-                offsets.insert(id, next);
-            }
+/// It takes longer than 90 s, or the broker does not respond.
+pub fn key_coordinated_by(wire: &mut Wire, key_type: i8, broker: i32) -> Result<String> {
+    let start = Instant::now();
+    loop {
+        let key = format!("key-{}", wire.correlation_id);
+        let request = FindCoordinatorRequest { key, key_type, ..Default::default() };
+        if wire.ask(&request, FIND_COORDINATOR)?.node_id == broker {
+            return Ok(request.key);
         }
+        ensure!(start.elapsed() < WAIT_TIMEOUT, "broker {broker} is no coordinator");
+        thread::sleep(POLL_INTERVAL);
     }
-    Ok((batches, records))
 }
 
 /// The placement of a topic's replicas.

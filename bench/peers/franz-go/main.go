@@ -5,7 +5,8 @@ import (
 	"encoding/binary"
 	"flag"
 	"fmt"
-	"sort"
+	"math/bits"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,6 +39,28 @@ func compression(codec string) kgo.CompressionCodec {
 	panic("no codec " + codec)
 }
 
+// histogram counts microseconds by their highest ten bits.
+type histogram struct {
+	counts [32 << 10]int64
+	total  int64
+}
+
+func (h *histogram) add(micros int64) {
+	shift := bits.Len64(uint64(micros >> 10))
+	h.counts[shift<<10+int(micros>>shift)]++
+	h.total++
+}
+
+func (h *histogram) millis(quantile float64) float64 {
+	rank := int64(quantile * float64(h.total-1))
+	for at := range h.counts {
+		if rank -= h.counts[at]; rank < 0 {
+			return float64(int64(at&1023)<<(at>>10)) / 1e3
+		}
+	}
+	return 0
+}
+
 func main() {
 	boot := flag.String("bootstrap", "", "")
 	topic := flag.String("topic", "", "")
@@ -49,6 +72,9 @@ func main() {
 	sick := flag.String("sick", "", "")
 	keys := flag.Uint64("keys", 0, "")
 	codec := flag.String("codec", "none", "")
+	threads := flag.Int("threads", 1, "")
+	values := flag.String("values", "", "")
+	warmUp := flag.Int("warm-up", 0, "")
 	flag.Parse()
 	sickSet := map[int32]bool{}
 	for _, x := range strings.Split(*sick, ",") {
@@ -67,53 +93,66 @@ func main() {
 		panic(err)
 	}
 	payload := make([]byte, *size)
+	if *values != "" {
+		if payload, err = os.ReadFile(*values); err != nil {
+			panic(err)
+		}
+	}
 	var ok, bad atomic.Int64
-	lat := make([]int64, 0, *n)
-	var slat []int64
-	var mu sync.Mutex
+	// The client calls one promise at a time, so these need no lock.
+	var lat, slat histogram
 	start := time.Now()
 	c0, _ := cpu()
 	ctx := context.Background()
-	for i := 0; i < *n; i++ {
-		if *rate > 0 {
-			due := time.Duration(i) * time.Second / time.Duration(*rate)
-			if e := time.Since(start); due > e+500*time.Microsecond {
-				time.Sleep(due - e)
+	var senders sync.WaitGroup
+	send := func() {
+		defer senders.Done()
+		for i, at, count := 0, 0, *n / *threads; i < count; i, at = i+1, at+*size {
+			if at+*size > len(payload) {
+				at = 0
 			}
-		}
-		s := time.Now()
-		r := &kgo.Record{Value: payload}
-		if *parts > 0 {
-			r.Partition = int32(i % *parts)
-		}
-		if *keys > 0 {
-			r.Key = binary.BigEndian.AppendUint64(nil, uint64(i)*0x9e3779b97f4a7c15%*keys)
-		}
-		cl.Produce(ctx, r, func(rr *kgo.Record, err error) {
-			if err != nil {
-				bad.Add(1)
-				return
+			if *rate > 0 {
+				due := time.Duration(i) * time.Second / time.Duration(*rate)
+				if e := time.Since(start); due > e+500*time.Microsecond {
+					time.Sleep(due - e)
+				}
 			}
-			ok.Add(1)
-			d := time.Since(s).Microseconds()
-			mu.Lock()
-			if sickSet[rr.Partition] {
-				slat = append(slat, d)
-			} else {
-				lat = append(lat, d)
+			s := time.Now()
+			r := &kgo.Record{Timestamp: s, Value: payload[at : at+*size]}
+			if *parts > 0 {
+				r.Partition = int32(i % *parts)
 			}
-			mu.Unlock()
-		})
+			if *keys > 0 {
+				r.Key = binary.BigEndian.AppendUint64(nil, uint64(i)*0x9e3779b97f4a7c15%*keys)
+			}
+			cl.Produce(ctx, r, func(rr *kgo.Record, err error) {
+				if err != nil {
+					bad.Add(1)
+					return
+				}
+				ok.Add(1)
+				if *warmUp > 0 && s.Sub(start) < time.Duration(*warmUp)*time.Second {
+					return
+				}
+				d := time.Since(s).Microseconds()
+				if sickSet[rr.Partition] {
+					slat.add(d)
+				} else {
+					lat.add(d)
+				}
+			})
+		}
 	}
+	for i := 0; i < *threads; i++ {
+		senders.Add(1)
+		go send()
+	}
+	senders.Wait()
 	cl.Flush(ctx)
 	w := time.Since(start).Seconds()
 	c1, rss := cpu()
-	sort.Slice(lat, func(i, j int) bool { return lat[i] < lat[j] })
-	if len(slat) > 0 {
-		sort.Slice(slat, func(i, j int) bool { return slat[i] < slat[j] })
-		fmt.Printf("sick: n=%d p50=%.2f p99=%.2f max=%.2f ms\n", len(slat), float64(slat[len(slat)/2])/1e3, float64(slat[len(slat)*99/100])/1e3, float64(slat[len(slat)-1])/1e3)
-	}
-	q := func(p float64) float64 { return float64(lat[int(p*float64(len(lat)-1))]) / 1e3 }
+	fmt.Printf("sick: max=%.2f ms\n", slat.millis(1))
+	q := lat.millis
 	fmt.Printf("{\"client\":\"franz-go\",\"records\":%d,\"size\":%d,\"ok\":%d,\"err\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,\"cpu_s\":%.3f,\"cpu_us_per_rec\":%.3f,\"p50_ms\":%.2f,\"p99_ms\":%.2f,\"p999_ms\":%.2f,\"max_ms\":%.2f,\"rss_mb\":%d}\n",
 		*n, *size, ok.Load(), bad.Load(), w, float64(ok.Load())/w, c1-c0, (c1-c0)*1e6/float64(ok.Load()), q(.5), q(.99), q(.999), q(1), rss)
 }

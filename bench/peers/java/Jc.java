@@ -1,5 +1,6 @@
 import java.time.Duration;
 import java.util.*;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.common.*;
 
@@ -7,8 +8,7 @@ public class Jc {
     public static void main(String[] a) throws Exception {
         String topic = Jv.arg(a, "topic", "t");
         long want = Long.parseLong(Jv.arg(a, "records", "1000000"));
-        Properties c = new Properties();
-        c.put("bootstrap.servers", Jv.arg(a, "bootstrap", ""));
+        Properties c = Jv.connection(a);
         c.put("auto.offset.reset", "earliest");
         c.put("enable.auto.commit", "false");
         c.put("key.deserializer", "org.apache.kafka.common.serialization.ByteArrayDeserializer");
@@ -18,8 +18,12 @@ public class Jc {
             c.put("group.id", group);
             c.put("enable.auto.commit", "true");
         }
-        long t0 = System.nanoTime(), n = 0, bytes = 0;
-        try (KafkaConsumer<byte[], byte[]> k = new KafkaConsumer<>(c)) {
+        int threads = Integer.parseInt(Jv.arg(a, "threads", "1"));
+        AtomicLong allRecords = new AtomicLong(), allBytes = new AtomicLong();
+        long t0 = System.nanoTime();
+        Jv.onThreads(threads, () -> {
+            KafkaConsumer<byte[], byte[]> k = new KafkaConsumer<>(c);
+            long n = 0, bytes = 0;
             List<TopicPartition> l = new ArrayList<>();
             for (PartitionInfo p : k.partitionsFor(topic)) l.add(new TopicPartition(topic, p.partition()));
             if (group.isEmpty()) {
@@ -28,19 +32,18 @@ public class Jc {
             } else {
                 k.subscribe(List.of(topic));
             }
-            while (n < want)
+            while (n < want / threads)
                 for (ConsumerRecord<byte[], byte[]> r : k.poll(Duration.ofMillis(100))) {
                     n++;
                     bytes += r.value().length;
                 }
-            double w = (System.nanoTime() - t0) / 1e9,
-                   cpu = ((com.sun.management.OperatingSystemMXBean)
-                                 java.lang.management.ManagementFactory.getOperatingSystemMXBean())
-                             .getProcessCpuTime()
-                / 1e9;
-            System.out.printf("{\"client\":\"java\",\"consumed\":%d,\"bytes\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,"
-                              + "\"cpu_us_per_rec\":%.3f}%n",
-                n, bytes, w, n / w, cpu * 1e6 / n);
-        }
+            allRecords.addAndGet(n);
+            allBytes.addAndGet(bytes);
+            return null;
+        });
+        long n = allRecords.get();
+        double w = (System.nanoTime() - t0) / 1e9, cpu = ProcessHandle.current().info().totalCpuDuration().get().toNanos() / 1e9;
+        System.out.printf("{\"client\":\"java\",\"consumed\":%d,\"bytes\":%d,\"rec_per_s\":%.0f,\"cpu_us_per_rec\":%.3f}%n",
+            n, allBytes.get(), n / w, cpu * 1e6 / n);
     }
 }

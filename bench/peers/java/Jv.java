@@ -1,4 +1,6 @@
+import java.nio.file.*;
 import java.util.*;
+import java.util.concurrent.*;
 import java.util.concurrent.atomic.*;
 import org.apache.kafka.clients.producer.*;
 
@@ -8,6 +10,20 @@ public class Jv {
             if (a[i].equals("--" + k))
                 return a[i + 1];
         return d;
+    }
+    static Properties connection(String[] a) {
+        Properties c = new Properties();
+        c.put("bootstrap.servers", arg(a, "bootstrap", ""));
+        String ca = arg(a, "ca", "");
+        if (!ca.isEmpty())
+            c.putAll(Map.of("security.protocol", "SSL", "ssl.truststore.type", "PEM", "ssl.truststore.location", ca));
+        return c;
+    }
+    static void onThreads(int threads, Callable<Void> work) throws Exception {
+        ExecutorService pool = Executors.newFixedThreadPool(threads);
+        var results = pool.invokeAll(Collections.nCopies(threads, work));
+        pool.shutdown();
+        for (var result : results) result.get();
     }
     static void p(String name, long[] l, int n, String more) {
         long[] c = Arrays.copyOf(l, n);
@@ -26,38 +42,55 @@ public class Jv {
         for (String s : arg(a, "sick", "").split(","))
             if (!s.isEmpty())
                 sick.add(Integer.parseInt(s));
-        Properties c = new Properties();
-        c.put("bootstrap.servers", arg(a, "bootstrap", ""));
+        Properties c = connection(a);
+        // At full speed, the default of 16 KiB would limit the client. With many partitions, large batches would not fit the buffer.
+        if (rate == 0 && parts == 0)
+            c.put("batch.size", 256 << 10);
+        String timeout = arg(a, "timeout", "");
+        if (!timeout.isEmpty())
+            for (String key : List.of("request.timeout.ms", "socket.connection.setup.timeout.ms", "socket.connection.setup.timeout.max.ms"))
+                c.put(key, timeout);
+        c.put("compression.type", arg(a, "codec", "none"));
         c.put("linger.ms", arg(a, "linger", "5"));
         c.put("key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
         c.put("value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
-        byte[] v = new byte[size];
+        int threads = Integer.parseInt(arg(a, "threads", "1"));
+        long warmUp = Long.parseLong(arg(a, "warm-up", "0")) * 1_000_000_000L;
+        String file = arg(a, "values", "");
+        byte[] text = file.isEmpty() ? new byte[size] : Files.readAllBytes(Path.of(file));
+        byte[][] values = new byte[text.length / size][];
+        Arrays.setAll(values, i -> Arrays.copyOfRange(text, i * size, (i + 1) * size));
         long[] lat = new long[n], slat = new long[n];
         AtomicInteger ln = new AtomicInteger(), sn = new AtomicInteger(), bad = new AtomicInteger();
         long t0 = System.nanoTime();
         KafkaProducer<byte[], byte[]> p = new KafkaProducer<>(c);
-        for (int i = 0; i < n; i++) {
-            if (rate > 0) {
-                long due = t0 + i * 1_000_000_000L / rate;
-                long w = due - System.nanoTime();
-                if (w > 500_000)
-                    Thread.sleep(w / 1_000_000, (int) (w % 1_000_000));
-            }
-            long s = System.nanoTime();
-            Integer part = parts > 0 ? i % parts : null;
-            p.send(new ProducerRecord<>(topic, part, null, v), (m, e) -> {
-                if (e != null) {
-                    if (bad.getAndIncrement() == 0)
-                        System.err.println(e);
-                    return;
+        onThreads(threads, () -> {
+            for (int i = 0; i < n / threads; i++) {
+                if (rate > 0) {
+                    long due = t0 + i * 1_000_000_000L / rate;
+                    long w = due - System.nanoTime();
+                    if (w > 500_000)
+                        Thread.sleep(w / 1_000_000, (int) (w % 1_000_000));
                 }
-                long us = (System.nanoTime() - s) / 1000;
-                if (part != null && sick.contains(part))
-                    slat[sn.getAndIncrement()] = us;
-                else
-                    lat[ln.getAndIncrement()] = us;
-            });
-        }
+                long s = System.nanoTime();
+                Integer part = parts > 0 ? i % parts : null;
+                p.send(new ProducerRecord<>(topic, part, null, values[i % values.length]), (m, e) -> {
+                    if (e != null) {
+                        if (bad.getAndIncrement() == 0)
+                            System.err.println(e);
+                        return;
+                    }
+                    if (s - t0 < warmUp)
+                        return;
+                    long us = (System.nanoTime() - s) / 1000;
+                    if (part != null && sick.contains(part))
+                        slat[sn.getAndIncrement()] = us;
+                    else
+                        lat[ln.getAndIncrement()] = us;
+                });
+            }
+            return null;
+        });
         p.flush();
         double w = (System.nanoTime() - t0) / 1e9;
         double cpu = ((com.sun.management.OperatingSystemMXBean)
@@ -66,8 +99,8 @@ public class Jv {
             / 1e9;
         p("java-sick-partitions", slat, sn.get(), "");
         p("java", lat, ln.get(),
-            String.format(",\"err\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,\"cpu_us_per_rec\":%.3f", bad.get(), w,
-                (n - bad.get()) / w, cpu * 1e6 / n));
+            String.format(",\"ok\":%d,\"err\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,\"cpu_us_per_rec\":%.3f",
+                n - bad.get(), bad.get(), w, (n - bad.get()) / w, cpu * 1e6 / n));
         p.close();
     }
 }

@@ -5,42 +5,24 @@ mod timings;
 mod usage;
 
 pub use observe::{Observer, Sink};
-pub use timings::{Pace, RecordTiming, Waits};
+pub use timings::{RecordTiming, Waits};
 pub use usage::{Process, Usage, monotonic};
 
-use serde::{Deserialize, Serialize};
+use std::thread;
 
-/// The last output line of a produce program, for Milena and the other clients.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Figures {
-    /// The name of the client.
-    pub client: String,
-    /// The number of records to send.
-    pub records: u64,
-    /// The size of each record's value in bytes.
-    pub size: usize,
-    /// The number of acknowledged records.
-    pub ok: u64,
-    /// The number of failed records.
-    pub err: u64,
-    /// The seconds from the first send to the last result.
-    pub wall_s: f64,
-    /// Acknowledged records per second.
-    pub rec_per_s: f64,
-    /// The CPU seconds (user and system) in that time.
-    pub cpu_s: f64,
-    /// The CPU time per acknowledged record in microseconds.
-    pub cpu_us_per_rec: f64,
-    /// The median time from sending to the acknowledgement in milliseconds.
-    pub p50_ms: f64,
-    /// The 99th percentile.
-    pub p99_ms: f64,
-    /// The 99.9th percentile.
-    pub p999_ms: f64,
-    /// The maximum.
-    pub max_ms: f64,
-    /// The maximum resident memory in MiB.
-    pub rss_mb: i64,
+use anyhow::Result;
+
+/// Runs `work` on each of `count` threads with a runtime of its own. The calling thread is one of them.
+///
+/// # Errors
+/// The first error of `work`.
+pub fn on_threads<T: Send>(count: u64, work: impl AsyncFn() -> Result<T> + Sync) -> Result<Vec<T>> {
+    let run = || tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work());
+    thread::scope(|scope| {
+        let others: Vec<_> = (1..count).map(|_| scope.spawn(run)).collect();
+        let others = others.into_iter().map(|other| other.join().expect("the thread has not panicked"));
+        [run()].into_iter().chain(others).collect()
+    })
 }
 
 /// Parses the value of `-X`.

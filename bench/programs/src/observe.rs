@@ -33,7 +33,6 @@ pub struct Observer<S> {
     under_way: Vec<VecDeque<(u64, Delivery)>>,
     /// The partition to check next.
     next: usize,
-    any_order: bool,
     /// Receives the results.
     pub sink: S,
 }
@@ -41,18 +40,11 @@ pub struct Observer<S> {
 impl<S: Sink> Observer<S> {
     /// Creates an observer without records.
     pub fn new(start: Instant, sink: S) -> Self {
-        Self { start, under_way: Vec::new(), next: 0, any_order: false, sink }
-    }
-
-    /// Makes the observer check every record instead of only the oldest one of each partition. Necessary for records without a key, which
-    /// may move to another partition. Slow with many records in flight.
-    #[must_use]
-    pub fn in_any_order(mut self) -> Self {
-        self.any_order = true;
-        self
+        Self { start, under_way: Vec::new(), next: 0, sink }
     }
 
     /// Adds a record.
+    #[inline]
     pub fn add(&mut self, sent: Duration, delivery: Delivery) {
         let partition = usize::try_from(delivery.partition()).unwrap_or(0);
         if partition >= self.under_way.len() {
@@ -130,10 +122,6 @@ impl<S: Sink> Observer<S> {
                     true
                 }
             };
-            if self.any_order {
-                under_way.retain_mut(|(sent, delivery)| !is_there(*sent, delivery));
-                continue;
-            }
             while let Some((sent, delivery)) = under_way.front_mut() {
                 if !is_there(*sent, delivery) {
                     break;

@@ -15,8 +15,6 @@ pub struct RecordTiming {
     pub acknowledged: Duration,
     /// The record's partition.
     pub partition: usize,
-    /// How often the client sent it to a broker.
-    pub attempts: u32,
 }
 
 /// The waits of records in milliseconds. NaN if there are no records.
@@ -32,15 +30,6 @@ pub struct Waits {
     pub max: f64,
 }
 
-/// Acknowledgements per second.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Pace {
-    /// The average over the whole time.
-    pub mean: f64,
-    /// The lowest number within one second.
-    pub least: u64,
-}
-
 impl RecordTiming {
     /// The time from sending to the acknowledgement.
     #[must_use]
@@ -54,8 +43,8 @@ impl RecordTiming {
     /// The file cannot be written.
     pub fn write_all(timings: &[Self], path: &Path) -> Result<()> {
         let mut text = String::new();
-        for Self { sent, acknowledged, partition, attempts } in timings {
-            _ = writeln!(text, "{} {} {partition} {attempts}", sent.as_nanos(), acknowledged.as_nanos());
+        for Self { sent, acknowledged, partition } in timings {
+            _ = writeln!(text, "{} {} {partition}", sent.as_nanos(), acknowledged.as_nanos());
         }
         std::fs::write(path, text).with_context(|| format!("writing {}", path.display()))
     }
@@ -75,8 +64,8 @@ impl RecordTiming {
         let mut words = line.split(' ');
         let mut nanos = || Some(Duration::from_nanos(words.next()?.parse().ok()?));
         let (sent, acknowledged) = (nanos()?, nanos()?);
-        let (partition, attempts) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        Some(Self { sent, acknowledged, partition, attempts })
+        let partition = words.next()?.parse().ok()?;
+        Some(Self { sent, acknowledged, partition })
     }
 }
 
@@ -94,37 +83,13 @@ impl Waits {
     }
 }
 
-impl Pace {
-    /// `mean / least`.
-    #[must_use]
-    pub fn describe(&self) -> String {
-        format!("{:.0} / {}", self.mean, self.least)
-    }
-
-    /// The rate of these records' acknowledgements between `from` and `to`.
-    #[must_use]
-    pub fn of<'a>(timings: impl Iterator<Item = &'a RecordTiming>, from: Duration, to: Duration) -> Self {
-        let time = to.saturating_sub(from);
-        let mut seconds = vec![0_u64; usize::try_from(time.as_secs()).unwrap_or(0)];
-        let mut count = 0;
-        for timing in timings {
-            count += 1;
-            let second = timing.acknowledged.saturating_sub(from).as_secs();
-            if let Some(second) = usize::try_from(second).ok().and_then(|second| seconds.get_mut(second)) {
-                *second += 1;
-            }
-        }
-        Self { mean: f64::from(count) / time.as_secs_f64(), least: seconds.into_iter().min().unwrap_or(0) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn timing(sent: u64, acknowledged: u64) -> RecordTiming {
         let [sent, acknowledged] = [sent, acknowledged].map(Duration::from_millis);
-        RecordTiming { sent, acknowledged, partition: 4, attempts: 2 }
+        RecordTiming { sent, acknowledged, partition: 4 }
     }
 
     #[test]
@@ -134,7 +99,7 @@ mod tests {
         let timings = [timing(1, 2), timing(5_000_000_000, 5_000_000_001)];
         RecordTiming::write_all(&timings, &path)?;
         assert_eq!(RecordTiming::read_all(&path)?, timings);
-        std::fs::write(&path, "1 2 3")?;
+        std::fs::write(&path, "1 2")?;
         assert!(RecordTiming::read_all(&path).is_err());
         Ok(())
     }
@@ -145,16 +110,5 @@ mod tests {
         let waits = Waits::of(timings.iter());
         assert_eq!(waits, Waits { count: 2_000, p50: 1_000.0, p999: 1_998.0, max: 2_000.0 });
         assert!(Waits::of([].iter()).max.is_nan());
-    }
-
-    #[test]
-    fn seconds_without_acknowledgements_are_reported() {
-        let at = |millis: u64| timing(0, millis);
-        let timings = [at(1_000), at(1_500), at(2_100), at(4_000), at(4_999), at(5_100)];
-        let [from, to] = [1_000, 5_250].map(Duration::from_millis);
-        assert_eq!(Pace::of(timings.iter(), from, to).least, 0);
-        assert_eq!(Pace::of(timings[..3].iter(), from, from + Duration::from_millis(2_500)).least, 1);
-        let mean = Pace::of(timings.iter(), from, from + Duration::from_secs(6)).mean;
-        assert!((mean - 1.0).abs() < 1e-9, "{mean}");
     }
 }

@@ -18,8 +18,6 @@ pub fn monotonic() -> Duration {
 pub struct Usage {
     /// The CPU seconds (user and system).
     pub cpu_s: f64,
-    /// The maximum resident memory in MiB.
-    pub rss_mb: i64,
 }
 
 impl Usage {
@@ -30,7 +28,7 @@ impl Usage {
         use nix::sys::time::TimeValLike as _;
         let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) else { return Self::default() };
         let micros = usage.user_time().num_microseconds() + usage.system_time().num_microseconds();
-        Self { cpu_s: micros as f64 / 1e6, rss_mb: usage.max_rss() / 1024 }
+        Self { cpu_s: micros as f64 / 1e6 }
     }
 }
 
@@ -66,22 +64,6 @@ impl Process {
         let clock =
             clock_getcpuclockid(Pid::from_raw(i32::try_from(self.0)?)).context("the process is gone")?;
         Ok(clock_gettime(clock).context("the process is gone")?.into())
-    }
-
-    /// The CPU seconds (user and system) of all its threads so far.
-    ///
-    /// # Errors
-    /// The process has ended.
-    pub fn cpu_s(self) -> Result<f64> {
-        use nix::unistd::{SysconfVar, sysconf};
-        let ticks = sysconf(SysconfVar::CLK_TCK)?.context("no clock ticks")? as f64;
-        let stat =
-            std::fs::read_to_string(format!("/proc/{}/stat", self.0)).context("the process is gone")?;
-        // The name in parentheses may contain any characters.
-        let (_, fields) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
-        let mut times = fields.split_whitespace().skip(11).map(str::parse::<f64>);
-        let mut next = || times.next().context("too few fields in /proc/PID/stat");
-        Ok((next()?? + next()??) / ticks)
     }
 
     /// The current and the maximum resident memory in MiB (`VmRSS` and `VmHWM`).

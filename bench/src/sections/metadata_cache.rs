@@ -2,145 +2,82 @@
 
 use std::hint::black_box;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use hdrhistogram::Histogram;
-use milena_bench::{greatest, median, table};
 use milena_broker::metadata_cache::{
     BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,
 };
-use milena_protocol::Uuid;
+use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
+use milena_protocol::{ApiKey, Uuid, encode_response};
 
-/// The number of lookups per measurement, because reading the clock takes longer than a lookup.
-const LOOKUPS_PER_SAMPLE: usize = 1_000;
+use super::Section;
+use crate::bench::Bench;
+
+pub const SECTION: Section = Section {
+    name: "metadata-cache",
+    title: "The embedded broker: metadata",
+    text: "10,000 topics of 10 partitions with three replicas. Lookups take no lock: another thread changes a topic every 10 ms meanwhile.
+The last column is the encoding of a complete Metadata response, without building it.",
+    columns: &[("lookup_us", "lookup of a topic, µs"), ("update_ms", "complete update, ms"), ("encoded_mb_per_s", "encoding, MB/s")],
+    has_plot: false,
+    run,
+};
+
 const BROKERS: i32 = 3;
+const TOPICS: usize = 10_000;
+const PER_TOPIC: usize = 10;
+/// A prime, so that consecutive lookups are far apart in memory.
+const STRIDE: usize = 7_919;
 
-#[derive(clap::Args)]
-pub struct Args {
-    /// The number of partitions
-    #[arg(long, default_value_t = 100_000)]
-    partitions: usize,
-    /// The number of partitions per topic, one run for each value
-    #[arg(long, value_delimiter = ',', default_values_t = [10, 100])]
-    per_topic: Vec<usize>,
-    /// The number of complete updates of an empty cache
-    #[arg(long, default_value_t = 10)]
-    rounds: usize,
-    /// The seconds of lookups, once without and once with concurrent updates
-    #[arg(long, default_value_t = 3)]
-    seconds: u64,
-    /// The milliseconds between two updates of one topic while lookups run
-    #[arg(long, default_value_t = 10)]
-    update_every: u64,
-}
-
-pub fn run(args: &Args) -> Result<()> {
-    let mut rows = Vec::new();
-    for &per_topic in &args.per_topic {
-        let topics = args.partitions / per_topic.max(1);
-        let everything = update(0..topics, per_topic, 1);
-        let mut announced = Vec::new();
-        for _ in 0..args.rounds {
-            let cache = MetadataCache::new("bench");
-            let begun = Instant::now();
-            cache.update(&everything)?;
-            announced.push(begun.elapsed().as_secs_f64() * 1e3);
-        }
-        let cache = MetadataCache::new("bench");
+fn run(bench: &mut Bench) -> Result<()> {
+    let everything = update(0..TOPICS, PER_TOPIC, 1);
+    let response =
+        MetadataResponse { topics: everything.topics.iter().map(describe).collect(), ..Default::default() };
+    for _ in 0..bench.rounds(5) {
+        let (cache, start) = (MetadataCache::new("bench"), Instant::now());
         cache.update(&everything)?;
-        let quiet = lookups(args, &cache, topics);
-        let (ended, updates) = (AtomicBool::new(false), AtomicU64::new(0));
-        let busy = thread::scope(|scope| {
-            scope.spawn(|| keep_updating(args, &cache, topics, per_topic, &ended, &updates));
-            let busy = lookups(args, &cache, topics);
-            ended.store(true, Ordering::Relaxed);
-            busy
-        });
-        let updates = updates.into_inner();
-        rows.push([
-            format!("{topics} topics of {per_topic}"),
-            format!("{:.1} / {:.1}", median(&announced), greatest(&announced)),
-            format!("{:.0}", quiet.mean_ns),
-            format!("{:.0}", busy.mean_ns),
-            format!("{:.1}", busy.p999_ns / 1e3),
-            format!("{:.0}", updates as f64 / args.seconds as f64),
-        ]);
+        let (update_ms, start) = (start.elapsed().as_secs_f64() * 1e3, Instant::now());
+        let bytes = encode_response(ApiKey::Metadata, 12, 0, &response)?.len();
+        let speed = bytes as f64 / 1e6 / start.elapsed().as_secs_f64();
+        bench.add("100,000 partitions", "milena", SECTION.figures([lookup_micros(&cache), update_ms, speed]));
     }
-    println!("A metadata cache of {} partitions, three replicas each\n", args.partitions);
-    let heads = [
-        "",
-        "announced at once, ms: median / worst",
-        "lookup of a topic, ns: alone",
-        "while updates run, ns",
-        "the same, p99.9, µs",
-        "updates/s",
-    ];
-    println!("{}", table(heads, &rows));
     Ok(())
 }
 
-struct Lookups {
-    mean_ns: f64,
-    /// For single lookups, including the time to read the clock.
-    p999_ns: f64,
+fn lookup_micros(cache: &MetadataCache) -> f64 {
+    let names: Vec<String> = (0..TOPICS).map(|topic| name(topic * STRIDE % TOPICS)).collect();
+    thread::scope(|scope| {
+        let updates = scope.spawn(|| {
+            for topic in 0..30 {
+                cache.update(&update(topic..topic + 1, PER_TOPIC, 2)).expect("the same controller epoch");
+                thread::sleep(Duration::from_millis(10));
+            }
+        });
+        let (start, mut lookups) = (Instant::now(), 0);
+        while !updates.is_finished() {
+            for name in &names {
+                black_box(cache.load().topic(name).map(|topic| (topic.id, topic.partitions().len())));
+            }
+            lookups += TOPICS;
+        }
+        start.elapsed().as_secs_f64() * 1e6 / lookups as f64
+    })
 }
 
-/// Looks topics up like a Metadata request: takes the snapshot, finds the topic by name, and reads its id and partition count.
-fn lookups(args: &Args, cache: &MetadataCache, topics: usize) -> Lookups {
-    let names: Vec<String> = (0..topics).map(name).collect();
-    let until = Instant::now() + Duration::from_secs(args.seconds);
-    // Use topics that are far apart in memory, in a varying order.
-    let mut at = 1usize;
-    let mut next = || {
-        at = (at.wrapping_mul(6_364_136_223_846_793_005)).wrapping_add(1_442_695_040_888_963_407);
-        &names[(at >> 33) % topics]
-    };
-    let (mut counted, mut nanos) = (0u64, 0u128);
-    let Ok(mut single) = Histogram::<u64>::new(3) else { return Lookups { mean_ns: 0.0, p999_ns: 0.0 } };
-    while Instant::now() < until {
-        let begun = Instant::now();
-        for _ in 0..LOOKUPS_PER_SAMPLE {
-            look_up_topic(cache, next());
-        }
-        nanos += begun.elapsed().as_nanos();
-        counted += LOOKUPS_PER_SAMPLE as u64;
-        for _ in 0..LOOKUPS_PER_SAMPLE / 10 {
-            let name = next();
-            let begun = Instant::now();
-            look_up_topic(cache, name);
-            // Ignore the result: the histogram grows automatically.
-            _ = single.record(begun.elapsed().as_nanos() as u64);
-        }
-    }
-    Lookups { mean_ns: nanos as f64 / counted.max(1) as f64, p999_ns: single.value_at_quantile(0.999) as f64 }
-}
-
-fn look_up_topic(cache: &MetadataCache, name: &str) {
-    let snapshot = cache.load();
-    black_box(snapshot.topic(name).map(|topic| (topic.id, topic.partitions().len())));
-}
-
-/// Changes the leaders of one topic after the other.
-fn keep_updating(
-    args: &Args,
-    cache: &MetadataCache,
-    topics: usize,
-    per_topic: usize,
-    ended: &AtomicBool,
-    updates: &AtomicU64,
-) {
-    let mut epoch = 2;
-    while !ended.load(Ordering::Relaxed) {
-        let topic = epoch as usize % topics;
-        // The controller epoch stays the same, so the cache accepts every update.
-        if cache.update(&update(topic..topic + 1, per_topic, epoch)).is_ok() {
-            updates.fetch_add(1, Ordering::Relaxed);
-        }
-        epoch += 1;
-        thread::sleep(Duration::from_millis(args.update_every));
+fn describe(topic: &TopicUpdate) -> MetadataResponseTopic {
+    let partitions = topic.partitions.iter().map(|partition| MetadataResponsePartition {
+        partition_index: partition.partition,
+        leader_id: partition.leader,
+        replica_nodes: partition.replicas.clone(),
+        isr_nodes: partition.isr.clone(),
+        ..Default::default()
+    });
+    MetadataResponseTopic {
+        name: Some(topic.name.to_string()),
+        partitions: partitions.collect(),
+        ..Default::default()
     }
 }
 

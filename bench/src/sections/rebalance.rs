@@ -8,10 +8,23 @@ use anyhow::{Context as _, Result, ensure};
 use milena::{
     Admin, Consumer, GroupControl, NewTopic, OffsetReset, Producer, RebalanceListener, Record, TopicPartition,
 };
-use milena_bench::table;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
+
+use super::Section;
+use crate::bench::{Bench, block_on};
+use crate::results::Figures;
+
+pub const SECTION: Section = Section {
+    name: "rebalances",
+    title: "Rebalances",
+    text: "Members of Milena join and leave a group on 200 partitions. Records arrive all the time, and the members commit only in `revoked`.
+`consumer` is KIP-848. The default intervals of the heartbeats, 3 s and 5 s, set the duration.",
+    columns: &[("must_move", "must move"), ("moved", "moved"), ("revoked", "revoked"), ("seconds", "seconds"), ("records", "records"), ("redelivered", "redelivered"), ("skipped", "skipped")],
+    has_plot: false,
+    run,
+};
 
 const PARTITIONS: usize = 200;
 /// The size of the group after each step. The oldest members leave first.
@@ -57,32 +70,19 @@ impl SharedObservations {
     }
 }
 
-pub async fn run(bootstrap: &str) -> Result<()> {
-    let mut rows = Vec::new();
-    for setting in SETTINGS {
-        rows.extend(measure(bootstrap, setting).await?);
+fn run(bench: &mut Bench) -> Result<()> {
+    let bootstrap = bench.kafka(1)?.bootstrap();
+    let [classic, consumer] = SETTINGS.map(|setting| measure(&bootstrap, setting));
+    let groups: [_; 2] = block_on(async { tokio::try_join!(classic, consumer) })?.into();
+    for ((_, group), steps) in SETTINGS.iter().zip(groups) {
+        for (step, figures) in steps {
+            bench.add(&step, group, figures);
+        }
     }
-    println!(
-        "{}",
-        table(
-            [
-                "group",
-                "members",
-                "must move",
-                "moved",
-                "revoked",
-                "seconds",
-                "records",
-                "redelivered",
-                "skipped"
-            ],
-            &rows
-        )
-    );
     Ok(())
 }
 
-async fn measure(bootstrap: &str, setting: (&str, &str)) -> Result<Vec<[String; 9]>> {
+async fn measure(bootstrap: &str, setting: (&str, &str)) -> Result<Vec<(String, Figures)>> {
     let topic = format!("rebalance-{}-{}", std::process::id(), setting.1);
     Admin::new(bootstrap)?.create_topic(NewTopic::new(&topic).partitions(PARTITIONS as i32)).await?;
     let producing = tokio::spawn(produce(Producer::builder(bootstrap).build()?, topic.clone()));
@@ -116,17 +116,16 @@ async fn measure(bootstrap: &str, setting: (&str, &str)) -> Result<Vec<[String; 
         let must_move = orphaned + count.saturating_sub(old_count) * shares.start();
         let moved = seen.lock().owners.iter().filter(|(id, owner)| old_owners.get(id) != Some(owner)).count();
         let StepCounts { revoked, records, redelivered, skipped } = std::mem::take(&mut seen.lock().counts);
-        rows.push([
-            setting.1.to_owned(),
-            format!("{old_count} → {count}"),
-            must_move.to_string(),
-            moved.to_string(),
-            revoked.to_string(),
-            format!("{seconds:.1}"),
-            records.to_string(),
-            redelivered.to_string(),
-            skipped.to_string(),
+        let figures = SECTION.figures([
+            must_move as f64,
+            moved as f64,
+            revoked as f64,
+            seconds,
+            records as f64,
+            redelivered as f64,
+            skipped as f64,
         ]);
+        rows.push((format!("{old_count} → {count} members"), figures));
     }
     producing.abort();
     stop_members(members).await?;

@@ -22,6 +22,12 @@ struct Args {
     partitions: i32,
     #[arg(long, default_value = "")]
     sick: String,
+    #[arg(long)]
+    values: Option<String>,
+    #[arg(long, default_value_t = 0)]
+    warm_up: u64,
+    #[arg(long, default_value = "none")]
+    codec: String,
 }
 
 fn cpu_and_memory() -> (f64, i64) {
@@ -45,12 +51,20 @@ async fn main() {
     let producer = kafka
         .producer()
         .linger(Duration::from_millis(args.linger))
-        .batch_size(std::env::var("BATCH").ok().and_then(|b| b.parse().ok()).unwrap_or(16384))
+        .batch_size(if args.rate == 0 && args.partitions == 0 { 256 << 10 } else { 16 << 10 })
+        .compression(match args.codec.as_str() {
+            "none" => krafka::Compression::None,
+            "gzip" => krafka::Compression::Gzip,
+            "snappy" => krafka::Compression::Snappy,
+            "lz4" => krafka::Compression::Lz4,
+            other => panic!("no codec {other}"),
+        })
         .buffer_memory(64 << 20)
         .build()
         .await
         .unwrap();
-    let payload = vec![b'x'; args.size];
+    let values =
+        args.values.as_ref().map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     let started_at = Instant::now();
     let (cpu_before, _) = cpu_and_memory();
     let (tx, mut rx) =
@@ -73,6 +87,9 @@ async fn main() {
                     Ok(_) => {
                         let mut totals = stats.lock().unwrap();
                         totals.0 += 1;
+                        if (sent_at - started_at).as_secs() < args.warm_up {
+                            return;
+                        }
                         let us = sent_at.elapsed().as_micros() as u64;
                         if is_sick {
                             totals.3.record(us).ok();
@@ -100,7 +117,7 @@ async fn main() {
         let totals = stats.lock().unwrap();
         (totals.0, totals.1, totals.2.clone(), totals.3.clone())
     });
-    for i in 0..args.records {
+    for (i, payload) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
         if args.rate > 0 {
             let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
             let e = started_at.elapsed();
@@ -110,7 +127,7 @@ async fn main() {
         }
         let sent_at = Instant::now();
         let partition = if args.partitions > 0 { (i % args.partitions as u64) as i32 } else { -1 };
-        let mut message = krafka::Record::new(args.topic.as_str(), payload.clone());
+        let mut message = krafka::Record::new(args.topic.as_str(), payload.to_vec());
         if partition >= 0 {
             message = message.partition(partition);
         }

@@ -2,15 +2,15 @@
 
 use clap::Parser;
 use hdrhistogram::Histogram;
-use rdkafka::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{
-    BaseRecord, DeliveryResult, FutureProducer, FutureRecord, Producer, ProducerContext, ThreadedProducer,
+    BaseRecord, DeliveryResult, FutureProducer, FutureRecord, ProducerContext, ThreadedProducer,
 };
+use rdkafka::ClientContext;
 use std::sync::{
-    Arc, Mutex,
     atomic::{AtomicU64, Ordering},
+    Arc, Mutex,
 };
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ struct Args {
     #[arg(long, default_value_t = 0)]
     rate: u64,
     #[arg(long, default_value = "none")]
-    compression: String,
+    codec: String,
     #[arg(long, default_value = "true")]
     idempotence: String,
     #[arg(long, default_value = "callback")]
@@ -40,6 +40,12 @@ struct Args {
     partitions: i32,
     #[arg(long, default_value = "")]
     sick: String,
+    #[arg(long)]
+    values: Option<String>,
+    #[arg(long, default_value_t = 0)]
+    warm_up: u64,
+    #[arg(long, default_value_t = 1)]
+    threads: u64,
 }
 
 struct Deliveries {
@@ -48,6 +54,7 @@ struct Deliveries {
     h: Arc<Mutex<Histogram<u64>>>,
     sick_latencies: Arc<Mutex<Histogram<u64>>>,
     sick: Vec<i32>,
+    warm_at: Instant,
 }
 
 impl ClientContext for Deliveries {}
@@ -58,6 +65,9 @@ impl ProducerContext for Deliveries {
         match r {
             Ok(_) => {
                 self.ok.fetch_add(1, Ordering::Relaxed);
+                if t.0 < self.warm_at {
+                    return;
+                }
                 let hh = if self.sick.contains(&t.1) { &self.sick_latencies } else { &self.h };
                 hh.lock().unwrap().record(t.0.elapsed().as_micros() as u64).ok();
             }
@@ -111,10 +121,11 @@ fn main() {
         .set("linger.ms", args.linger.to_string())
         .set("enable.idempotence", &args.idempotence)
         .set("acks", "all")
-        .set("compression.type", &args.compression)
+        .set("compression.type", &args.codec)
         .set("queue.buffering.max.messages", "500000")
         .set("queue.buffering.max.kbytes", "65536");
-    let payload = vec![b'x'; args.size];
+    let values =
+        args.values.as_ref().map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     if args.mode == "callback" {
         let ok = Arc::new(AtomicU64::new(0));
         let err = Arc::new(AtomicU64::new(0));
@@ -128,39 +139,48 @@ fn main() {
                 h: h.clone(),
                 sick_latencies: sick_latencies.clone(),
                 sick,
+                warm_at: Instant::now() + Duration::from_secs(args.warm_up),
             })
             .unwrap();
         let t = Instant::now();
         let c0 = cpu();
-        for i in 0..args.records {
-            if args.rate > 0 {
-                let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
-                let e = t.elapsed();
-                if due > e + Duration::from_micros(500) {
-                    std::thread::sleep(due - e);
-                }
-            }
-            let part = if args.partitions > 0 { (i % args.partitions as u64) as i32 } else { -1 };
-            let mut r = BaseRecord::<(), [u8], Box<(Instant, i32)>>::with_opaque_to(
-                &args.topic,
-                Box::new((Instant::now(), part)),
-            )
-            .payload(&payload[..]);
-            if part >= 0 {
-                r = r.partition(part);
-            }
-            loop {
-                match p.send(r) {
-                    Ok(()) => break,
-                    Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), rr)) => {
-                        r = rr;
-                        std::thread::sleep(Duration::from_millis(1));
+        let send = || {
+            for (i, payload) in (0..args.records / args.threads).zip(values.chunks_exact(args.size).cycle()) {
+                if args.rate > 0 {
+                    let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
+                    let e = t.elapsed();
+                    if due > e + Duration::from_micros(500) {
+                        std::thread::sleep(due - e);
                     }
-                    Err((e, _)) => panic!("{e}"),
+                }
+                let part = if args.partitions > 0 { (i % args.partitions as u64) as i32 } else { -1 };
+                let mut r = BaseRecord::<(), [u8], Box<(Instant, i32)>>::with_opaque_to(
+                    &args.topic,
+                    Box::new((Instant::now(), part)),
+                )
+                .payload(payload);
+                if part >= 0 {
+                    r = r.partition(part);
+                }
+                loop {
+                    match p.send(r) {
+                        Ok(()) => break,
+                        Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), rr)) => {
+                            r = rr;
+                            std::thread::sleep(Duration::from_millis(1));
+                        }
+                        Err((e, _)) => panic!("{e}"),
+                    }
                 }
             }
-        }
-        p.flush(Duration::from_secs(120)).ok();
+        };
+        std::thread::scope(|scope| {
+            for _ in 1..args.threads {
+                scope.spawn(send);
+            }
+            send();
+        });
+        // No flush: the wrapper's flush polls in steps of 100 ms.
         while ok.load(Ordering::Relaxed) + err.load(Ordering::Relaxed) < args.records {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -198,7 +218,7 @@ fn main() {
                 }
                 (ok, err, h)
             });
-            for i in 0..args.records {
+            for (i, payload) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
                 if args.rate > 0 {
                     let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
                     let e = t.elapsed();
@@ -207,7 +227,7 @@ fn main() {
                     }
                 }
                 let s = Instant::now();
-                let mut r = FutureRecord::<(), [u8]>::to(&args.topic).payload(&payload[..]);
+                let mut r = FutureRecord::<(), [u8]>::to(&args.topic).payload(payload);
                 loop {
                     match p.send_result(r) {
                         Ok(f) => {

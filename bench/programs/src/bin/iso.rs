@@ -30,11 +30,13 @@ struct Args {
 /// The number of acknowledgements in each second.
 struct Seconds {
     acknowledged: Vec<u64>,
+    longest_wait_nanos: u64,
     errors: u64,
 }
 
 impl Sink for Seconds {
-    fn acknowledged(&mut self, _: &Delivery, _: u64, now: u64) {
+    fn acknowledged(&mut self, _: &Delivery, sent: u64, now: u64) {
+        self.longest_wait_nanos = self.longest_wait_nanos.max(now - sent);
         if let Some(count) = self.acknowledged.get_mut((now / 1_000_000_000) as usize) {
             *count += 1;
         }
@@ -75,6 +77,7 @@ async fn run(args: &Args) -> Result<()> {
         line(&sick.acknowledged),
         healthy.errors + sick.errors
     );
+    println!("sick: max={} ms", sick.longest_wait_nanos / 1_000_000);
     // Do not wait for records in flight.
     std::process::exit(0);
 }
@@ -83,7 +86,7 @@ async fn run(args: &Args) -> Result<()> {
 async fn send(args: &Args, producer: &Producer, start: Instant, partitions: &[i32], rate: u64) -> Seconds {
     let end = start + Duration::from_secs(args.seconds);
     let acknowledged = vec![0; usize::try_from(args.seconds).unwrap_or(0)];
-    let mut observer = Observer::new(start, Seconds { acknowledged, errors: 0 });
+    let mut observer = Observer::new(start, Seconds { acknowledged, longest_wait_nanos: 0, errors: 0 });
     let payload = vec![b'x'; args.size];
     for (number, partition) in (0u64..).zip(partitions.iter().cycle()) {
         let due = start + Duration::from_nanos(number * 1_000_000_000 / rate.max(1));

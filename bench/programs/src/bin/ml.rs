@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
-use milena_bench_programs::{Figures, Observer, RecordTiming, Sink, Usage, monotonic, property};
+use milena_bench_programs::{Observer, RecordTiming, Sink, Usage, monotonic, on_threads, property};
 
 /// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
 /// microseconds.
@@ -54,13 +54,18 @@ struct Args {
     /// Partitions to report separately.
     #[arg(long, default_value = "", value_delimiter = ',')]
     sick: Vec<String>,
-    /// The file for the result of each record: when it was sent and acknowledged, its partition, and the number of attempts.
+    /// The file for the result of each record: when it was sent and acknowledged, and its partition.
     #[arg(long)]
     timings: Option<PathBuf>,
-    /// Measures each record when it is acknowledged, in any order. Needed if a fault moves records without a
-    /// key. Costs CPU time.
+    /// The number of threads that share the producer and the records.
+    #[arg(long, default_value_t = 1)]
+    threads: u64,
+    /// Takes the values from this file, piece by piece. They have no numbers then.
     #[arg(long)]
-    any_order: bool,
+    values: Option<PathBuf>,
+    /// The seconds at the start whose latencies do not count.
+    #[arg(long, default_value_t = 0)]
+    warm_up: u64,
     /// Reads all metrics each second, and writes them as the text for Prometheus.
     #[arg(long)]
     metrics: bool,
@@ -70,14 +75,7 @@ struct Args {
 }
 
 fn main() -> Result<()> {
-    let args = Args::parse();
-    // The client's driver has its own thread.
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().context("a tokio runtime")?;
-    runtime.block_on(run(&args))
-}
-
-async fn run(args: &Args) -> Result<()> {
+    let args = &Args::parse();
     let mut builder = Producer::builder(&args.bootstrap)
         .set("linger.ms", &args.linger.to_string())
         .set("compression.type", &args.codec);
@@ -94,17 +92,30 @@ async fn run(args: &Args) -> Result<()> {
             }
         });
     }
-    let mut payload = vec![b'x'; args.size];
-    let sick = args.sick.iter().filter_map(|partition| partition.parse().ok()).collect();
+    let values = args.values.as_ref().map(std::fs::read).transpose()?.unwrap_or_default();
     let (start, before) = (Instant::now(), Usage::now());
-    let timings = args.timings.as_ref().map(|_| RecordTimings::from(monotonic()));
-    let mut observer = Observer::new(start, Latencies::new(sick, timings)?);
-    if args.any_order {
-        observer = observer.in_any_order();
+    let mut parts = on_threads(args.threads, async || send(args, &producer, &values, start).await)?;
+    let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s);
+    let mut all = parts.pop().context("--threads must be at least 1")?;
+    for part in parts {
+        all.healthy_ones.add(part.healthy_ones)?;
+        all.sick_ones.add(part.sick_ones)?;
+        all.acknowledged += part.acknowledged;
+        all.errors += part.errors;
     }
+    all.report(wall_s, cpu_s);
+    if let (Some(timings), Some(path)) = (&all.timings, &args.timings) {
+        RecordTiming::write_all(&timings.all, path)?;
+    }
+    Ok(milena::blocking::wait(producer.close(Duration::from_secs(10)))?)
+}
+
+async fn send(args: &Args, producer: &Producer, values: &[u8], start: Instant) -> Result<Latencies> {
+    let (mut payload, mut values) = (vec![b'x'; args.size], values.chunks_exact(args.size.max(1)).cycle());
+    let mut observer = Observer::new(start, Latencies::new(args, start)?);
     let start_millis =
         SystemTime::now().duration_since(UNIX_EPOCH).context("a clock before 1970")?.as_millis() as i64;
-    for number in 0..args.records {
+    for number in 0..args.records / args.threads {
         if let Some(due) = (number * 1_000_000_000).checked_div(args.rate) {
             let due = start + Duration::from_nanos(due);
             if due > Instant::now() + TICK {
@@ -116,8 +127,9 @@ async fn run(args: &Args) -> Result<()> {
         }
         // Read the clock once, for the start of the latency and for the record's timestamp.
         let sent = start.elapsed();
-        let mut record =
-            Record::to(&args.topic).value(&payload).timestamp(start_millis + sent.as_millis() as i64);
+        let mut record = Record::to(&args.topic)
+            .value(values.next().unwrap_or(&payload))
+            .timestamp(start_millis + sent.as_millis() as i64);
         if args.partitions > 0 {
             record = record.partition((number % args.partitions as u64) as i32);
         }
@@ -135,13 +147,7 @@ async fn run(args: &Args) -> Result<()> {
     }
     // The observer counts the failures.
     let (_failure, ()) = tokio::join!(producer.flush(), observer.observe_all());
-    let (wall_s, after) = (start.elapsed().as_secs_f64(), Usage::now());
-    observer.sink.report(args, wall_s, after.cpu_s - before.cpu_s, after.rss_mb)?;
-    if let (Some(timings), Some(path)) = (&observer.sink.timings, &args.timings) {
-        RecordTiming::write_all(&timings.all, path)?;
-    }
-    producer.close(Duration::from_secs(10)).await?;
-    Ok(())
+    Ok(observer.sink)
 }
 
 /// The latencies of the acknowledged records.
@@ -150,6 +156,8 @@ struct Latencies {
     healthy_ones: Histogram<u64>,
     sick_ones: Histogram<u64>,
     timings: Option<RecordTimings>,
+    warm_up_nanos: u64,
+    acknowledged: u64,
     errors: u64,
 }
 
@@ -159,14 +167,12 @@ struct RecordTimings {
     all: Vec<RecordTiming>,
 }
 
-impl From<Duration> for RecordTimings {
-    fn from(start: Duration) -> Self {
-        Self { start, all: Vec::new() }
-    }
-}
-
 impl Sink for Latencies {
     fn acknowledged(&mut self, delivery: &Delivery, sent: u64, now: u64) {
+        self.acknowledged += 1;
+        if sent < self.warm_up_nanos {
+            return;
+        }
         let micros = (now - sent) / 1_000;
         let is_sick = !self.sick.is_empty() && self.sick.contains(&delivery.partition());
         let latencies = if is_sick { &mut self.sick_ones } else { &mut self.healthy_ones };
@@ -175,7 +181,7 @@ impl Sink for Latencies {
         if let Some(timings) = &mut self.timings {
             let [sent, acknowledged] = [sent, now].map(|nanos| timings.start + Duration::from_nanos(nanos));
             let partition = usize::try_from(delivery.partition()).unwrap_or(0);
-            timings.all.push(RecordTiming { sent, acknowledged, partition, attempts: delivery.attempts() });
+            timings.all.push(RecordTiming { sent, acknowledged, partition });
         }
     }
 
@@ -188,40 +194,36 @@ impl Sink for Latencies {
 }
 
 impl Latencies {
-    fn new(sick: Vec<i32>, timings: Option<RecordTimings>) -> Result<Self> {
+    fn new(args: &Args, start: Instant) -> Result<Self> {
         let histogram = || Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3).context("a histogram");
-        Ok(Self { sick, healthy_ones: histogram()?, sick_ones: histogram()?, timings, errors: 0 })
+        Ok(Self {
+            sick: args.sick.iter().filter_map(|partition| partition.parse().ok()).collect(),
+            healthy_ones: histogram()?,
+            sick_ones: histogram()?,
+            timings: args
+                .timings
+                .as_ref()
+                .map(|_| RecordTimings { start: monotonic() - start.elapsed(), all: Vec::new() }),
+            warm_up_nanos: args.warm_up * 1_000_000_000,
+            acknowledged: 0,
+            errors: 0,
+        })
     }
 
-    fn report(&self, args: &Args, wall_s: f64, cpu_s: f64, rss_mb: i64) -> Result<()> {
-        let milliseconds = |histogram: &Histogram<u64>, q: f64| {
-            (histogram.value_at_quantile(q) as f64 / 10.0).round() / 100.0
-        };
-        let sick = &self.sick_ones;
-        if !sick.is_empty() {
-            let at = |q| milliseconds(sick, q);
-            println!("sick: n={} p50={:.2} p99={:.2} max={:.2} ms", sick.len(), at(0.5), at(0.99), at(1.0));
-        }
-        let ok = self.healthy_ones.len() + sick.len();
-        let at = |q| milliseconds(&self.healthy_ones, q);
-        let round = |value: f64| (value * 1000.0).round() / 1000.0;
-        let figures = Figures {
-            client: "milena".to_owned(),
-            records: args.records,
-            size: args.size,
-            ok,
-            err: self.errors,
-            wall_s: round(wall_s),
-            rec_per_s: (ok as f64 / wall_s).round(),
-            cpu_s: round(cpu_s),
-            cpu_us_per_rec: round(cpu_s * 1e6 / ok.max(1) as f64),
-            p50_ms: at(0.5),
-            p99_ms: at(0.99),
-            p999_ms: at(0.999),
-            max_ms: at(1.0),
-            rss_mb,
-        };
-        println!("{}", serde_json::to_string(&figures).context("the line of figures")?);
-        Ok(())
+    fn report(&self, wall_s: f64, cpu_s: f64) {
+        let at = |quantile| self.healthy_ones.value_at_quantile(quantile) as f64 / 1e3;
+        let figures = serde_json::json!({
+            "ok": self.acknowledged,
+            "err": self.errors,
+            "wall_s": wall_s,
+            "rec_per_s": self.acknowledged as f64 / wall_s,
+            "cpu_us_per_rec": cpu_s * 1e6 / self.acknowledged as f64,
+            "p50_ms": at(0.5),
+            "p99_ms": at(0.99),
+            "p999_ms": at(0.999),
+            "max_ms": at(1.0),
+            "sick_max_ms": self.sick_ones.max() as f64 / 1e3,
+        });
+        println!("{figures}");
     }
 }

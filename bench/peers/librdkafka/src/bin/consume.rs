@@ -22,6 +22,8 @@ struct Args {
     partitions: i32,
     #[arg(long, default_value = "poll")]
     mode: String,
+    #[arg(long, default_value_t = 1)]
+    threads: u64,
 }
 
 fn cpu_and_memory() -> (f64, i64) {
@@ -37,6 +39,48 @@ fn cpu_and_memory() -> (f64, i64) {
     }
 }
 
+/// Returns the number of records, and the bytes of their values.
+fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
+    let records = args.records / args.threads;
+    let mut assignment = TopicPartitionList::new();
+    for p in 0..args.partitions {
+        assignment.add_partition_offset(&args.topic, p, Offset::Beginning).unwrap();
+    }
+    let (mut n, mut bytes) = (0u64, 0u64);
+    if args.mode == "poll" {
+        let consumer: BaseConsumer = c.create().unwrap();
+        if args.group.is_some() { consumer.subscribe(&[&args.topic]) } else { consumer.assign(&assignment) }
+            .unwrap();
+        while n < records {
+            if let Some(Ok(m)) = consumer.poll(Duration::from_millis(100)) {
+                n += 1;
+                bytes += m.payload_len() as u64;
+            }
+        }
+        // The time for closing does not count.
+        std::mem::forget(consumer);
+    } else {
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(
+            async {
+                let consumer: StreamConsumer = c.create().unwrap();
+                if args.group.is_some() {
+                    consumer.subscribe(&[&args.topic])
+                } else {
+                    consumer.assign(&assignment)
+                }
+                .unwrap();
+                while n < records {
+                    let m = consumer.recv().await.unwrap();
+                    n += 1;
+                    bytes += m.payload_len() as u64;
+                }
+                std::mem::forget(consumer);
+            },
+        );
+    }
+    (n, bytes)
+}
+
 fn main() {
     let args = Args::parse();
     let mut c = ClientConfig::new();
@@ -49,40 +93,14 @@ fn main() {
         .set("auto.offset.reset", "earliest");
     // With the default, fetching pauses for a second whenever 100,000 records are queued.
     c.set("fetch.queue.backoff.ms", "10");
-    let mut assignment = TopicPartitionList::new();
-    for p in 0..args.partitions {
-        assignment.add_partition_offset(&args.topic, p, Offset::Beginning).unwrap();
-    }
     let (t, c0) = (Instant::now(), cpu_and_memory().0);
-    let (mut n, mut bytes) = (0u64, 0u64);
-    if args.mode == "poll" {
-        let consumer: BaseConsumer = c.create().unwrap();
-        if args.group.is_some() { consumer.subscribe(&[&args.topic]) } else { consumer.assign(&assignment) }
-            .unwrap();
-        while n < args.records {
-            if let Some(Ok(m)) = consumer.poll(Duration::from_millis(100)) {
-                n += 1;
-                bytes += m.payload_len() as u64;
-            }
-        }
-    } else {
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(
-            async {
-                let consumer: StreamConsumer = c.create().unwrap();
-                if args.group.is_some() {
-                    consumer.subscribe(&[&args.topic])
-                } else {
-                    consumer.assign(&assignment)
-                }
-                .unwrap();
-                while n < args.records {
-                    let m = consumer.recv().await.unwrap();
-                    n += 1;
-                    bytes += m.payload_len() as u64;
-                }
-            },
-        );
-    }
+    let (n, bytes) = std::thread::scope(|scope| {
+        let others: Vec<_> = (1..args.threads).map(|_| scope.spawn(|| read(&args, &c))).collect();
+        others
+            .into_iter()
+            .map(|other| other.join().unwrap())
+            .fold(read(&args, &c), |all, part| (all.0 + part.0, all.1 + part.1))
+    });
     let (w, (c1, rss)) = (t.elapsed().as_secs_f64(), cpu_and_memory());
     println!(
         "{{\"client\":\"librdkafka-{}\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",

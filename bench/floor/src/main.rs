@@ -1,0 +1,158 @@
+//! Prints a line for each way to do a piece of work: the work, the way and the CPU nanoseconds, separated by tabs. Linux only.
+
+use std::fs::File;
+use std::hint::black_box;
+use std::io::{self, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::FileExt as _;
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use io_uring::{IoUring, opcode, types::Fd};
+
+/// A value of 100 B with its record header.
+const RECORD: usize = 110;
+const RECORDS_PER_BATCH: usize = 9_000;
+const BATCH: usize = RECORD * RECORDS_PER_BATCH;
+/// The default buffer.memory holds this number of batches.
+const BUFFERS: usize = 32;
+const BATCHES: usize = 8 * BUFFERS;
+
+fn main() -> io::Result<()> {
+    encode()?;
+    receive()?;
+    serve_fetches()?;
+    write_small_requests()
+}
+
+fn thread_cpu_ns() -> f64 {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is a valid timespec.
+    unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time) };
+    time.tv_sec as f64 * 1e9 + time.tv_nsec as f64
+}
+
+/// Prints this thread's CPU time for each record. `batch` gets the index of a buffer.
+fn measure(work: &str, way: &str, mut batch: impl FnMut(usize) -> io::Result<()>) -> io::Result<()> {
+    let before = thread_cpu_ns();
+    (0..BATCHES).try_for_each(|number| batch(number % BUFFERS))?;
+    println!("{work}\t{way}\t{}", (thread_cpu_ns() - before) / (BATCHES * RECORDS_PER_BATCH) as f64);
+    Ok(())
+}
+
+/// Connects to a thread that calls `peer` until the connection ends.
+fn connect(peer: fn(&mut TcpStream, &mut [u8]) -> io::Result<()>) -> io::Result<TcpStream> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let stream = TcpStream::connect(listener.local_addr()?)?;
+    stream.set_nodelay(true)?;
+    let (mut other_end, mut buffer) = (listener.accept()?.0, vec![1; BATCH]);
+    thread::spawn(move || while peer(&mut other_end, &mut buffer).is_ok() {});
+    Ok(stream)
+}
+
+fn encode() -> io::Result<()> {
+    const WORK: &str = "produce a record";
+    let (mut buffers, value) = (vec![vec![1; BATCH]; BUFFERS], [7; RECORD]);
+    let copy = |record: &mut [u8]| record.copy_from_slice(black_box(&value[..]));
+    measure(WORK, "read the clock", |_| {
+        (0..RECORDS_PER_BATCH).for_each(|_| _ = black_box(Instant::now()));
+        Ok(())
+    })?;
+    measure(WORK, "copy, later the checksum of the batch", |at| {
+        buffers[at].chunks_mut(RECORD).for_each(copy);
+        black_box(crc32c::crc32c(&buffers[(at + BUFFERS / 2) % BUFFERS]));
+        Ok(())
+    })?;
+    measure(WORK, "copy with the checksum of each record", |at| {
+        black_box(buffers[at].chunks_mut(RECORD).fold(0, |crc, record| {
+            copy(record);
+            crc32c::crc32c_append(crc, black_box(&value))
+        }));
+        Ok(())
+    })?;
+    let (mut socket, mut request) = (connect(TcpStream::read_exact)?, vec![1; BATCH]);
+    measure(WORK, "write from the batch's buffer", |at| socket.write_all(&buffers[at]))?;
+    measure(WORK, "write from a copy", |at| {
+        request.copy_from_slice(&buffers[at]);
+        socket.write_all(&request)
+    })
+}
+
+fn receive() -> io::Result<()> {
+    let (mut socket, mut ring) =
+        (connect(|socket, bytes| socket.write_all(bytes))?, vec![vec![1; BATCH]; BUFFERS]);
+    measure("consume a record", "read into a ring of buffers", |at| socket.read_exact(&mut ring[at]))?;
+    measure("consume a record", "checksum", |at| {
+        black_box(crc32c::crc32c(&ring[at]));
+        Ok(())
+    })
+}
+
+fn serve_fetches() -> io::Result<()> {
+    const WORK: &str = "serve a fetched record";
+    let path = std::env::temp_dir().join(format!("floor-{}", std::process::id()));
+    std::fs::write(&path, vec![1; BATCH * BUFFERS])?;
+    let (log, mut socket, mut buffer) =
+        (File::open(&path)?, connect(TcpStream::read_exact)?, vec![1_u8; BATCH]);
+    std::fs::remove_file(path)?;
+    measure(WORK, "pread into a new buffer, write", |at| {
+        let mut buffer = vec![0; BATCH];
+        log.read_exact_at(&mut buffer, (at * BATCH) as u64)?;
+        socket.write_all(&buffer)
+    })?;
+    measure(WORK, "sendfile", |at| {
+        let mut offset = (at * BATCH) as libc::off_t;
+        // SAFETY: both descriptors are open, and `offset` is valid.
+        check_whole(unsafe { libc::sendfile(socket.as_raw_fd(), log.as_raw_fd(), &mut offset, BATCH) })
+    })?;
+    // Many containers forbid io_uring.
+    let Ok(mut ring) = IoUring::new(2) else { return Ok(()) };
+    let memory = buffer.as_mut_ptr();
+    // SAFETY: the buffer lives longer than the ring.
+    unsafe { ring.submitter().register_buffers(&[libc::iovec { iov_base: memory.cast(), iov_len: BATCH }]) }?;
+    measure(WORK, "io_uring with a registered buffer", |at| {
+        let read =
+            opcode::ReadFixed::new(Fd(log.as_raw_fd()), memory, BATCH as u32, 0).offset((at * BATCH) as u64);
+        let send = opcode::Send::new(Fd(socket.as_raw_fd()), memory, BATCH as u32).flags(libc::MSG_WAITALL);
+        let entries = [read.build().flags(io_uring::squeue::Flags::IO_LINK), send.build()];
+        // SAFETY: the buffer and the descriptors live longer than the ring.
+        unsafe { ring.submission().push_multiple(&entries) }.map_err(io::Error::other)?;
+        ring.submit_and_wait(entries.len())?;
+        ring.completion().try_for_each(|entry| check_whole(entry.result() as isize))
+    })
+}
+
+fn check_whole(result: isize) -> io::Result<()> {
+    if result == BATCH as isize {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!("{result} instead of {BATCH} bytes")))
+    }
+}
+
+/// A caller wakes each millisecond and has a request of 20 records, as at 20,000 records/s.
+fn write_small_requests() -> io::Result<()> {
+    const WORK: &str = "produce a record at 20,000/s, without a response";
+    const REQUESTS: usize = 500;
+    const RECORDS: usize = 20;
+    let socket = connect(TcpStream::read_exact)?;
+    let write = move || (&socket).write_all(&[7; RECORDS * RECORD]);
+    let paced = |send: &dyn Fn() -> io::Result<()>| {
+        let before = thread_cpu_ns();
+        for _ in 0..REQUESTS {
+            thread::sleep(Duration::from_millis(1));
+            send()?;
+        }
+        io::Result::Ok(thread_cpu_ns() - before)
+    };
+    println!("{WORK}\tthe caller writes\t{}", paced(&write)? / (REQUESTS * RECORDS) as f64);
+    let (sender, requests) = mpsc::channel();
+    let driver = thread::spawn(move || {
+        requests.iter().take(REQUESTS).try_for_each(|()| write()).map(|()| thread_cpu_ns())
+    });
+    let both = paced(&|| sender.send(()).map_err(io::Error::other))? + driver.join().expect("no panic")?;
+    println!("{WORK}\ta driver thread writes\t{}", both / (REQUESTS * RECORDS) as f64);
+    Ok(())
+}

@@ -1,0 +1,5 @@
+//! Runs all benchmarks, and writes docs/benchmarks.md.
+
+fn main() -> anyhow::Result<()> {
+    milena_bench::all()
+}

@@ -1,0 +1,122 @@
+//! The time that single records and commits take.
+
+use std::time::Instant;
+
+use anyhow::{Result, bail};
+use milena::{Admin, NewTopic, Producer, Record};
+
+use super::Section;
+use super::throughput::kafka;
+use crate::bench::{Bench, block_on};
+use crate::client::{Client, Task};
+use crate::results::{Figures, median, quantile};
+use crate::workload::{Contestant, Workload, unique_name};
+
+pub const FIXED_RATES: Section = Section {
+    name: "latency",
+    title: "Latency at fixed rates",
+    text: "From the call of `send` to the acknowledgement, with linger 0. A run takes 5 s, and the latencies of the first 2 s do not count.",
+    columns: &[
+        ("p99_ms", "p99 ms"),
+        ("p50_ms", "p50 ms"),
+        ("p999_ms", "p99.9 ms"),
+        ("cpu_us_per_rec", "CPU µs/record"),
+        ("broker_cpu_us", "broker's CPU µs/record"),
+        ("rec_per_s", "records/s"),
+    ],
+    has_plot: true,
+    run: |bench| {
+        let topic = kafka(bench, 1)?.topic(6)?;
+        for (rate, rounds) in [(20_000, 3), (1_000, 1), (100_000, 1)] {
+            let (case, rate) = (format!("{rate} records/s"), bench.scaled(rate));
+            let workload = Workload::new(5 * rate).producer(&[
+                "--rate",
+                &rate.to_string(),
+                "--linger",
+                "0",
+                "--warm-up",
+                "2",
+            ]);
+            bench.in_turns(&case, Contestant::all(&Client::ALL, rounds, rounds), |one| {
+                workload.produce(&topic, one)
+            });
+        }
+        Ok(())
+    },
+};
+
+pub const NEW_TOPIC: Section = Section {
+    name: "new-topic",
+    title: "A new topic",
+    text: "A running producer sends a record to each of 6 partitions as soon as the topic is created.",
+    columns: &[("ms", "ms until all are acknowledged")],
+    has_plot: false,
+    run: new_topics,
+};
+
+pub const TRANSACTIONS: Section = Section {
+    name: "transactions",
+    title: "Transactions",
+    text: "Transactions of 1,000 records of 100 B on 6 partitions, one after the other. A commit includes the flush of its records.
+Only the last 2 s of a run count. Java warms up for 8 s before them, the others for 2 s. There is no program for krafka.",
+    columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("p50_ms", "commit p50 ms"), ("p99_ms", "commit p99 ms")],
+    has_plot: true,
+    run: transactions,
+};
+
+const MEASURED_SECONDS: f64 = 2.0;
+const RECORDS_PER_TRANSACTION: f64 = 1_000.0;
+
+fn new_topics(bench: &mut Bench) -> Result<()> {
+    let old = kafka(bench, 1)?.topic(1)?;
+    let admin = Admin::new(&old.cluster.bootstrap)?;
+    let producer = Producer::builder(&old.cluster.bootstrap).set("linger.ms", "0").build()?;
+    block_on(async {
+        producer.send(Record::to(&old.name).value("v")).await?.await?;
+        for _ in 0..20 {
+            let topic = unique_name();
+            admin.create_topic(NewTopic::new(&topic).partitions(6)).await?;
+            let start = Instant::now();
+            producer
+                .send_all((0..6).map(|id| Record::to(&topic).partition(id).value("v")))
+                .await?
+                .all()
+                .await?;
+            bench.add("a new topic", "milena", NEW_TOPIC.figures([start.elapsed().as_secs_f64() * 1e3]));
+        }
+        Ok(())
+    })
+}
+
+fn transactions(bench: &mut Bench) -> Result<()> {
+    let cluster = kafka(bench, 1)?;
+    let run = |one: &Contestant, seconds: &str| {
+        let topic = cluster.topic(6)?;
+        one.program(Task::Transact).args([&cluster.bootstrap, &topic.name, seconds]).run()?.numbers()
+    };
+    // The broker's JVM compiles the coordinator in this run.
+    run(&Contestant::new(Client::Milena, 1), &bench.scaled(10).to_string())?;
+    let mut contestants = Contestant::all(&Client::WITHOUT_KRAFKA, 3, 2);
+    contestants.push(Contestant::new(Client::Milena, 1).variant("flush instead", &["--plain"]));
+    bench.in_turns("transactions", contestants, |one| {
+        commit_figures(run(one, if one.client == Client::Java { "10" } else { "4" })?.as_chunks().0)
+    });
+    Ok(())
+}
+
+/// Each commit has its start, its end and the CPU time so far, in seconds.
+fn commit_figures(commits: &[[f64; 3]]) -> Result<Figures> {
+    let from = commits.last().map_or(0.0, |[_, end, _]| end - MEASURED_SECONDS);
+    let commits = &commits[commits.partition_point(|[_, end, _]| *end < from)..];
+    let [[_, start, cpu_before], .., [_, end, cpu]] = commits else {
+        bail!("fewer than two transactions were committed")
+    };
+    let records = (commits.len() - 1) as f64 * RECORDS_PER_TRANSACTION;
+    let millis: Vec<f64> = commits[1..].iter().map(|[start, end, _]| (end - start) * 1e3).collect();
+    Ok(TRANSACTIONS.figures([
+        records / (end - start),
+        (cpu - cpu_before) * 1e6 / records,
+        median(&millis),
+        quantile(&millis, 0.99),
+    ]))
+}
