@@ -304,6 +304,20 @@ fn accumulator_25_new_leader_gets_the_batch_without_backoff() {
 }
 
 #[test]
+fn accumulator_25_only_a_new_partition_has_a_short_backoff() {
+    let mut test = Test::new(config(), 1, &[1]);
+    test.harness.peer.cluster.partition("t", 0).epoch = 0;
+    let [first, second] = ["a", "b"].map(|value| {
+        test.fault(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        let (delivery, start) = (test.send(0, value), test.harness.now);
+        test.outcome(delivery).expect("written");
+        test.harness.now - start
+    });
+    assert!(first < ms(40) && second >= ms(80), "{first:?}, {second:?}");
+    assert_eq!(test.produced().len(), 4);
+}
+
+#[test]
 fn accumulator_25_retries_keep_their_order_and_bytes() {
     let mut test = Test::warm(config(), 1, &[1]);
     test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));

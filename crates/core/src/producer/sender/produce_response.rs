@@ -34,6 +34,11 @@ use crate::{
 /// From this version on the client must respect throttle_time_ms itself (KIP-219).
 const FIRST_VERSION_TO_THROTTLE: i16 = 6;
 
+/// The first backoff for a partition that its leader may still be creating. It doubles until it reaches the usual one.
+const NEW_PARTITION_BACKOFF: Duration = Duration::from_millis(4);
+/// With fewer `retries`, the early ones would noticeably shorten the time for which a batch is retried.
+const NEW_PARTITION_MIN_RETRIES: u32 = 100;
+
 /// The result of one attempt to send a batch.
 #[derive(Clone)]
 enum Answer {
@@ -51,6 +56,8 @@ enum Answer {
 enum Verdict {
     /// Send it again after the backoff.
     Retry,
+    /// Send it again after a shorter backoff. Kafka announces a new partition some milliseconds before its leader has the log.
+    RetryNewPartition,
     /// Send it again when the coordinator has probably completed the previous transaction.
     RetrySoon,
     /// Send it again without backoff, after the batches before it.
@@ -331,6 +338,12 @@ impl Sender {
                 Verdict::Split
             }
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Verdict::Fatal(not_authorized()),
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+                if (batch.order, batch.attempted_epoch) == (0, Some(0))
+                    && self.settings.retries.saturating_sub(batch.attempts) >= NEW_PARTITION_MIN_RETRIES =>
+            {
+                Verdict::RetryNewPartition
+            }
             _ if code.is_retriable() && self.may_retry(batch) => Verdict::Retry,
             _ => Verdict::Fail(refusal(batch, answer)),
         }
@@ -349,7 +362,9 @@ impl Sender {
     ) {
         let now = turn.now;
         let Some(partition) = self.partitions.get_mut(id) else { return };
-        if partition.sequence.is_written(&batch) && !matches!(verdict, Verdict::Retry) {
+        if partition.sequence.is_written(&batch)
+            && !matches!(verdict, Verdict::Retry | Verdict::RetryNewPartition)
+        {
             batch.complete(Outcome::WRITTEN);
             return;
         }
@@ -360,6 +375,12 @@ impl Sender {
             Verdict::Retry => {
                 let wait = self.backoff.after(batch.attempts.saturating_sub(1), &mut rng);
                 batch.retry_at = now + wait;
+                partition.requeue(batch);
+            }
+            Verdict::RetryNewPartition => {
+                let retries = batch.attempts.saturating_sub(1);
+                let early = NEW_PARTITION_BACKOFF * 2_u32.saturating_pow(retries);
+                batch.retry_at = now + self.backoff.after(retries, &mut rng).min(early);
                 partition.requeue(batch);
             }
             Verdict::RetrySoon => {
