@@ -14,6 +14,7 @@ mod faulty;
 mod memory;
 mod open_file_cache;
 mod os;
+mod read_buffer;
 mod real;
 
 use std::fmt::Debug;
@@ -27,6 +28,7 @@ pub use self::disk_faults::DiskFaults;
 pub use self::faulty::{CrashPlan, FaultyFileSystem, FsOperation};
 pub use self::memory::MemoryFileSystem;
 pub use self::open_file_cache::OpenFileCache;
+use self::read_buffer::ReadBuffer;
 pub use self::real::RealFileSystem;
 
 /// A shared file system.
@@ -206,6 +208,10 @@ pub fn read_up_to(file: &dyn File, offset: u64, len: usize) -> io::Result<Bytes>
 
 /// Like [`read_up_to`], without a check of the file's size. The caller guarantees that the file has at least `len` bytes.
 pub(crate) fn read_exact_len(file: &dyn File, offset: u64, len: usize) -> io::Result<Bytes> {
+    if let Some(mut buffer) = ReadBuffer::fitting(len) {
+        let read = read_full_at(file, &mut buffer.as_mut()[..len], offset)?;
+        return Ok(Bytes::from_owner(buffer).slice(..read));
+    }
     let mut buf = vec![0; len];
     let read = read_full_at(file, &mut buf, offset)?;
     buf.truncate(read);
