@@ -1,0 +1,100 @@
+//! Counts the allocations for each record of whole clients: the caller, the driver and its sockets.
+//!
+//! The counter is for the whole process, so this file has only one test.
+
+#![allow(unsafe_code, reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait")]
+#![allow(clippy::print_stdout, reason = "the counts show the distance to the limit")]
+
+use std::{
+    alloc::{GlobalAlloc, Layout, System},
+    cell::Cell,
+    sync::atomic::{AtomicUsize, Ordering},
+};
+
+use milena::{Consumer, Header, OffsetReset, Producer, Record, StartAt, TopicPartition, blocking::wait};
+use milena_broker::EmbeddedCluster;
+
+type TestResult = Result<(), Box<dyn std::error::Error>>;
+
+const RECORDS: usize = 100_000;
+/// Batches, requests and polls allocate, and their number depends on timing. One allocation for each record is far above this.
+const ALLOWED: usize = RECORDS / 5;
+
+static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
+
+thread_local! {
+    static IS_BROKER: Cell<bool> = const { Cell::new(false) };
+}
+
+struct ClientAllocations;
+
+// SAFETY: every call is passed to the system's allocator unchanged.
+unsafe impl GlobalAlloc for ClientAllocations {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        ALLOCATIONS.fetch_add(usize::from(!IS_BROKER.get()), Ordering::Relaxed);
+        // SAFETY: the caller guarantees the requirements of the system's allocator.
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        // SAFETY: `pointer` comes from the system's allocator.
+        unsafe { System.dealloc(pointer, layout) }
+    }
+}
+
+#[global_allocator]
+static ALLOCATOR: ClientAllocations = ClientAllocations;
+
+fn check(what: &str, work: impl Future<Output = TestResult>) -> TestResult {
+    ALLOCATIONS.store(0, Ordering::Relaxed);
+    wait(work)?;
+    let count = ALLOCATIONS.load(Ordering::Relaxed);
+    assert!(count <= ALLOWED, "{what}: {count} allocations for {RECORDS} records");
+    println!("{what}: {count} allocations");
+    Ok(())
+}
+
+#[test]
+fn clients_do_not_allocate_for_each_record() -> TestResult {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .on_thread_start(|| IS_BROKER.set(true))
+        .build()?;
+    let cluster = runtime.block_on(EmbeddedCluster::builder().brokers(1).start())?;
+    runtime.block_on(cluster.create_topic("t", 1, 1))?;
+
+    check("produce", async {
+        // Only full batches are sent, however slow the machine is.
+        let producer = Producer::builder(cluster.bootstrap())
+            .set("linger.ms", "60000")
+            .set("batch.size", "500000")
+            .build()?;
+        let headers = [Header::new("h", "1")];
+        let record = Record::to("t").key("k").value(&[b'v'; 100]).headers(&headers);
+        let deliveries = producer.send_all(std::iter::repeat_n(record, RECORDS)).await?;
+        producer.flush().await?;
+        Ok(deliveries.all().await?)
+    })?;
+    check("poll", async {
+        let (mut consumer, mut headers) = (Consumer::builder(cluster.bootstrap()).build()?, 0);
+        consumer.assign([(TopicPartition::new("t", 0), StartAt::Beginning)])?;
+        while headers < RECORDS {
+            for record in &consumer.poll().await?.ok_or("closed")? {
+                headers += record?.headers.iter().count();
+            }
+        }
+        Ok(())
+    })?;
+    check("stream in a group", async {
+        let mut member = Consumer::builder(cluster.bootstrap())
+            .group("g")
+            .auto_offset_reset(OffsetReset::Earliest)
+            .build()?;
+        member.subscribe(["t"])?;
+        let mut stream = member.stream();
+        for _ in 0..RECORDS {
+            stream.next().await.ok_or("closed")??;
+        }
+        Ok(())
+    })
+}
