@@ -10,7 +10,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread::{self, JoinHandle},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use milena::{Record, TopicInfo};
@@ -36,6 +36,10 @@ use crate::{
     types::RDKafkaType,
     util::Timeout,
 };
+
+/// How long a dropped [`ThreadedProducer`] waits for its records. rdkafka's thread takes 100 ms to end, and programs rely on that.
+/// It is below the least wait for metadata, so that a record without a broker is purged and does not time out.
+const DROP_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// A producer whose callbacks run in [`poll`](Self::poll). Dropping it fails the records that are not delivered.
 pub struct BaseProducer<
@@ -228,6 +232,8 @@ impl<C: ProducerContext<Part>, Part: Partitioner> Drop for BaseProducer<C, Part>
 }
 
 /// A [`BaseProducer`] with a thread that runs its callbacks. Clones are the same producer.
+///
+/// Dropping the last clone fails the records that are not delivered within 150 ms.
 #[must_use = "dropping the producer fails its records"]
 pub struct ThreadedProducer<C: ProducerContext<Part> + 'static, Part: Partitioner = NoCustomPartitioner> {
     thread: Arc<CallbackThread>,
@@ -269,6 +275,7 @@ impl<C: ProducerContext<Part> + 'static, Part: Partitioner + 'static> FromClient
                 producer.run_callbacks();
                 must_stop.load(Ordering::SeqCst).then_some(())
             });
+            producer.flush_until(Some(Instant::now() + DROP_FLUSH_TIMEOUT));
         };
         let handle = thread::Builder::new()
             .name("milena-delivery".to_owned())

@@ -206,3 +206,15 @@ fn rdkafka_24_last_record_is_found_behind_aborted_ones() {
     };
     assert_eq!([0, 1].map(last), [Some(2), None]);
 }
+
+/// A busy machine may need several attempts.
+#[test]
+fn rdkafka_25_dropped_producer_sends_its_last_record() {
+    let cluster = TestCluster::new(1, 1);
+    assert_eventually(|| {
+        let producer: FutureProducer = cluster.config(&[("linger.ms", "200000")]).create().unwrap();
+        let delivery = producer.send_result(FutureRecord::<(), ()>::to("t")).unwrap();
+        drop(producer);
+        wait(delivery).unwrap().is_ok()
+    });
+}
