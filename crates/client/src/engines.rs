@@ -1,5 +1,7 @@
 //! Access to the cores of the clients, for `milena-rdkafka`. It is not part of the API, and may change in any release.
 
+use std::time::Duration;
+
 use milena_core::{
     cluster::TopicPartition,
     config::{ConfigError, ProducerConfig},
@@ -8,6 +10,7 @@ use milena_core::{
         group::{CommitMode, CommitScope, GroupHandle, MembershipError, OffsetsByPartition},
     },
     producer::ProducerShared,
+    record::Record,
     time::Instant,
 };
 
@@ -16,7 +19,7 @@ use crate::{
     consumer::{ConsumerRecord, ConsumerRecords, Cursor},
     error::{Error, Result},
     group_consumer::GroupControl,
-    producer::Producer,
+    producer::{Delivery, Producer},
 };
 
 /// Starts a producer, which may be transactional. `configure` must validate the settings.
@@ -34,6 +37,12 @@ pub fn start_producer(
 #[inline]
 pub fn producer_core(producer: &Producer) -> &ProducerShared {
     &producer.shared
+}
+
+/// Like [`Producer::try_send`], for a record that has already waited for this part of delivery.timeout.ms.
+#[inline]
+pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Result<Delivery> {
+    if age.is_zero() { producer.try_send(record) } else { producer.try_send_aged(record, age) }
 }
 
 /// Returns the core of a consumer.

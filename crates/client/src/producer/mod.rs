@@ -157,9 +157,15 @@ impl Producer {
         if let Some(delivery) = self.append_to_open(&record) {
             return Ok(delivery);
         }
+        self.try_send_aged(record, Duration::ZERO)
+    }
+
+    /// Like [`try_send`](Self::try_send). If the record opens a batch, `age` counts for linger.ms and delivery.timeout.ms.
+    pub(crate) fn try_send_aged(&self, record: Record<'_>, age: Duration) -> Result<Delivery> {
         let headers = self.intercept(&record);
         let (record, now) = (with_headers(record, headers.as_ref()), self.clock.now());
-        match self.append(&record, now, None)? {
+        let created_at = Instant::ORIGIN + (now - Instant::ORIGIN).saturating_sub(age);
+        match self.append(&record, created_at, None)? {
             Some(Append::Appended(delivery)) => Ok(Delivery::new(delivery)),
             Some(Append::NeedsMemory(_)) => {
                 self.meter().count(SensorId::BufferExhausted);

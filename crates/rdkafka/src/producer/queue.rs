@@ -148,7 +148,7 @@ impl ProduceQueue {
         let appended = if state.held.contains_key(record.topic) {
             None
         } else {
-            self.append(state, record, headers.as_ref(), now, custom)
+            self.append(state, record, headers.as_ref(), now, Duration::ZERO, custom)
                 .map_err(|error| self.events.explain(error))?
         };
         let mut retain = |block: &mut BytesMut, queued| {
@@ -195,6 +195,7 @@ impl ProduceQueue {
         record: Record<'_>,
         headers: Option<&OwnedHeaders>,
         now: i64,
+        age: Duration,
         custom: CustomPartitioner<'_>,
     ) -> milena::Result<Option<(SentPartitionId, Delivery)>> {
         let topic = match state.topics.get_mut(record.topic) {
@@ -222,7 +223,7 @@ impl ProduceQueue {
         let headers = headers.map_or_else(Vec::new, |all| {
             all.iter().map(|header| milena::Header { key: header.key, value: header.value }).collect()
         });
-        match self.producer.try_send(Record { partition, headers: &headers, ..record }) {
+        match engines::try_send(&self.producer, Record { partition, headers: &headers, ..record }, age) {
             Ok(delivery) => {
                 let index = delivery.partition();
                 let id = topic
@@ -280,6 +281,7 @@ impl ProduceQueue {
                     first.record.as_record(&topic, first.partition),
                     first.record.headers.as_ref(),
                     now,
+                    first.held_at.elapsed().saturating_sub(HOLD_MIN),
                     custom,
                 ) {
                     Ok(Some((partition, delivery))) => {

@@ -218,3 +218,23 @@ fn rdkafka_25_dropped_producer_sends_its_last_record() {
         wait(delivery).unwrap().is_ok()
     });
 }
+
+#[test]
+fn rdkafka_09_time_without_metadata_counts_for_the_batch() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.0.broker_down(1).unwrap();
+    let producer = cluster.producer(&[("statistics.interval.ms", "10"), ("reconnect.backoff.max.ms", "100")]);
+    producer.send(record("v")).unwrap();
+    producer.poll(SHORT * 150);
+    cluster.0.broker_up(1).unwrap();
+    assert_eventually(|| {
+        producer.poll(SHORT);
+        producer
+            .context()
+            .history
+            .lock()
+            .iter()
+            .flat_map(|statistics| statistics.brokers.values())
+            .any(|broker| broker.int_latency.as_ref().unwrap().max > 400_000)
+    });
+}

@@ -100,6 +100,7 @@ pub(crate) fn assert_eventually(mut condition: impl FnMut() -> bool) {
 pub(crate) struct Recorder {
     pub(crate) deliveries: Mutex<Vec<(Option<RDKafkaErrorCode>, OwnedMessage)>>,
     pub(crate) statistics: Mutex<Statistics>,
+    pub(crate) history: Mutex<Vec<Statistics>>,
     pub(crate) log: Mutex<String>,
 }
 
@@ -115,6 +116,7 @@ impl ClientContext for Recorder {
     }
 
     fn stats(&self, statistics: Statistics) {
+        self.history.lock().push(statistics.clone());
         *self.statistics.lock() = statistics;
     }
 
