@@ -224,7 +224,13 @@ impl TransactionTest {
             generation: 5,
             member_id: "m".to_owned(),
             instance_id: None,
-            offsets: vec![ConsumedOffset { partition, topic_id: INPUT_ID, offset: 7, leader_epoch: Some(2) }],
+            offsets: vec![ConsumedOffset {
+                partition,
+                topic_id: INPUT_ID,
+                offset: 7,
+                leader_epoch: Some(2),
+                metadata: String::new(),
+            }],
             on_commit: Box::new(|_| ()),
         };
         self.call(async |handle| handle.send_offsets(offsets).await)

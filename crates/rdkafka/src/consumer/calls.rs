@@ -50,6 +50,7 @@ impl ConsumerGroupMetadata {
             topic_id: Uuid::ZERO,
             offset: next.offset,
             leader_epoch: None,
+            metadata: next.metadata,
         });
         TransactionOffsets {
             group_id,

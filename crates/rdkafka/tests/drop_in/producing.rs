@@ -134,14 +134,15 @@ fn rdkafka_10_end_is_reported_behind_transaction_markers() {
     assert_end();
     producer.begin_transaction().unwrap();
     producer.send(record("committed")).unwrap();
-    producer
-        .send_offsets_to_transaction(&list(1, Offset::Offset(1)), &consumer.group_metadata().unwrap(), LONG)
-        .unwrap();
+    let offsets = list(1, Offset::Offset(1));
+    offsets.elements()[0].set_metadata("note");
+    producer.send_offsets_to_transaction(&offsets, &consumer.group_metadata().unwrap(), LONG).unwrap();
     producer.commit_transaction(LONG).unwrap();
     assert_eq!(next_offset(&consumer), 2);
     assert_end();
     assert_eq!(first_offset(&consumer.position().unwrap()), Offset::Offset(4));
     assert_eventually(|| cluster.committed() == Offset::Offset(1));
+    assert_eq!(consumer.committed(LONG).unwrap().elements()[0].metadata(), "note");
     consumer.seek("t", 0, Offset::End, LONG).unwrap();
     assert_end();
     assert!(consumer.poll(SHORT * 20).is_none());

@@ -403,6 +403,7 @@ impl GroupHandle {
             topic_id,
             offset: position.offset,
             leader_epoch: position.offset_epoch,
+            metadata: String::new(),
         });
         let driver = Arc::clone(self.consumer.client().signal());
         let on_commit = move |offsets: &[ConsumedOffset]| {

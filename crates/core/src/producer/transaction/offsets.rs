@@ -17,6 +17,8 @@ pub struct ConsumedOffset {
     pub offset: i64,
     /// The leader epoch of the last record, if it is known.
     pub leader_epoch: Option<i32>,
+    /// The text that the application stores with the offset.
+    pub metadata: String,
 }
 
 type CommitCallback = Box<dyn Fn(&[ConsumedOffset]) + Send + Sync>;

@@ -280,7 +280,7 @@ fn offsets_of_topic(offsets: &[ConsumedOffset]) -> TxnOffsetCommitRequestTopic {
         partition_index: consumed.partition.partition,
         committed_offset: consumed.offset,
         committed_leader_epoch: consumed.leader_epoch.unwrap_or(-1),
-        committed_metadata: Some(String::new()),
+        committed_metadata: Some(consumed.metadata.clone()),
     });
     let (name, topic_id) = (offsets[0].partition.topic.to_string(), offsets[0].topic_id);
     TxnOffsetCommitRequestTopic { name, topic_id, partitions: partitions.collect() }
