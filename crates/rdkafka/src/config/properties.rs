@@ -64,16 +64,14 @@ impl Property {
             }
             return Ok(if self.name == "linger.ms" { number } else { number.trunc() }.to_string());
         }
-        let is_allowed = |word: &str| allowed.split(',').any(|known| known == word.trim());
+        let find = |word: &str| allowed.split(',').find(|known| known.eq_ignore_ascii_case(word.trim()));
         match (allowed, value.as_str()) {
             ("true,false", "t" | "1") => Ok("true".to_owned()),
             ("true,false", "f" | "0") => Ok("false".to_owned()),
-            _ if is_allowed(&value)
-                || self.name == "debug" && value.split_terminator(',').all(is_allowed) =>
-            {
+            _ if self.name == "debug" && value.split_terminator(',').all(|word| find(word).is_some()) => {
                 Ok(value)
             }
-            _ => Err(format!("must be one of {allowed}")),
+            _ => find(&value).map(str::to_owned).ok_or_else(|| format!("must be one of {allowed}")),
         }
     }
 }

@@ -39,6 +39,7 @@ fn rdkafka_01_extreme_values_are_accepted() {
         ("debug", "broker, cgrp"),
         ("compression.codec", "zstd"),
         ("compression.level", "3"),
+        ("sasl.oauthbearer.assertion.algorithm", "ES256"),
         ("group.protocol", "consumer"),
     ]);
     config.create::<BaseProducer>().unwrap().send(record("v")).unwrap();
