@@ -210,6 +210,11 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     fn handle_group_events(&self) -> KafkaResult<()> {
         while !self.is_closing() {
+            if self.core.group().take_overdue_poll() {
+                let reason = "the consumer has left its group, because the program has not polled for max.poll.interval.ms";
+                let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
+                return Err(KafkaError::MessageConsumption(self.client.explain(error)));
+            }
             match self.core.group_event() {
                 Some(GroupEvent::Rebalance(event)) => self.rebalance(&event),
                 Some(GroupEvent::Failed(error)) => {

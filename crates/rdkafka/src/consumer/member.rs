@@ -149,7 +149,7 @@ impl ConsumerCore {
     fn distribute(&self) -> bool {
         let mut queues = self.queues.lock();
         while !queues.is_full() && queues.fill() {
-            self.note_poll();
+            self.group().release_records();
         }
         queues.is_full()
     }

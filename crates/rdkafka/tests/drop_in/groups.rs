@@ -124,3 +124,26 @@ fn rdkafka_05_subscription_creates_a_topic_only_if_allowed() {
         member::<Recorder>(&cluster, "new", &[("allow.auto.create.topics", "true"), ("group.id", "other")]);
     assert_eventually(|| consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 4);
 }
+
+#[test]
+fn rdkafka_26_member_without_polls_gets_poll_exceeded() {
+    let cluster = TestCluster::new(1, 1);
+    let consumer = Arc::new(member::<Recorder>(&cluster, "t", &[("max.poll.interval.ms", "500")]));
+    let _queue = consumer.split_partition_queue("t", 0);
+    let is_assigned = || consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 1;
+    assert_eventually(is_assigned);
+    assert_eventually(|| {
+        cluster.fill(1, 1, 1);
+        consumer
+            .fetch_group_list(Some("g"), LONG)
+            .unwrap()
+            .groups()
+            .iter()
+            .all(|group| group.members().is_empty())
+    });
+    assert_eq!(
+        consumer.poll(LONG).unwrap().unwrap_err(),
+        KafkaError::MessageConsumption(RDKafkaErrorCode::PollExceeded)
+    );
+    assert_eventually(is_assigned);
+}

@@ -81,6 +81,8 @@ pub(super) struct PollActivity {
     pub(super) has_begun: bool,
     /// Whether the next poll must wake the driver.
     pub(super) wakes_driver: bool,
+    /// Whether the member has left because of max.poll.interval.ms.
+    pub(super) is_overdue: bool,
 }
 
 impl PollActivity {

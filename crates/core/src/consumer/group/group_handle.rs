@@ -165,6 +165,19 @@ impl GroupHandle {
         }
     }
 
+    /// Marks the returned records as handled, so that a rebalance can continue. Unlike a poll, it does not restart max.poll.interval.ms.
+    pub fn release_records(&self) {
+        self.consumer.buffer.mark_handled(None);
+        if self.channel.lock().polls.wakes_driver {
+            self.driver().notify();
+        }
+    }
+
+    /// Returns whether the member has left because of max.poll.interval.ms since the last call.
+    pub fn take_overdue_poll(&self) -> bool {
+        std::mem::take(&mut self.channel.lock().polls.is_overdue)
+    }
+
     /// Ends a poll. The application must poll again within max.poll.interval.ms.
     pub fn end_poll(&self, now: Instant) {
         let polls = &mut self.channel.lock().polls;

@@ -103,6 +103,7 @@ impl MemberLifecycle {
                  or raise max.poll.interval.ms",
                 self.config.max_poll_interval
             );
+            self.channel.lock().polls.is_overdue = true;
             return LifecycleStep::Leave("max.poll.interval.ms is over");
         }
         // The application must also release lost partitions before the member joins again.
