@@ -12,6 +12,7 @@ use rdkafka::{
     ClientContext, Offset,
     consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance},
     error::{KafkaError, RDKafkaErrorCode},
+    types::{RDKafkaApiKey, RDKafkaRespErr},
 };
 
 use crate::support::*;
@@ -146,4 +147,34 @@ fn rdkafka_26_member_without_polls_gets_poll_exceeded() {
         KafkaError::MessageConsumption(RDKafkaErrorCode::PollExceeded)
     );
     assert_eventually(is_assigned);
+}
+
+/// The test runs itself as the program that exits.
+#[tokio::test]
+async fn rdkafka_21_exit_waits_for_the_last_commit() {
+    const BOOTSTRAP: &str = "MILENA_TEST_EXITING_CONSUMER";
+    if let Ok(bootstrap) = std::env::var(BOOTSTRAP) {
+        let consumer: BaseConsumer =
+            config(&[("bootstrap.servers", &bootstrap), ("group.id", "g"), ("auto.commit.interval.ms", "0")])
+                .create()
+                .unwrap();
+        consumer.assign(&list(1, Offset::Beginning)).unwrap();
+        next_offset(&consumer);
+        return;
+    }
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    assert_eq!(cluster.committed(), Offset::Invalid);
+    // The retries take longer than the drop waits.
+    cluster.0.request_errors(
+        RDKafkaApiKey::OffsetCommit,
+        &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS; 2],
+    );
+    let program = std::process::Command::new(std::env::current_exe().unwrap())
+        .arg("exit_waits_for_the_last_commit")
+        .env(BOOTSTRAP, cluster.0.bootstrap_servers())
+        .output()
+        .unwrap();
+    assert!(program.status.success(), "{program:?}");
+    assert_eq!(cluster.committed(), Offset::Offset(1));
 }
