@@ -28,8 +28,24 @@ pub(super) struct FetchQueues {
     bytes: usize,
     /// Half of queued.max.messages.kbytes. Milena's consumer has the other half.
     limit: usize,
+    record_limit: Option<RecordLimit>,
     stores_offsets: bool,
     reports_ends: bool,
+}
+
+/// Converts queued.min.messages into bytes, with the average size of the fetched records.
+struct RecordLimit {
+    records: f64,
+    /// max.partition.fetch.bytes. A lower limit would only make the fetches small.
+    min_bytes: usize,
+    fetched_bytes: f64,
+    fetched_records: f64,
+}
+
+impl RecordLimit {
+    fn bytes(&self) -> usize {
+        self.min_bytes.max((self.records * self.fetched_bytes / self.fetched_records.max(1.0)) as usize)
+    }
 }
 
 impl FetchQueues {
@@ -38,7 +54,13 @@ impl FetchQueues {
             client.config.number("queued.max.messages.kbytes") * 1024 / 2,
             client.config.flag("enable.partition.eof"),
         );
-        core.limit_unread(limit);
+        let record_limit = client.config.given("queued.min.messages").map(|_| RecordLimit {
+            records: client.config.number("queued.min.messages") as f64,
+            min_bytes: client.config.number("max.partition.fetch.bytes"),
+            fetched_bytes: 0.0,
+            fetched_records: 0.0,
+        });
+        core.limit_unread(record_limit.as_ref().map_or(limit, RecordLimit::bytes).min(limit));
         if reports_ends {
             core.report_ends();
         }
@@ -51,6 +73,7 @@ impl FetchQueues {
             distributor: None,
             bytes: 0,
             limit,
+            record_limit,
             stores_offsets: client.config.flag("enable.auto.offset.store"),
             reports_ends,
         }
@@ -115,6 +138,11 @@ impl FetchQueues {
         match outcome {
             Ok(fetched) => {
                 self.bytes += fetched.size();
+                if let Some(limit) = &mut self.record_limit {
+                    limit.fetched_bytes += fetched.size() as f64;
+                    limit.fetched_records += (fetched.next_offset - fetched.from) as f64;
+                    self.core.limit_unread(limit.bytes().min(self.limit));
+                }
                 partition.push_records(fetched);
             }
             Err((_, PartitionError::EndReached { offset })) => partition.push_end(name.partition, offset),

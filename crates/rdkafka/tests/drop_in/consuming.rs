@@ -96,17 +96,21 @@ fn rdkafka_17_unread_queue_does_not_stop_the_others() {
 fn rdkafka_18_slow_consumer_stays_within_its_limit() {
     let cluster = TestCluster::new(3, 200);
     cluster.fill(200, 15, 4000);
-    let consumer =
-        cluster.consumer(200, &[("queued.max.messages.kbytes", "1024"), ("statistics.interval.ms", "20")]);
-    let mut received = 0;
-    for read in 1..=50 {
-        next_offset(&consumer);
-        // The slow work of the program.
-        consumer.fetch_watermarks("t", 0, LONG).unwrap();
-        received = consumer.context().statistics.lock().rx_bytes;
-        assert!(received - read * 4000 < 1 << 20, "{received} bytes after {read} records");
+    for limit in [("queued.max.messages.kbytes", "1024"), ("queued.min.messages", "100")] {
+        let consumer = cluster.consumer(
+            200,
+            &[limit, ("max.partition.fetch.bytes", "200000"), ("statistics.interval.ms", "1")],
+        );
+        let mut received = 0;
+        for read in 1..=50 {
+            next_offset(&consumer);
+            // The slow work of the program.
+            consumer.fetch_watermarks("t", 0, LONG).unwrap();
+            received = consumer.context().statistics.lock().rx_bytes;
+            assert!(received - read * 4000 < 1 << 20, "{received} bytes after {read} records");
+        }
+        assert!(received > 0);
     }
-    assert!(received > 0);
 }
 
 /// The limit is small, so that each stream often waits. No timer wakes a partition stream: a lost wake-up never ends.
