@@ -86,9 +86,13 @@ impl Sasl {
     /// });
     /// ```
     pub fn oauthbearer(provider: impl TokenProvider) -> Self {
-        Self(SaslCredentials::OAuthBearer(AnyProvider::new(provider, |provider| async move {
-            provider.token().await.map_err(|error| provider_error(&error))
-        })))
+        let timeout = provider.token_timeout();
+        Self(SaslCredentials::OAuthBearer(
+            AnyProvider::new(provider, |provider| async move {
+                provider.token().await.map_err(|error| provider_error(&error))
+            })
+            .with_timeout(timeout),
+        ))
     }
 
     /// The IAM access control of AWS MSK. The region is that in the host names of bootstrap.servers, or else `AWS_REGION`.

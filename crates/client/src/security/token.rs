@@ -54,6 +54,11 @@ pub trait TokenProvider: Send + Sync + 'static {
     /// While the previous token is valid, the error is logged. After that, logins fail with its text. The client tries again after
     /// sasl.login.retry.backoff.ms.
     fn token(&self) -> impl Future<Output = Result<Token, BoxError>> + Send;
+
+    /// Returns the time after which the client cancels [`token`](Self::token) and calls it again. The default is two minutes.
+    fn token_timeout(&self) -> Duration {
+        FETCH_TIMEOUT
+    }
 }
 
 impl<F, T> TokenProvider for F
@@ -66,11 +71,16 @@ where
     }
 }
 
+const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
+
 type Fetch<T> = Pin<Box<dyn Future<Output = SecurityResult<T>> + Send>>;
 
 /// A provider of any type.
 #[derive(Clone)]
-pub(super) struct AnyProvider<T>(Arc<dyn Fn() -> Fetch<T> + Send + Sync>);
+pub(super) struct AnyProvider<T> {
+    fetch: Arc<dyn Fn() -> Fetch<T> + Send + Sync>,
+    pub(super) timeout: Duration,
+}
 
 impl<T> AnyProvider<T> {
     /// Each fetch calls `fetch` with `provider`.
@@ -80,11 +90,15 @@ impl<T> AnyProvider<T> {
         F: Future<Output = SecurityResult<T>> + Send + 'static,
     {
         let provider = Arc::new(provider);
-        Self(Arc::new(move || Box::pin(fetch(Arc::clone(&provider)))))
+        Self { fetch: Arc::new(move || Box::pin(fetch(Arc::clone(&provider)))), timeout: FETCH_TIMEOUT }
+    }
+
+    pub(super) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     pub(super) fn fetch(&self) -> Fetch<T> {
-        self.0()
+        (self.fetch)()
     }
 }
 

@@ -18,8 +18,6 @@ use super::{
     token::{AnyProvider, Token},
 };
 
-/// A provider that takes longer is cancelled and called again.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Logins keep waiting through this number of retriable errors. Then they fail, so that callers see the reason.
 const SILENT_RETRIES: u32 = 3;
 /// Tokens with a longer lifetime are refreshed as if they had this one.
@@ -117,12 +115,13 @@ impl TokenCache {
     }
 
     async fn fetch(&self) -> SecurityResult<CachedToken> {
+        let limit = self.provider.timeout;
         // In its own task, a panic of the provider does not end the refreshes.
-        let Token { bearer, extensions } = tokio::spawn(timeout(FETCH_TIMEOUT, self.provider.fetch()))
+        let Token { bearer, extensions } = tokio::spawn(timeout(limit, self.provider.fetch()))
             .await
             .map_err(|_| SecurityError::new("the provider has panicked"))?
             .map_err(|_| {
-                SecurityError::retriable(format!("the provider has not answered within {FETCH_TIMEOUT:?}"))
+                SecurityError::retriable(format!("the provider has not answered within {limit:?}"))
             })??;
         let response = InitialResponse { authzid: String::new(), token: bearer.value, extensions };
         response.validate()?;

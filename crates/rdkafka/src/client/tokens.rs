@@ -43,14 +43,7 @@ impl TokenRequests {
     }
 
     pub(super) fn provider(self: Arc<Self>, polls: Arc<Notifier>) -> impl TokenProvider {
-        move || {
-            let (request, token) = oneshot::channel();
-            self.waiting.lock().retain(|request| !request.is_closed());
-            self.waiting.lock().push(request);
-            self.notifier.notify();
-            polls.notify();
-            async { token.await?.map_err(BoxError::from) }
-        }
+        ContextTokens { requests: self, polls }
     }
 
     /// Calls the context if a request waits. Blocks while it runs.
@@ -90,6 +83,26 @@ impl TokenRequests {
             let (requests, Some(context)) = (Arc::clone(&self), context.upgrade()) else { return };
             _ = tokio::task::spawn_blocking(move || requests.answer(&*context)).await;
         }
+    }
+}
+
+struct ContextTokens {
+    requests: Arc<TokenRequests>,
+    polls: Arc<Notifier>,
+}
+
+impl TokenProvider for ContextTokens {
+    async fn token(&self) -> Result<Token, BoxError> {
+        let (request, token) = oneshot::channel();
+        self.requests.waiting.lock().push(request);
+        self.requests.notifier.notify();
+        self.polls.notify();
+        Ok(token.await??)
+    }
+
+    /// An idle client answers at its next call. An earlier timeout would fail that call.
+    fn token_timeout(&self) -> Duration {
+        crate::util::UNLIMITED
     }
 }
 

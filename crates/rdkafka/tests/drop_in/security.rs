@@ -1,13 +1,15 @@
 //! TLS, logins, and the reasons of failed connections.
 
-use std::{error::Error, sync::mpsc};
+use std::{error::Error, fs, sync::mpsc};
 
-use milena_broker::EmbeddedCluster;
+use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
+use milena_security::{login::BearerToken, server::CertificateAuthority};
 use rdkafka::{
-    ClientConfig, ClientContext,
+    ClientConfig, ClientContext, Offset,
+    admin::{AdminClient, AdminOptions, NewTopic, TopicReplication},
     client::OAuthToken,
-    consumer::{ConsumerContext, StreamConsumer},
-    producer::{BaseProducer, FutureProducer, Producer},
+    consumer::{BaseConsumer, Consumer, ConsumerContext, StreamConsumer},
+    producer::{BaseProducer, FutureProducer, FutureRecord, Producer},
     util::current_time_millis,
 };
 
@@ -59,7 +61,8 @@ fn rdkafka_22_localhost_is_no_error() {
     assert!(!producer.context().log.lock().contains("refused"));
 }
 
-struct Tokens(mpsc::Sender<Option<String>>);
+/// Reports its calls, and returns tokens with this lifetime in milliseconds.
+struct Tokens(mpsc::Sender<Option<String>>, i64);
 
 impl ConsumerContext for Tokens {}
 
@@ -69,9 +72,9 @@ impl ClientContext for Tokens {
     fn generate_oauth_token(&self, config: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
         self.0.send(config.map(str::to_owned))?;
         Ok(OAuthToken {
-            token: "token".into(),
+            token: BearerToken::unsecured("ada", LONG).value.expose().to_owned(),
             principal_name: String::new(),
-            lifetime_ms: current_time_millis() + 500,
+            lifetime_ms: current_time_millis() + self.1,
         })
     }
 }
@@ -85,8 +88,8 @@ fn rdkafka_23_tokens_are_refreshed_without_a_poll() {
         ("sasl.oauthbearer.config", "region"),
     ]);
     let (of_producer, of_consumer) = (mpsc::channel(), mpsc::channel());
-    let _producer: FutureProducer<_> = config.create_with_context(Tokens(of_producer.0)).unwrap();
-    let _consumer: StreamConsumer<_> = config.create_with_context(Tokens(of_consumer.0)).unwrap();
+    let _producer: FutureProducer<_> = config.create_with_context(Tokens(of_producer.0, 500)).unwrap();
+    let _consumer: StreamConsumer<_> = config.create_with_context(Tokens(of_consumer.0, 500)).unwrap();
     for calls in [&of_producer.1, &of_consumer.1].repeat(2) {
         assert_eq!(calls.recv_timeout(LONG).unwrap().as_deref(), Some("region"));
     }
@@ -109,4 +112,50 @@ fn oidc_properties_reach_the_token_endpoint() {
     ));
     let mut request = std::io::BufRead::lines(std::io::BufReader::new(endpoint.accept().unwrap().0));
     assert!(request.any(|line| line.unwrap().ends_with("Basic aWQ6c2VjcmV0")));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn rdkafka_27_broker_accepts_certificates_and_tokens() {
+    let (ca, folder) = (CertificateAuthority::new().unwrap(), tempfile::tempdir().unwrap());
+    let [server, client] = ["CN=broker", "CN=ada"].map(|name| ca.issue(name, &["127.0.0.1"]).unwrap());
+    let mut settings = BrokerConfig::new(folder.path().join("data"));
+    for (key, value) in [
+        ("listeners", "PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0"),
+        ("ssl.keystore.certificate.chain", &server.certificate),
+        ("ssl.keystore.key", server.key.expose()),
+        ("ssl.truststore.certificates", ca.certificate()),
+        ("listener.name.sasl_ssl.ssl.client.auth", "required"),
+        ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+        ("sasl.server.callback.handler.class", "OAuthBearerUnsecuredValidatorCallbackHandler"),
+    ] {
+        settings.set(key, value).unwrap();
+    }
+    let broker = Broker::start(settings).await.unwrap();
+    let (calls, _receiver) = mpsc::channel();
+    let tokens = || Tokens(calls.clone(), 60_000);
+    for form in ["pem", "location"] {
+        let mut config = config(&[
+            ("bootstrap.servers", &broker.listener_address("SASL_SSL").unwrap().to_string()),
+            ("security.protocol", "sasl_ssl"),
+            ("sasl.mechanism", "OAUTHBEARER"),
+        ]);
+        for (name, pem) in
+            [("ca", ca.certificate()), ("certificate", &client.certificate), ("key", client.key.expose())]
+        {
+            let path = folder.path().join(name);
+            fs::write(&path, pem).unwrap();
+            config
+                .set(format!("ssl.{name}.{form}"), if form == "pem" { pem } else { path.to_str().unwrap() });
+        }
+        let admin: AdminClient<_> = config.create_with_context(tokens()).unwrap();
+        let created = admin
+            .create_topics(&[NewTopic::new(form, 1, TopicReplication::Fixed(1))], &AdminOptions::new())
+            .await;
+        assert_eq!(created.unwrap(), [Ok(form.to_owned())]);
+        let producer: FutureProducer<_> = config.create_with_context(tokens()).unwrap();
+        producer.send(FutureRecord::<(), ()>::to(form), LONG).await.unwrap();
+        let consumer: BaseConsumer<_> = config.set("group.id", "g").create_with_context(tokens()).unwrap();
+        consumer.assign(&[(form.to_owned(), 0, Offset::Beginning)].into_iter().collect()).unwrap();
+        assert_eq!(next_offset(&consumer), 0);
+    }
 }
