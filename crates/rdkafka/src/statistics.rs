@@ -77,7 +77,7 @@ pub struct Broker {
     pub toppars: HashMap<String, TopicPartition>,
 }
 
-/// Recent measurements. Only `avg` and `max` are set.
+/// The measurements since the previous statistics, with a precision of 1 %.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Window {
     pub min: i64,

@@ -160,6 +160,11 @@ impl ConsumerHandle {
         self.buffer.position_in_log(partition)
     }
 
+    /// Returns the number of offsets and bytes in the fetches that no poll has begun to return.
+    pub fn prefetched(&self, partition: &TopicPartition) -> (i64, usize) {
+        self.buffer.prefetched(partition).unwrap_or_default()
+    }
+
     /// Returns the paused partitions.
     pub fn paused(&self) -> Vec<TopicPartition> {
         self.buffer.paused()

@@ -27,6 +27,7 @@ use crate::{
     client::{Completion, RequestManager, Turn},
     cluster::{Node, NodeId, PartitionInfo, TopicPartition},
     metadata::{LeaderHint, MetadataChange, RefreshReason},
+    metrics::Traffic,
     network::{ClientRequest, Lane, NodeStateChange, RequestToken, StateChange},
     time::Instant,
 };
@@ -253,6 +254,7 @@ impl Fetcher {
                 }
             }
         }
+        turn.client.network.metrics().observe(id, Traffic::Throttle(response.throttle_time_ms));
         totals.record(response.throttle_time_ms, &mut turn.client.network.metrics().lock());
     }
 }

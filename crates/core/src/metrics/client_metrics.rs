@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use super::{
     catalog::{MetricRow, MetricScope, MetricsRole},
     sensor::{SampleClock, SensorId, SensorSet, SensorWriter, Stat},
+    traffic::{Traffic, TrafficObserver},
 };
 use crate::{
     cluster::{NodeId, TopicPartition},
@@ -33,6 +34,7 @@ pub struct ClientMetrics {
     sensors: Mutex<Sensors>,
     source: OnceLock<(MetricsRole, Probe)>,
     wall_clock: OnceLock<WallClock>,
+    observer: OnceLock<TrafficObserver>,
 }
 
 /// All sensors of a client. A clone shares the sets until they change, so a snapshot holds the lock only briefly.
@@ -70,7 +72,13 @@ impl ClientMetrics {
             polls: PollTimes::default(),
         };
         let labels = MetricLabels::default().with("client_id", &config.client_id);
-        Self { labels, sensors: Mutex::new(sensors), source: OnceLock::new(), wall_clock: OnceLock::new() }
+        Self {
+            labels,
+            sensors: Mutex::new(sensors),
+            source: OnceLock::new(),
+            wall_clock: OnceLock::new(),
+            observer: OnceLock::new(),
+        }
     }
 
     pub(crate) fn set_role(&self, role: MetricsRole, probe: Probe) {
@@ -81,6 +89,18 @@ impl ClientMetrics {
     pub fn set_wall_clock(&self, clock: WallClock) {
         let started_at = self.wall_clock.get_or_init(|| clock).millis_at(Instant::ORIGIN);
         self.lock().client().record(SensorId::StartTime, started_at as f64);
+    }
+
+    /// Sets the observer. Only the first call has an effect.
+    pub fn set_observer(&self, observer: TrafficObserver) {
+        self.observer.get_or_init(|| observer);
+    }
+
+    /// Passes a measurement to the observer. The sensors must not be locked.
+    pub(crate) fn observe(&self, node: NodeId, traffic: Traffic<'_>) {
+        if let Some(observer) = self.observer.get() {
+            observer(node, traffic);
+        }
     }
 
     pub(crate) fn unix_nanos(&self, at: Instant) -> u64 {

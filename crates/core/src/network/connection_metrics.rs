@@ -10,7 +10,7 @@ use crate::{
     authentication::SaslCommand,
     cluster::NodeId,
     engine::{Command, ConnectionId, Event},
-    metrics::{ClientMetrics, SensorId, Sensors},
+    metrics::{ClientMetrics, SensorId, Sensors, Traffic},
     time::Instant,
 };
 
@@ -68,6 +68,8 @@ impl ConnectionMetrics {
                 if let Some(mut watched) =
                     self.connections.remove(connection).filter(|watched| watched.is_open)
                 {
+                    self.client.observe(watched.node, Traffic::InFlight(-i64::from(watched.in_flight)));
+                    self.client.observe(watched.node, Traffic::Disconnected);
                     let mut sensors = self.client.lock();
                     watched.set_in_flight(&mut sensors, 0);
                     sensors
@@ -82,6 +84,7 @@ impl ConnectionMetrics {
 
     fn note_request(&mut self, connection: ConnectionId, bytes: usize, in_flight: u32) {
         let Some(watched) = self.connections.get_mut(&connection) else { return };
+        self.client.observe(watched.node, Traffic::InFlight(in_flight.into()));
         let mut sensors = self.client.lock();
         watched.count_frame(&mut sensors, SensorId::Requests, bytes);
         watched.set_in_flight(&mut sensors, watched.in_flight + in_flight);
@@ -95,6 +98,12 @@ impl ConnectionMetrics {
             return;
         };
         let Some(watched) = self.connections.get_mut(connection) else { return };
+        let traffic = if watched.is_open {
+            Traffic::InFlight(-i64::from(watched.in_flight.min(1)))
+        } else {
+            Traffic::Connected
+        };
+        self.client.observe(watched.node, traffic);
         let mut sensors = self.client.at(now);
         if !std::mem::replace(&mut watched.is_open, true) {
             sensors.client().record(SensorId::ConnectionsOpened, 1.0).record(SensorId::OpenConnections, 1.0);
@@ -106,7 +115,9 @@ impl ConnectionMetrics {
     }
 
     pub(super) fn note_response(&self, node: NodeId, request: &InFlightRequest, now: Instant) {
-        let (mut sensors, latency) = (self.client.at(now), now - request.sent_at);
+        let latency = now - request.sent_at;
+        self.client.observe(node, Traffic::Response(request.api, latency));
+        let mut sensors = self.client.at(now);
         sensors.node(node).time(SensorId::RequestLatency, latency);
         let of_api = match request.api {
             ApiKey::Produce => SensorId::ProduceLatency,
@@ -118,6 +129,10 @@ impl ConnectionMetrics {
             _ => return,
         };
         sensors.client().time(of_api, latency);
+    }
+
+    pub(super) fn note_failure(&self, node: NodeId, api: ApiKey, is_timeout: bool) {
+        self.client.observe(node, if is_timeout { Traffic::TimedOut(api) } else { Traffic::Lost(api) });
     }
 
     pub(super) fn note_renewal(&mut self, connection: ConnectionId, now: Instant) {

@@ -3,7 +3,8 @@
 use super::{buffer_pool::BufferPool, producer_batch::ProducerBatch};
 use crate::{
     metadata::MetadataHandle,
-    metrics::{SensorId, Sensors},
+    metrics::{SensorId, Sensors, Traffic},
+    time::Instant,
 };
 
 /// Records the batches of a produce request, before their attempt is counted.
@@ -27,6 +28,18 @@ pub(super) fn record_request<'a>(batches: impl Iterator<Item = &'a ProducerBatch
         all_records += records;
     }
     sensors.client().record(SensorId::RecordsPerRequest, all_records);
+}
+
+/// Describes a batch that is sent now, before its attempt is counted.
+pub(super) fn traffic_of(batch: &ProducerBatch, now: Instant) -> Traffic<'_> {
+    Traffic::Batch {
+        topic: batch.completion().topic(),
+        records: batch.records,
+        bytes: batch.size(),
+        queued: now - batch.created_at,
+        is_retry: batch.attempts > 0,
+        identity: batch.sequence.map(|sequence| (sequence.identity.id, sequence.identity.epoch)),
+    }
 }
 
 /// Adds the current values to a snapshot.

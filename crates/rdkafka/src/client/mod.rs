@@ -6,11 +6,13 @@
 //! | `lookups.rs` | metadata, watermarks and groups |
 //! | `snapshot.rs` | the statistics of brokers and topics |
 //! | `tokens.rs` | tokens for OAUTHBEARER |
+//! | `traffic.rs` | counters and histograms |
 
 mod events;
 pub(crate) mod lookups;
 mod snapshot;
 mod tokens;
+mod traffic;
 
 use std::{
     error::Error,
@@ -25,13 +27,14 @@ pub(crate) use events::{ClientEvent, EventQueue};
 #[cfg(not(feature = "tracing"))]
 use log as logger;
 use milena::{Admin, GroupControl, RefreshReason};
-use milena_core::metadata::MetadataHandle;
+use milena_core::client::ClientHandle;
 use parking_lot::Mutex;
 pub use tokens::OAuthToken;
 use tokens::TokenRequests;
 use tokio::{runtime::Handle, task::JoinSet};
 #[cfg(feature = "tracing")]
 use tracing as logger;
+use traffic::{TrafficTotals, debug_contexts};
 
 use crate::{
     ClientConfig, Statistics, background,
@@ -97,6 +100,7 @@ pub struct NativeClient {
     /// Starts with the first lookup.
     admin: Mutex<Option<Admin>>,
     tasks: Mutex<JoinSet<()>>,
+    traffic: Arc<Mutex<TrafficTotals>>,
     mock: Option<Arc<MockBrokers>>,
     kind: RDKafkaType,
     /// Distinguishes the clients of a process in the statistics.
@@ -136,9 +140,24 @@ impl NativeClient {
         }
     }
 
+    /// Counts the traffic for the statistics, and logs the part that the property `debug` selects.
+    fn observe_traffic(&self, client: &ClientHandle) {
+        let totals = (self.config.number("statistics.interval.ms") > 0).then(|| Arc::clone(&self.traffic));
+        let [debug, client_id] = ["debug", "client.id"].map(|name| self.config.text(name).to_owned());
+        client.metrics().set_observer(Box::new(move |node, traffic| {
+            if let Some(totals) = &totals {
+                totals.lock().record(node, traffic);
+            }
+            if debug.split_terminator(',').any(|word| debug_contexts(traffic).contains(&word.trim())) {
+                logger::debug!(target: "librdkafka", "{client_id}: broker {node}: {traffic:?}");
+            }
+        }));
+    }
+
     /// Connects, and starts the events for statistics and failed connections.
-    pub(crate) fn start_events(&self, metadata: &MetadataHandle) {
-        let events = Arc::clone(&self.events);
+    pub(crate) fn start_events(&self, client: &ClientHandle) {
+        let (events, metadata) = (Arc::clone(&self.events), client.metadata());
+        self.observe_traffic(client);
         if self.config.given("bootstrap.servers").is_some() || self.mock.is_some() {
             metadata.request_update(RefreshReason::Requested);
             self.spawn(Arc::clone(&events).report_failures(metadata.clone()));
@@ -188,6 +207,7 @@ impl<C: ClientContext> Client<C> {
             group: OnceLock::new(),
             admin: Mutex::default(),
             tasks: Mutex::default(),
+            traffic: Arc::default(),
             mock,
             kind,
             number: CREATED.fetch_add(1, Ordering::Relaxed),

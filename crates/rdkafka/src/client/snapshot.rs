@@ -4,21 +4,17 @@ use milena::{MetadataView, MetadataWatch, Metrics, Node};
 
 use super::NativeClient;
 use crate::{
-    statistics::{Broker, Partition, Statistics, Topic, TopicPartition, Window},
+    statistics::{Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition},
     topic_partition_list::NO_OFFSET,
     types::RDKafkaType,
     util::current_time_millis,
 };
-
-const MICROS_PER_MILLI: f64 = 1e3;
 
 impl NativeClient {
     pub(crate) fn statistics(&self, metadata: &MetadataWatch, metrics: &Metrics) -> Statistics {
         let (view, client_id) = (metadata.view(), self.config.text("client.id"));
         let kind = if self.kind == RDKafkaType::RD_KAFKA_PRODUCER { "producer" } else { "consumer" };
         let total = |name| metrics.get(name).unwrap_or(0.0) as i64;
-        let (batchsize, batchcnt) =
-            (window(metrics, "batch-size", &[], 1.0), window(metrics, "records-per-request", &[], 1.0));
         let topics = view.cluster.topics().map(|topic| {
             let partitions = topic
                 .partitions
@@ -28,13 +24,7 @@ impl NativeClient {
             let metadata_age = metadata.age(&view).as_millis() as i64;
             (
                 topic.name.to_string(),
-                Topic {
-                    topic: topic.name.to_string(),
-                    metadata_age,
-                    batchsize: batchsize.clone(),
-                    batchcnt: batchcnt.clone(),
-                    partitions,
-                },
+                Topic { metadata_age, partitions, ..self.traffic.lock().take_topic(&topic.name) },
             )
         });
         let age = self.created_at.elapsed().as_micros() as i64;
@@ -56,10 +46,35 @@ impl NativeClient {
             brokers: view
                 .cluster
                 .nodes()
-                .map(|node| broker(node, &view, metrics))
+                .map(|node| {
+                    let counters = self.traffic.lock().take_broker(node.id);
+                    broker(node, &view, metrics, counters)
+                })
                 .map(|broker| (broker.name.clone(), broker))
                 .collect(),
             topics: topics.collect(),
+            ..Default::default()
+        }
+    }
+
+    /// Describes an idempotent producer. `is_in_transaction` is None without a transactional.id.
+    pub(crate) fn idempotence(&self, is_in_transaction: Option<bool>) -> ExactlyOnceSemantics {
+        let traffic = self.traffic.lock();
+        let (idemp_state, txn_state) = match (is_in_transaction, traffic.identity) {
+            _ if self.events.fatal.get().is_some() => ("FatalError", "FatalError"),
+            (Some(true), _) => ("Assigned", "InTransaction"),
+            (Some(false), Some(_)) => ("Assigned", "Ready"),
+            (None, Some(_)) => ("Assigned", "Init"),
+            (_, None) => ("Init", "Init"),
+        };
+        let (producer_id, epoch) = traffic.identity.unwrap_or((-1, -1));
+        ExactlyOnceSemantics {
+            idemp_state: idemp_state.to_owned(),
+            txn_state: txn_state.to_owned(),
+            txn_may_enq: is_in_transaction == Some(true),
+            producer_id,
+            producer_epoch: epoch.into(),
+            epoch_cnt: traffic.identity_changes,
             ..Default::default()
         }
     }
@@ -71,13 +86,7 @@ impl Statistics {
     }
 }
 
-fn window(metrics: &Metrics, name: &str, labels: &[(&str, &str)], scale: f64) -> Window {
-    let [avg, max] = ["avg", "max"]
-        .map(|kind| (metrics.get_with(&format!("{name}-{kind}"), labels).unwrap_or(0.0) * scale) as i64);
-    Window { avg, max, ..Default::default() }
-}
-
-fn broker(node: &Node, view: &MetadataView, metrics: &Metrics) -> Broker {
+fn broker(node: &Node, view: &MetadataView, metrics: &Metrics, counters: Broker) -> Broker {
     let (nodename, label) = (format!("{}:{}", node.host, node.port), format!("node-{}", node.id));
     let labels = [("node_id", label.as_str())];
     let total = |name| metrics.get_with(name, &labels).unwrap_or(0.0) as u64;
@@ -103,13 +112,8 @@ fn broker(node: &Node, view: &MetadataView, metrics: &Metrics) -> Broker {
         txbytes: total("outgoing-byte-total"),
         rx: total("response-total"),
         rxbytes: total("incoming-byte-total"),
-        int_latency: Some(window(metrics, "record-queue-time", &[], MICROS_PER_MILLI)),
-        // A request is made only when the connection can take it.
-        outbuf_latency: Some(Window::default()),
-        rtt: Some(window(metrics, "request-latency", &labels, MICROS_PER_MILLI)),
-        throttle: Some(window(metrics, "produce-throttle-time", &[], 1.0)),
         toppars: led.collect(),
-        ..Default::default()
+        ..counters
     }
 }
 

@@ -64,7 +64,7 @@ impl ConsumerCore {
             has_polled: AtomicBool::new(false),
         });
         _ = client.group.set(consumer.control());
-        client.start_events(core.group().consumer().metadata());
+        client.start_events(core.group().consumer().client());
         if !config.flag("allow.auto.create.topics") {
             client.spawn(Arc::clone(&core).report_missing_topics());
         }
@@ -258,6 +258,10 @@ impl ConsumerCore {
         for (name, partition) in &queues.partitions {
             if let Some(out) = statistics.partition_mut(name) {
                 partition.describe(self.group().consumer().position_in_log(name), out);
+                let (records, bytes) = self.group().consumer().prefetched(name);
+                out.fetchq_cnt += records;
+                out.fetchq_size += bytes as u64;
+                out.next_offset += records;
             }
         }
         let join_state = match (self.group().is_member(), self.control.group_metadata().generation) {

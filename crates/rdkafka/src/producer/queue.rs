@@ -28,7 +28,6 @@ use crate::{
     error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
     message::{Headers as _, OwnedHeaders},
     notifier::Notifier,
-    statistics::ExactlyOnceSemantics,
 };
 
 /// How often held records are tried again and checked for their timeout, if no metadata arrives.
@@ -118,7 +117,7 @@ impl ProduceQueue {
             room: Notifier::default(),
             holding: Notifier::default(),
         });
-        client.start_events(queue.core().metadata());
+        client.start_events(queue.core().client());
         client.spawn(Arc::clone(&queue).retry_held(has_partitioner));
         Ok(queue)
     }
@@ -384,13 +383,10 @@ impl ProduceQueue {
 
     pub(super) fn statistics(&self, client: &NativeClient) -> Statistics {
         let mut statistics = client.statistics(&self.producer.metadata(), &self.producer.metrics());
-        let txn_may_enq =
-            self.core().transactions().is_some_and(|transactions| transactions.check_open().is_ok());
-        statistics.eos = self
-            .core()
-            .config()
-            .idempotence
-            .then(|| ExactlyOnceSemantics { txn_may_enq, ..Default::default() });
+        statistics.eos = self.core().config().idempotence.then(|| {
+            client
+                .idempotence(self.core().transactions().map(|transactions| transactions.check_open().is_ok()))
+        });
         let state = self.state.lock();
         state.sent.describe(&mut statistics);
         Statistics {

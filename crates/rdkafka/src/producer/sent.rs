@@ -43,9 +43,7 @@ struct SentPartition {
 struct DeliveryTotals {
     records: u64,
     bytes: u64,
-    retries: u64,
     errors: u64,
-    timeouts: u64,
 }
 
 impl SentRecords {
@@ -137,9 +135,6 @@ impl SentRecords {
             let leader = partition.leader;
             if let Some(broker) = statistics.brokers.values_mut().find(|broker| broker.nodeid == leader) {
                 broker.waitresp_msg_cnt += in_flight as i64;
-                broker.txretries += totals.retries;
-                broker.txerrs += totals.errors;
-                broker.req_timeouts += totals.timeouts;
             }
         }
     }
@@ -154,7 +149,6 @@ impl SentPartition {
             return None;
         };
         let (delivery, mut record) = self.records.pop_front()?;
-        self.totals.retries += u64::from(delivery.attempts().saturating_sub(1));
         let code = match result {
             Ok(written) => {
                 self.totals.records += 1;
@@ -174,7 +168,6 @@ impl SentPartition {
 
     fn failure(&mut self, code: RDKafkaErrorCode, record: RetainedRecord) -> DeliveryReport {
         self.totals.errors += 1;
-        self.totals.timeouts += u64::from(code == RDKafkaErrorCode::MessageTimedOut);
         DeliveryReport {
             topic: Arc::clone(&self.name.topic),
             partition: self.name.partition,

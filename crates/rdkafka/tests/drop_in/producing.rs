@@ -239,3 +239,27 @@ fn rdkafka_09_time_without_metadata_counts_for_the_batch() {
             .any(|broker| broker.int_latency.as_ref().unwrap().max > 400_000)
     });
 }
+
+#[test]
+fn rdkafka_11_statistics_have_percentiles_and_failures() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[("statistics.interval.ms", "10"), ("enable.idempotence", "true")]);
+    cluster.0.broker_round_trip_time(1, SHORT * 4).unwrap();
+    cluster.0.request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR__TRANSPORT]);
+    producer.send(record("v")).unwrap();
+    assert_eventually(|| {
+        producer.poll(SHORT);
+        producer.context().statistics.lock().txmsgs == 1
+    });
+    let history = producer.context().history.lock();
+    let brokers = Vec::from_iter(history.iter().flat_map(|statistics| statistics.brokers.values()));
+    assert!(brokers.iter().any(|broker| broker.rtt.as_ref().unwrap().p99 >= 19_000));
+    let batches = history.iter().filter_map(|statistics| statistics.topics.get("t"));
+    assert_eq!(batches.map(|topic| topic.batchcnt.p50).sum::<i64>(), 1);
+    let last = brokers.last().unwrap();
+    assert!(
+        last.txerrs > 0 && last.txretries > 0 && last.disconnects > Some(0) && last.req["Produce"] > 1,
+        "{last:?}"
+    );
+    assert!(history.last().unwrap().eos.as_ref().unwrap().producer_id >= 0);
+}

@@ -38,6 +38,15 @@ impl FetchBuffer {
         })?
     }
 
+    pub(in crate::consumer) fn prefetched(&self, partition: &TopicPartition) -> Option<(i64, usize)> {
+        self.with(|state| {
+            let unread = &state.partitions.get(partition)?.unread;
+            let offsets =
+                unread.queue.iter().flatten().map(|(_, fetched)| fetched.next_offset - fetched.from);
+            Some((offsets.sum(), unread.bytes))
+        })
+    }
+
     pub(in crate::consumer) fn partition_count(&self) -> usize {
         self.with(|state| state.partitions.len())
     }

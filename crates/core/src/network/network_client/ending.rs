@@ -104,6 +104,9 @@ impl NetworkClient {
         let reason: Arc<str> = reason.into();
         while let Some(request) = requests.pop_oldest() {
             let timed_out = cause == DisconnectCause::RequestTimedOut && now >= request.deadline();
+            if cause != DisconnectCause::Dropped {
+                self.metrics.note_failure(node.id, request.api, timed_out);
+            }
             let node_address = Arc::clone(&node_address);
             let failure = if timed_out {
                 RequestFailure::TimedOut { node_address, timeout: request.timeout }

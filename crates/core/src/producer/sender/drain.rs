@@ -21,7 +21,7 @@ use crate::{
         partition_queue::QueueId,
         partition_state::{InFlightBatch, PartitionState},
         producer_batch::ProducerBatch,
-        producer_metrics::record_request,
+        producer_metrics::{record_request, traffic_of},
     },
     time::Instant,
     work,
@@ -219,6 +219,9 @@ impl Sender {
                 drained.iter().map(|drained| &drained.batch),
                 &mut turn.client.network.metrics().lock(),
             );
+            for Drained { batch, .. } in &drained {
+                turn.client.network.metrics().observe(node, traffic_of(batch, turn.now));
+            }
         }
         let batches = drained.len();
         for Drained { queue, mut batch, .. } in drained {

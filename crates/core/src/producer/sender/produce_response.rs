@@ -14,7 +14,7 @@ use crate::{
     cluster::Node,
     config::Acks,
     metadata::{LeaderHint, Metadata, RefreshReason},
-    metrics::SensorId,
+    metrics::{SensorId, Traffic},
     network::{NodeId, RequestFailure, RequestToken, Response},
     producer::{
         ProduceError,
@@ -151,6 +151,7 @@ impl Sender {
             .lock()
             .client()
             .record(SensorId::ThrottleTime, answer.throttle_time_ms.into());
+        turn.client.network.metrics().observe(request.node, Traffic::Throttle(answer.throttle_time_ms));
         if response.version >= FIRST_VERSION_TO_THROTTLE {
             let throttle = u64::try_from(answer.throttle_time_ms).unwrap_or(0);
             turn.client.network.throttle(request.node, Duration::from_millis(throttle), turn.now);
