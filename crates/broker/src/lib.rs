@@ -96,6 +96,8 @@ pub use configs::{
 };
 pub use configs::{ClientTelemetry, TelemetryReceiver};
 pub use error::BrokerError;
+#[doc(hidden)]
+pub use faults::MockedPartition;
 pub use faults::{ClientStatus, FaultGuard, Intercept, InterceptAction};
 pub use milena_metrics::otlp::PayloadError;
 pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};

@@ -2,13 +2,22 @@
 //!
 //! The brokers are real: they replicate, and they elect other leaders when one is down.
 
-use std::{collections::BTreeMap, marker::PhantomData, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    marker::PhantomData,
+    sync::Arc,
+    time::Duration,
+};
 
 use milena::{Admin, ElectionType, ErrorCode, TopicPartition};
 use milena_broker::{ClusterError, EmbeddedCluster, FaultGuard, Intercept, InterceptAction};
+use milena_core::{
+    admin::{Target, metadata_request},
+    client::{CoordinatorKey, CoordinatorType},
+};
 use milena_protocol::{
     ApiKey,
-    messages::{ApiVersionsRequest, MetadataRequest},
+    messages::{ApiVersionsRequest, MetadataRequest, MetadataResponse},
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -24,8 +33,6 @@ use crate::{
 
 static BROKERS: LazyRuntime = LazyRuntime::new("milena-mock");
 
-const NOT_IMPLEMENTED: KafkaResult<()> = Err(KafkaError::MockCluster(RDKafkaErrorCode::NotImplemented));
-
 /// The coordinator of a transactional.id or of a group.
 pub enum MockCoordinator {
     /// A transactional.id.
@@ -39,13 +46,40 @@ pub enum MockCoordinator {
 enum MockFault {
     Requests(i16),
     Delay(i32),
-    TopicErrors,
+    Metadata,
     Versions,
+}
+
+/// The differences between the real metadata and the one that clients get.
+#[derive(Clone, Default)]
+struct MockMetadata {
+    topic_errors: BTreeMap<String, ErrorCode>,
+    leaderless: BTreeSet<TopicPartition>,
+    racks: BTreeMap<i32, String>,
+}
+
+impl MockMetadata {
+    fn apply(&self, response: &mut MetadataResponse) {
+        for broker in &mut response.brokers {
+            broker.rack = self.racks.get(&broker.node_id).cloned();
+        }
+        for topic in &mut response.topics {
+            let name = topic.name.as_deref().unwrap_or_default();
+            if let Some(code) = self.topic_errors.get(name).filter(|code| !code.is_ok()) {
+                (topic.error_code, topic.partitions) = (*code, Vec::new());
+            }
+            for partition in &mut topic.partitions {
+                if self.leaderless.contains(&TopicPartition::new(name, partition.partition_index)) {
+                    (partition.error_code, partition.leader_id) = (ErrorCode::LEADER_NOT_AVAILABLE, -1);
+                }
+            }
+        }
+    }
 }
 
 pub(crate) struct MockBrokers {
     faults: Mutex<BTreeMap<MockFault, Vec<FaultGuard>>>,
-    topic_errors: Mutex<BTreeMap<String, ErrorCode>>,
+    metadata: Mutex<MockMetadata>,
     versions: Mutex<BTreeMap<i16, (i16, i16)>>,
     pub(crate) cluster: EmbeddedCluster,
     runtime: Handle,
@@ -68,7 +102,7 @@ impl MockBrokers {
         let cluster = run(&runtime, builder.start())?;
         Ok(Arc::new(Self {
             faults: Mutex::default(),
-            topic_errors: Mutex::default(),
+            metadata: Mutex::default(),
             versions: Mutex::default(),
             cluster,
             runtime,
@@ -78,6 +112,47 @@ impl MockBrokers {
     /// Returns one broker, or all for the id −1.
     fn select(&self, id: i32) -> Vec<i32> {
         if id == -1 { self.cluster.broker_ids() } else { vec![id] }
+    }
+
+    fn change_metadata(&self, change: impl FnOnce(&mut MockMetadata)) -> KafkaResult<()> {
+        let mut metadata = self.metadata.lock();
+        change(&mut metadata);
+        let changed = metadata.clone();
+        let action = InterceptAction::change::<MetadataRequest>(move |response| changed.apply(response));
+        self.replace_fault(MockFault::Metadata, |cluster| {
+            cluster.intercept(Intercept::on(ApiKey::Metadata).clients_only(), action)
+        })
+    }
+
+    fn call<T>(&self, call: impl AsyncFnOnce(Admin) -> milena::Result<T>) -> KafkaResult<T> {
+        let result = block_on(None, async { call(Admin::new(self.cluster.bootstrap())?).await });
+        result.ok_or(KafkaError::Canceled)?.map_err(|error| KafkaError::MockCluster(code_of(&error)))
+    }
+
+    fn leader_of(&self, name: &TopicPartition) -> KafkaResult<i32> {
+        self.cluster
+            .leader(&name.topic, name.partition)
+            .ok_or(KafkaError::MockCluster(RDKafkaErrorCode::UnknownTopicOrPartition))
+    }
+
+    /// Makes these brokers the first replicas of a partition, and waits until they are in sync.
+    fn add_replicas(&self, name: &TopicPartition, first: &[i32]) -> KafkaResult<()> {
+        let isr = || self.cluster.isr(&name.topic, name.partition);
+        let replicas =
+            first.iter().copied().chain(isr().into_iter().filter(|id| !first.contains(id))).collect();
+        self.call(async |admin| {
+            admin.alter_partition_reassignments([(name.clone(), Some(replicas))]).await?.one()
+        })?;
+        run(
+            &self.runtime,
+            self.cluster.wait("the new replica", |_| first.iter().all(|id| isr().contains(id))),
+        )
+    }
+
+    fn move_leader(&self, name: &TopicPartition, leader: i32) -> KafkaResult<()> {
+        self.add_replicas(name, &[leader])?;
+        self.call(async |admin| admin.elect_leaders(ElectionType::Preferred, [name.clone()]).await?.one())?;
+        run(&self.runtime, self.cluster.wait("the new leader", |_| self.leader_of(name) == Ok(leader)))
     }
 
     fn replace_fault(
@@ -150,6 +225,8 @@ impl<C: ClientContext> MockCluster<'_, C> {
                 .ok()
         });
         self.0.faults.lock().entry(MockFault::Requests(api.into())).or_default().extend(guards);
+        // The oldest intercept applies, so the one that changes all metadata must be the newest.
+        _ = self.0.change_metadata(|_| ());
     }
 
     /// Removes the remaining errors of an API.
@@ -159,19 +236,8 @@ impl<C: ClientContext> MockCluster<'_, C> {
 
     /// Sets the error of a topic in the metadata.
     pub fn topic_error(&self, topic: &str, error: RDKafkaRespErr) -> KafkaResult<()> {
-        self.0.topic_errors.lock().insert(topic.to_owned(), ErrorCode(error as i16));
-        let errors = self.0.topic_errors.lock().clone();
-        let action = InterceptAction::change::<MetadataRequest>(move |response| {
-            for topic in &mut response.topics {
-                if let Some(code) =
-                    topic.name.as_ref().and_then(|name| errors.get(name)).filter(|code| !code.is_ok())
-                {
-                    (topic.error_code, topic.partitions) = (*code, Vec::new());
-                }
-            }
-        });
-        self.0.replace_fault(MockFault::TopicErrors, |cluster| {
-            cluster.intercept(Intercept::on(ApiKey::Metadata).clients_only(), action)
+        self.0.change_metadata(|metadata| {
+            _ = metadata.topic_errors.insert(topic.to_owned(), ErrorCode(error as i16))
         })
     }
 
@@ -192,31 +258,21 @@ impl<C: ClientContext> MockCluster<'_, C> {
         })
     }
 
-    /// Moves the leadership of a partition to a broker. None returns `NotImplemented`: use [`broker_down`](Self::broker_down).
+    /// Moves the leadership of a partition to a broker. With None, clients find no leader.
     pub fn partition_leader(&self, topic: &str, partition: i32, broker: Option<i32>) -> KafkaResult<()> {
-        let (Some(leader), MockBrokers { cluster, runtime, .. }) = (broker, &*self.0) else {
-            return NOT_IMPLEMENTED;
-        };
-        let refused = |error| KafkaError::MockCluster(code_of(&error));
-        let (admin, name) =
-            (Admin::new(cluster.bootstrap()).map_err(refused)?, TopicPartition::new(topic, partition));
-        let replicas = std::iter::once(leader)
-            .chain(cluster.isr(topic, partition).into_iter().filter(|id| *id != leader))
-            .collect();
-        milena::blocking::wait(admin.alter_partition_reassignments([(name.clone(), Some(replicas))]))
-            .and_then(milena::PerItem::one)
-            .map_err(refused)?;
-        run(
-            runtime,
-            cluster.wait("the new replica", |cluster| cluster.isr(topic, partition).contains(&leader)),
-        )?;
-        milena::blocking::wait(admin.elect_leaders(ElectionType::Preferred, [name]))
-            .and_then(milena::PerItem::one)
-            .map_err(refused)?;
-        run(
-            runtime,
-            cluster.wait("the new leader", |cluster| cluster.leader(topic, partition) == Some(leader)),
-        )
+        let name = TopicPartition::new(topic, partition);
+        match broker {
+            Some(leader) => self.0.move_leader(&name, leader)?,
+            None => _ = self.0.leader_of(&name)?,
+        }
+        self.0.cluster.mock_partition(topic, partition, |mocked| mocked.is_leaderless = broker.is_none());
+        self.0.change_metadata(|metadata| {
+            if broker.is_none() {
+                metadata.leaderless.insert(name);
+            } else {
+                metadata.leaderless.remove(&name);
+            }
+        })
     }
 
     /// Kills a broker, or all for the id −1. Its records stay.
@@ -242,29 +298,57 @@ impl<C: ClientContext> MockCluster<'_, C> {
             .try_for_each(|id| self.0.replace_fault(MockFault::Delay(id), |cluster| cluster.delay(id, delay)))
     }
 
-    /// Returns `NotImplemented`: a leader chooses the replica to read from by racks.
-    pub fn partition_follower(&self, _topic: &str, _partition: i32, _broker: i32) -> KafkaResult<()> {
-        NOT_IMPLEMENTED
+    /// Sends the consumers of a partition to a broker, which gets a replica. The id −1 ends that.
+    pub fn partition_follower(&self, topic: &str, partition: i32, broker: i32) -> KafkaResult<()> {
+        let name = TopicPartition::new(topic, partition);
+        let (leader, follower) = (self.0.leader_of(&name)?, (broker != -1).then_some(broker));
+        if follower.is_some_and(|id| id != leader) {
+            self.0.add_replicas(&name, &[leader, broker])?;
+        }
+        self.0.cluster.mock_partition(topic, partition, |mocked| mocked.read_replica = follower);
+        Ok(())
     }
 
-    /// Returns `NotImplemented`: the watermarks are those of real logs.
+    /// Limits the offsets that consumers get from the follower of a partition. None removes a limit.
     pub fn follower_watermarks(
         &self,
-        _topic: &str,
-        _partition: i32,
-        _low: Option<i64>,
-        _high: Option<i64>,
+        topic: &str,
+        partition: i32,
+        low: Option<i64>,
+        high: Option<i64>,
     ) -> KafkaResult<()> {
-        NOT_IMPLEMENTED
+        self.0.leader_of(&TopicPartition::new(topic, partition))?;
+        self.0.cluster.mock_partition(topic, partition, |mocked| {
+            (mocked.follower_start, mocked.follower_end) = (low, high.filter(|offset| *offset >= 0));
+        });
+        Ok(())
     }
 
-    /// Returns `NotImplemented`: a running broker keeps its rack.
-    pub fn broker_rack(&self, _broker: i32, _rack: &str) -> KafkaResult<()> {
-        NOT_IMPLEMENTED
+    /// Sets the rack of a broker in the metadata, or of all for the id −1.
+    pub fn broker_rack(&self, broker: i32, rack: &str) -> KafkaResult<()> {
+        if broker != -1 && !self.0.cluster.broker_ids().contains(&broker) {
+            return Err(KafkaError::MockCluster(RDKafkaErrorCode::BrokerNotAvailable));
+        }
+        let racks = self.0.select(broker).into_iter().map(|id| (id, rack.to_owned()));
+        self.0.change_metadata(|metadata| metadata.racks.extend(racks))
     }
 
-    /// Returns `NotImplemented`: the coordinator is the leader of a partition of an internal topic.
-    pub fn coordinator(&self, _coordinator: MockCoordinator, _broker: i32) -> KafkaResult<()> {
-        NOT_IMPLEMENTED
+    /// Moves a coordinator to a broker, together with all ids in the same partition of the internal topic.
+    pub fn coordinator(&self, coordinator: MockCoordinator, broker: i32) -> KafkaResult<()> {
+        let (topic, coordinator_type, id) = match coordinator {
+            MockCoordinator::Group(id) => ("__consumer_offsets", CoordinatorType::Group, id),
+            MockCoordinator::Transaction(id) => ("__transaction_state", CoordinatorType::Transaction, id),
+        };
+        // Kafka chooses the partition with Java's `String.hashCode`.
+        let hash =
+            id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+        // The search for the coordinator creates the topic.
+        let target = Target::Coordinator(CoordinatorKey { coordinator_type, id: id.into() });
+        let metadata = self.0.call(async |admin| {
+            admin.send_request(target, metadata_request(Some(vec![topic.to_owned()]))).await
+        })?;
+        let count = metadata.topics.first().map_or(0, |topic| topic.partitions.len()).max(1);
+        self.0
+            .move_leader(&TopicPartition::new(topic, hash.checked_abs().unwrap_or(0) % count as i32), broker)
     }
 }

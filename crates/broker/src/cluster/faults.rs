@@ -7,7 +7,9 @@ use milena_protocol::ApiKey;
 
 use super::{ClusterError, EmbeddedCluster};
 use crate::BrokerError;
-use crate::faults::{FaultGuard, Intercept, InterceptAction, MachineFault, NetFault, Throttle, Undo};
+use crate::faults::{
+    FaultGuard, Intercept, InterceptAction, MachineFault, MockedPartition, NetFault, Throttle, Undo,
+};
 use crate::kafka_apis::is_served;
 
 /// Faults. Several can be active at the same time; each ends with its guard.
@@ -166,6 +168,12 @@ impl EmbeddedCluster {
             }
         });
         Ok(FaultGuard::new(what, vec![undo]))
+    }
+
+    /// Changes how clients see a partition, for `milena-rdkafka`. It is not part of the API.
+    #[doc(hidden)]
+    pub fn mock_partition(&self, topic: &str, partition: i32, change: impl FnOnce(&mut MockedPartition)) {
+        self.intercepts.partitions.change(topic, partition, change);
     }
 
     /// Ends all faults of one broker, with or without a guard, including those between it and another broker. Intercepts for all brokers

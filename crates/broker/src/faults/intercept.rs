@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::make_response::{InterceptedCall, MakeResponse, make_response, to_string_error};
+use super::mocked_partitions::MockedPartitions;
 use super::network::FaultId;
 
 /// The client.id of requests between brokers.
@@ -194,6 +195,7 @@ pub(crate) enum InvalidIntercept {
 /// The intercepts of a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Intercepts {
+    pub(crate) partitions: MockedPartitions,
     any: AtomicBool,
     state: Mutex<(FaultId, BTreeMap<FaultId, ActiveIntercept>)>,
 }

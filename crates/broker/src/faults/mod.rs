@@ -4,6 +4,7 @@
 //! - `stream`, `listener`: sockets with these faults.
 //! - `machine`: faults of the disk and the clock.
 //! - `intercept`: faults of single requests.
+//! - `mocked_partitions`: the partitions of rdkafka's `MockCluster`.
 //! - `guard`: [`FaultGuard`], which ends a fault.
 //! - `client_activity`: the effect of faults on the clients.
 
@@ -15,6 +16,7 @@ mod listener;
 mod listener_socket;
 mod machine;
 mod make_response;
+mod mocked_partitions;
 mod network;
 mod stream;
 #[cfg(test)]
@@ -38,6 +40,7 @@ use self::link::{Direction, Link};
 pub(crate) use self::listener::FaultyListener;
 pub(crate) use self::machine::{BrokerMachine, MachineFault};
 pub(crate) use self::make_response::{InterceptedCall, MakeResponse, make_response};
+pub use self::mocked_partitions::MockedPartition;
 pub(crate) use self::network::{FaultyNetwork, NetFault, Throttle};
 pub(crate) use self::stream::FaultyStream;
 use self::stream::LinkState;

@@ -32,6 +32,7 @@ use super::leader_hints::LeaderHints;
 use super::{RequestContext, each};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::{QuotaType, ReplicaSelector};
+use crate::faults::MockedPartition;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
 use crate::replica_manager::fetch_session::{
@@ -359,7 +360,13 @@ impl FetchParams {
             Ok(partition) => partition,
             Err(code) => return refused(requested, *code, result),
         };
+        let mocked = self.mocked(partition, requested);
         let role = match partition.check_replica(requested.current_leader_epoch) {
+            Ok(_) if mocked.is_leaderless => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            Ok(Role::Follower(_)) if mocked.follower_start > Some(requested.fetch_offset) => {
+                Err(ErrorCode::OFFSET_OUT_OF_RANGE)
+            }
+            role if mocked.read_replica == Some(self.node.config.node_id) => role,
             Ok(Role::Follower(_)) if self.rack.is_none() && !self.is_debugging_consumer => {
                 Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
@@ -374,7 +381,8 @@ impl FetchParams {
                 return refused(requested, code, result);
             }
         };
-        let high_watermark = partition.high_watermark();
+        let limit = mocked.follower_end.filter(|_| role != Role::Leader).unwrap_or(i64::MAX);
+        let high_watermark = partition.high_watermark().min(limit);
         let mut data = PartitionData {
             partition_index: requested.partition,
             high_watermark,
@@ -432,6 +440,14 @@ impl FetchParams {
 }
 
 impl FetchParams {
+    /// Only consumers see the mocked state of a partition.
+    fn mocked(&self, partition: &Partition, requested: &FetchPartition) -> MockedPartition {
+        match self.follower {
+            Some(_) => MockedPartition::default(),
+            None => self.node.faults.intercepts.partitions.get(&partition.name().topic, requested.partition),
+        }
+    }
+
     /// The offset up to which the client may read.
     fn max_offset(&self, partition: &Partition, data: &PartitionData) -> i64 {
         match self.follower {
@@ -452,6 +468,7 @@ impl FetchParams {
         // A follower outside the ISR can join it only with a fetch, so its partition is never idle.
         is_empty
             && cached.requested.fetch_offset >= self.max_offset(partition, data)
+            && self.mocked(partition, &cached.requested).follower_end.is_none()
             && self.follower.is_none_or(|(replica, _)| partition.is_in_sync(replica))
     }
 
@@ -523,6 +540,9 @@ impl FetchParams {
     /// `ReplicaManager.findPreferredReadReplica`).
     fn find_preferred_read_replica(&self, partition: &Partition, requested: &FetchPartition) -> Option<i32> {
         let config = &self.node.config;
+        if let Some(id) = self.mocked(partition, requested).read_replica {
+            return (id != config.node_id && partition.is_in_sync(id)).then_some(id);
+        }
         let rack = self.rack.as_ref()?;
         if config.replica_selector != ReplicaSelector::RackAware || config.rack.as_ref() == Some(rack) {
             return None;

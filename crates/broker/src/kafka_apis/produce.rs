@@ -354,6 +354,9 @@ impl RequestAppender {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
         self.check_first_batch(records)?;
+        if self.node.faults.intercepts.partitions.get(topic.name(), index).is_leaderless {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+        }
         Ok(match self.version < TOPIC_ID_VERSION {
             true => self.node.partition(topic, index)?,
             false => self.node.partition_of(topic, topic_id, index)?,

@@ -4,6 +4,7 @@
 
 mod consuming;
 mod groups;
+mod mocking;
 mod producing;
 mod properties;
 mod security;
