@@ -223,6 +223,24 @@ impl<C: ClientContext> Client<C> {
         for name in config.ignored() {
             self.log(RDKafkaLogLevel::Debug, "CONF", &format!("{name} has no effect in Milena"));
         }
+        let protocol = config.text("security.protocol");
+        for name in [
+            "ssl.ca.location",
+            "ssl.ca.pem",
+            "ssl.key.location",
+            "ssl.key.pem",
+            "ssl.keystore.location",
+            "sasl.mechanisms",
+            "sasl.password",
+        ] {
+            if config.given(name).is_some() && !protocol.split('_').any(|layer| name.starts_with(layer)) {
+                self.log(
+                    RDKafkaLogLevel::Warning,
+                    "CONFWARN",
+                    &format!("{name} is not used, because security.protocol is {protocol}"),
+                );
+            }
+        }
         for (name, value) in [
             ("enable.ssl.certificate.verification", "false"),
             ("ssl.endpoint.identification.algorithm", "none"),

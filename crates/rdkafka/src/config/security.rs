@@ -15,6 +15,13 @@ impl NativeClientConfig {
         tokens: Option<impl TokenProvider>,
     ) -> KafkaResult<ClientConfig> {
         let protocol = self.text("security.protocol").to_ascii_uppercase();
+        let mut schemes =
+            self.text("bootstrap.servers").split([',', ' ']).filter_map(|address| address.split_once("://"));
+        if let Some((scheme, host)) = schemes.find(|(scheme, _)| !scheme.eq_ignore_ascii_case(&protocol)) {
+            return Err(KafkaError::creation(format!(
+                "the protocol of `{scheme}://{host}` does not match security.protocol={protocol}"
+            )));
+        }
         cluster = cluster.set("security.protocol", &protocol);
         if protocol.ends_with("SSL") {
             cluster = self.apply("tls", cluster.tls(self.tls()?));

@@ -55,6 +55,7 @@ fn rdkafka_02_refused_property_has_a_reason() {
         ("api.version.request", "false", "before 0.10"),
         ("security.protocol", "sasl_plaintext", "set sasl.mechanisms"),
         ("max.in.flight", "6", "at most 5"),
+        ("bootstrap.servers", "a, SSL://b", "does not match security.protocol"),
     ] {
         let error =
             config(&[("enable.idempotence", "true"), (key, value)]).create::<BaseProducer>().err().unwrap();

@@ -159,3 +159,9 @@ async fn rdkafka_27_broker_accepts_certificates_and_tokens() {
         assert_eq!(next_offset(&consumer), 0);
     }
 }
+
+#[test]
+fn password_without_sasl_gets_a_warning() {
+    let producer = producer(&config(&[("sasl.password", "secret")]));
+    assert!(producer.context().log.lock().contains("sasl.password is not used"));
+}
