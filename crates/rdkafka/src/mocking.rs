@@ -237,7 +237,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
     /// Sets the error of a topic in the metadata.
     pub fn topic_error(&self, topic: &str, error: RDKafkaRespErr) -> KafkaResult<()> {
         self.0.change_metadata(|metadata| {
-            _ = metadata.topic_errors.insert(topic.to_owned(), ErrorCode(error as i16))
+            _ = metadata.topic_errors.insert(topic.to_owned(), ErrorCode(error as i16));
         })
     }
 
