@@ -44,6 +44,8 @@ pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Held by the poll that runs callbacks. No thread waits for it.
     callbacks: Mutex<()>,
     pub(super) is_assignment_lost: AtomicBool,
+    /// Whether the last rebalance event was an assignment, which may be empty.
+    has_assignment: AtomicBool,
 }
 
 impl FromClientConfig for BaseConsumer {
@@ -69,6 +71,7 @@ impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
             closing: OnceLock::new(),
             callbacks: Mutex::new(()),
             is_assignment_lost: AtomicBool::new(false),
+            has_assignment: AtomicBool::new(false),
         })
     }
 }
@@ -238,6 +241,13 @@ impl<C: ConsumerContext> BaseConsumer<C> {
                 (RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS, removed)
             }
         };
+        let is_assignment = matches!(event, RebalanceEvent::Assigned(_));
+        let had_assignment = self.has_assignment.swap(is_assignment, Ordering::Relaxed);
+        // Kafka's eager protocol also revokes before the first join. librdkafka revokes only after an assignment.
+        if !is_assignment && !had_assignment && partitions.is_empty() {
+            self.core.group().complete_rebalance_event(event, true);
+            return;
+        }
         // A new partition is read when the program has assigned it.
         for name in partitions {
             self.core.group().consumer().pause(name);
@@ -249,7 +259,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             &mut TopicPartitionList::of(partitions.iter().map(|name| (name.clone(), Offset::Invalid))),
         );
         self.is_assignment_lost.store(false, Ordering::Relaxed);
-        if !matches!(event, RebalanceEvent::Assigned(_)) {
+        if !is_assignment {
             _ = self
                 .core
                 .change_assignment(|name| partitions.binary_search(name).is_ok(), &TopicPartitionList::new());

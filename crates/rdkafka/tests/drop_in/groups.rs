@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -21,6 +21,7 @@ use crate::support::*;
 #[derive(Default)]
 struct Hooks {
     empty_assignments: AtomicUsize,
+    has_been_assigned: AtomicBool,
 }
 
 impl ClientContext for Hooks {}
@@ -29,13 +30,17 @@ impl ConsumerContext for Hooks {
     fn pre_rebalance(&self, consumer: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
         match rebalance {
             Rebalance::Assign(added) => {
+                self.has_been_assigned.store(true, Ordering::SeqCst);
                 self.empty_assignments.fetch_add(usize::from(added.count() == 0), Ordering::SeqCst);
                 added
                     .elements()
                     .iter_mut()
                     .for_each(|partition| partition.set_offset(Offset::Offset(5)).unwrap());
             }
-            _ => consumer.commit_consumer_state(CommitMode::Sync).unwrap(),
+            _ => {
+                assert!(self.has_been_assigned.load(Ordering::SeqCst), "a revocation came first");
+                consumer.commit_consumer_state(CommitMode::Sync).unwrap();
+            }
         }
     }
 }
