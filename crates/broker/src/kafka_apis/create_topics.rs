@@ -80,6 +80,7 @@ fn to_response(
         return CreatableTopicResult {
             name,
             topic_id: created.id,
+            error_message: None,
             topic_config_error_code,
             ..Default::default()
         };
@@ -94,6 +95,7 @@ fn to_response(
     CreatableTopicResult {
         name,
         topic_id: created.id,
+        error_message: None,
         num_partitions: created.num_partitions,
         replication_factor: created.replication_factor,
         configs: Some(configs.collect()),

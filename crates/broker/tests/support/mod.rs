@@ -130,6 +130,7 @@ impl Client {
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
         let response = self.call(7, &request).await;
         assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "{response:?}");
+        assert_eq!(response.topics[0].error_message, None, "Kafka sends null for a created topic");
     }
 
     pub async fn metadata(&mut self, topics: &[&str]) -> MetadataResponse {
