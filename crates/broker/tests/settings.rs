@@ -147,3 +147,17 @@ async fn registry_06_rejected_group_setting_changes_nothing() {
     assert_eq!(alter_group(&broker, SESSION_TIMEOUT, Some("50000"), true).await, ErrorCode::NONE);
     assert_eq!(session_timeout(&broker).await, (45_000, 5));
 }
+
+#[tokio::test]
+async fn admin_29_kerberos_login_setting_needs_no_listener() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path(), &[("node.id", "1")]).await;
+    for (value, expected) in [("58000", ErrorCode::NONE), ("soon", ErrorCode::INVALID_REQUEST)] {
+        let name = "sasl.kerberos.min.time.before.relogin".to_owned();
+        let configs = vec![AlterableConfig { name, config_operation: 0, value: Some(value.to_owned()) }];
+        let resources =
+            vec![AlterConfigsResource { resource_type: 4, resource_name: "1".to_owned(), configs }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        assert_eq!(Client::to(&broker).await.call(1, &request).await.responses[0].error_code, expected);
+    }
+}

@@ -55,7 +55,10 @@ impl UpdateMode {
         if split_listener_prefix(name).is_some() {
             return Self::PerListener;
         }
-        if DYNAMIC.contains(&name) || log_key(name).is_some() {
+        let stored = SettingScope::Broker.stored_setting(name);
+        // The broker has no GSSAPI, so no listener reads these settings.
+        let is_for_kerberos = stored.is_some() && name.starts_with("sasl.kerberos.");
+        if DYNAMIC.contains(&name) || log_key(name).is_some() || is_for_kerberos {
             return Self::ClusterWide;
         }
         if BrokerSetting::find(name).is_some()
@@ -64,7 +67,7 @@ impl UpdateMode {
         {
             return Self::ReadOnly;
         }
-        match SettingScope::Broker.stored_setting(name) {
+        match stored {
             Some(stored) if stored.is_dynamic => Self::ClusterWide,
             Some(_) => Self::ReadOnly,
             None => Self::Unknown,
