@@ -57,3 +57,25 @@ async fn log_32_compacted_topic_keeps_the_last_value_of_each_key() {
     // The cleaner may have compacted more before the broker was killed.
     assert!(after.len() >= 5 && compacted.ends_with(&after), "{after:?} of {compacted:?}");
 }
+
+#[tokio::test]
+async fn log_33_response_names_the_refused_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(BrokerConfig::new(dir.path())).await.unwrap();
+    let mut client = Client::to(&broker).await;
+    client.create_topic("t", 1, &[("cleanup.policy", "compact")]).await;
+    let key = Some(&b"k"[..]);
+    let (valid, keyless, tomorrow) = ((now_ms(), key), (now_ms(), None), (now_ms() + 86_400_000, key));
+    for (records, code, expected) in [
+        ([keyless, valid, keyless], ErrorCode::INVALID_RECORD, [0, 2]),
+        ([valid, keyless, tomorrow], ErrorCode::INVALID_TIMESTAMP, [1, 2]),
+    ] {
+        let mut batch = BatchBuilder::new(Vec::new());
+        for (timestamp, key) in records {
+            batch.append(timestamp, key, Some(b"v"), &[]);
+        }
+        let response = client.produce("t", 0, batch.seal(Seal::default()).into()).await;
+        let refused: Vec<_> = response.record_errors.iter().map(|error| error.batch_index).collect();
+        assert_eq!((response.error_code, refused), (code, expected.to_vec()));
+    }
+}

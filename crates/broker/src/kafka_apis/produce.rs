@@ -8,15 +8,14 @@
 //! - Topic ids are supported in version 13, and the current leader in the response from version 10 (KIP-951).
 //! - Versions 0 to 2 close the connection, like in Kafka 4, although ApiVersions lists them.
 //! - The first batch of a transaction waits for the coordinator, and so do later requests of the connection.
-//!
-//! Not supported: `record_errors`, because a batch is rejected as a whole, with the reason in `error_message`.
+//! - A batch is rejected as a whole. `record_errors` names the records with a missing key or a bad timestamp (KIP-467).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::produce_response::{
-    LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 use milena_protocol::messages::{ProduceRequest, ProduceResponse, TopicProduceData};
 use milena_protocol::records::{BatchHeader, Compression};
@@ -288,7 +287,7 @@ impl RequestAppender {
         rights.authorize(AclOperation::Write, Resource::Topic(topic)).map_err(|denied| {
             // The message has the name of the topic, which a client must not learn from its id.
             let knows_name = self.version < TOPIC_ID_VERSION || rights.can_describe_topic(topic);
-            AppendRejection { code: denied.code(), message: knows_name.then(|| denied.to_string()) }
+            AppendRejection { message: knows_name.then(|| denied.to_string()), ..denied.code().into() }
         })
     }
 
@@ -365,7 +364,7 @@ impl RequestAppender {
 
     /// Checks the first batch against the request's version and transactional id (Kafka: `ProduceRequest.validateRecords`).
     fn check_first_batch(&self, records: &Bytes) -> Result<(), AppendRejection> {
-        let refuse = |code, message: &str| Err(AppendRejection { code, message: Some(message.to_owned()) });
+        let refuse = |code, message: &str| Err(AppendRejection::new(code, message));
         if records.is_empty() {
             return refuse(
                 ErrorCode::INVALID_RECORD,
@@ -404,6 +403,11 @@ fn to_response(index: i32, result: Result<&Appended, &AppendRejection>) -> Parti
             error_code: refusal.code,
             base_offset: -1,
             error_message: refusal.message.clone(),
+            // Clients fall back to `error_message`. A message for each record could make the response much larger than the request.
+            record_errors: each(&refusal.refused_records, |&batch_index| BatchIndexAndErrorMessage {
+                batch_index,
+                batch_index_error_message: None,
+            }),
             ..Default::default()
         },
     }

@@ -46,7 +46,7 @@ impl TransactionalBatches {
         partition: &Partition,
         records: &[u8],
     ) -> Result<Option<TransactionCheck>, AppendRejection> {
-        let refuse = |code, message: &str| Err(AppendRejection { code, message: Some(message.to_owned()) });
+        let refuse = |code, message: &str| Err(AppendRejection::new(code, message));
         let Some(producer) = BatchHeader::parse(records).ok().as_ref().and_then(producer_of) else {
             return Ok(None);
         };

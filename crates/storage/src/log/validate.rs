@@ -22,6 +22,9 @@ static LARGE_BATCH: Mutex<()> = Mutex::new(());
 /// Validating this amount of uncompressed records takes well under a millisecond.
 const FAST_VALIDATION_BYTES: usize = 1024 * 1024;
 
+/// The size of an uncompressed record without key, value and headers.
+const MIN_RECORD_BYTES: usize = 7;
+
 /// The source of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendOrigin {
@@ -101,6 +104,31 @@ impl ValidatedRecords {
         Self { check, ..self }
     }
 
+    /// Returns the indexes of the records of a client's batch whose key or timestamp the topic refuses (KIP-467). Reads all records again.
+    ///
+    /// Returns `None` if the batch is invalid, or compressed so well that the list would be larger than the batch.
+    #[must_use]
+    pub fn find_refused(mut batch: Bytes, config: &LogConfig, now_ms: i64) -> Option<Vec<i32>> {
+        let limit = batch.len() / MIN_RECORD_BYTES;
+        let records = RecordBatch::parse(&mut batch).ok()?.records(CONCURRENT_INFLATED_BYTES).ok()?;
+        let mut refused = Vec::new();
+        for (record, index) in records.zip(0..) {
+            let record = record.ok()?;
+            let info = RecordsInfo {
+                min_timestamp: (record.timestamp != NO_TIMESTAMP).then_some(record.timestamp),
+                max_timestamp: record.timestamp,
+                first_without_key: record.key.is_none().then_some(index),
+            };
+            if validate_keys_and_timestamps(&info, config, now_ms).is_err() {
+                if refused.len() == limit {
+                    return None;
+                }
+                refused.push(index);
+            }
+        }
+        Some(refused)
+    }
+
     /// Checks the limits in the topic's settings.
     pub(super) fn check_config(&self, config: &LogConfig, now_ms: i64) -> Result<()> {
         // A refused marker would keep its transaction open for ever.
@@ -113,12 +141,7 @@ impl ValidatedRecords {
         if let Some(size) = sizes.clone().find(|size| *size > limit) {
             return Err(StorageError::MessageTooLarge { size, limit });
         }
-        if config.message_timestamp_type == TimestampType::CreateTime {
-            validate_timestamps(&self.info, config, now_ms)?;
-        }
-        if let Some(index) = self.info.first_without_key.filter(|_| config.cleanup_policy.compact) {
-            return invalid(format!("record {index} has no key: records of a compacted topic need one"));
-        }
+        validate_keys_and_timestamps(&self.info, config, now_ms)?;
         let size = sizes.sum();
         if size > segment_bytes {
             return Err(StorageError::RecordListTooLarge { size, limit: segment_bytes });
@@ -169,6 +192,16 @@ fn validate_records(batch: &RecordBatch) -> Result<RecordsInfo> {
         other => other,
     };
     info.or_else(|error| invalid(error.to_string()))
+}
+
+fn validate_keys_and_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> Result<()> {
+    if config.message_timestamp_type == TimestampType::CreateTime {
+        validate_timestamps(info, config, now_ms)?;
+    }
+    if let Some(index) = info.first_without_key.filter(|_| config.cleanup_policy.compact) {
+        return invalid(format!("record {index} has no key: records of a compacted topic need one"));
+    }
+    Ok(())
 }
 
 fn validate_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> Result<()> {

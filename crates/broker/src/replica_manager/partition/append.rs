@@ -45,11 +45,19 @@ pub(crate) struct Appended {
 pub(crate) struct AppendRejection {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
+    /// The indexes of the records that caused the error. Empty if the error is about the whole batch.
+    pub(crate) refused_records: Vec<i32>,
+}
+
+impl AppendRejection {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { message: Some(message.into()), ..code.into() }
+    }
 }
 
 impl From<ErrorCode> for AppendRejection {
     fn from(code: ErrorCode) -> Self {
-        Self { code, message: None }
+        Self { code, message: None, refused_records: Vec::new() }
     }
 }
 
@@ -152,12 +160,21 @@ impl Partition {
             let message = format!(
                 "The size of the current ISR is {in_sync}, insufficient for min.insync.replicas={min_in_sync}"
             );
-            return Err(AppendRejection { code: ErrorCode::NOT_ENOUGH_REPLICAS, message: Some(message) });
+            return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
-        let appended = records.and_then(|records| {
-            log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms)
-        });
-        let info = appended.map_err(|error| refusal(self.name(), &error))?;
+        let records = records.map_err(|error| refusal(self.name(), &error))?;
+        let info = match log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms) {
+            Ok(info) => info,
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidRecord | ErrorKind::InvalidTimestamp) => {
+                let config = log.config().clone();
+                drop(log);
+                let refused_records =
+                    ValidatedRecords::find_refused(append.records.clone(), &config, append.now_ms)
+                        .unwrap_or_default();
+                return Err(AppendRejection { refused_records, ..refusal(self.name(), &error) });
+            }
+            Err(error) => return Err(refusal(self.name(), &error)),
+        };
         if !info.duplicate {
             let bytes = info.size_in_bytes as u64;
             let mut state = self.state.lock();
@@ -185,5 +202,5 @@ fn refusal(partition: &TopicPartition, error: &StorageError) -> AppendRejection 
     if matches!(error.kind(), ErrorKind::Storage | ErrorKind::InvalidState) {
         tracing::error!(%partition, %error, "cannot append to the log");
     }
-    AppendRejection { code, message: Some(error.to_string()) }
+    AppendRejection::new(code, error.to_string())
 }
