@@ -81,7 +81,10 @@ const fn first_version(api: ApiKey) -> Option<i16> {
         | ApiKey::ListConfigResources
         | ApiKey::ListTransactions
         | ApiKey::RemoveRaftVoter
+        | ApiKey::ShareAcknowledge
+        | ApiKey::ShareFetch
         | ApiKey::ShareGroupDescribe
+        | ApiKey::ShareGroupHeartbeat
         | ApiKey::StreamsGroupDescribe
         | ApiKey::UnregisterBroker
         | ApiKey::UnregisterController

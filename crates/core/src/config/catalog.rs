@@ -16,7 +16,7 @@ pub enum Support {
 pub struct CatalogEntry {
     /// The name.
     pub name: &'static str,
-    /// `all`, or a list of `producer`, `consumer`, `group` and `admin`.
+    /// `all`, or a list of `producer`, `consumer`, `group`, `share` and `admin`.
     pub clients: &'static str,
     /// The default here. Empty if there is none.
     pub default: &'static str,
@@ -52,6 +52,7 @@ impl CatalogEntry {
             "group" => {
                 "consumers in a group: set it after `.group(id)`, or use `GroupConsumer::from_properties`"
             }
+            "share" => "share consumers: set it after `.share_group(id)`",
             "admin" => "admin clients",
             _ => "the builders of all clients",
         };

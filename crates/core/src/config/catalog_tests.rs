@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     admin::AdminConfig,
-    consumer::{ConsumerConfig, group::GroupConfig},
+    consumer::{ConsumerConfig, group::GroupConfig, share::ShareConfig},
 };
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
@@ -32,6 +32,7 @@ fn catalog_has_each_row_with_its_default() {
     check_rows::<ProducerConfig>();
     check_rows::<ConsumerConfig>();
     check_rows::<GroupConfig>();
+    check_rows::<ShareConfig>();
     check_rows::<AdminConfig>();
 }
 
@@ -73,6 +74,7 @@ fn tables() -> String {
         working::<ProducerConfig>("Producer", "producer"),
         working::<ConsumerConfig>("Consumer", "consumer"),
         working::<GroupConfig>("Consumer in a group", "group"),
+        working::<ShareConfig>("Share consumer", "share"),
         working::<AdminConfig>("Admin", "admin"),
         working::<ClientConfig>("TLS and SASL", "security"),
         table("Accepted without effect", ["setting", "why"], accepted),

@@ -42,6 +42,8 @@ pub(crate) fn set<C: Settings>(config: &mut C, name: &str, value: &str) -> Resul
 fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError> {
     let key = entry.name.to_owned();
     let is_accepted = match entry.support {
+        // In Java, all consumers have these settings.
+        Support::Works if entry.clients == "share" && value.eq_ignore_ascii_case(entry.default) => true,
         Support::Works => return Err(ConfigError::OfOtherClients { key, clients: entry.describe_clients() }),
         Support::Accepted => !key.ends_with("serializer") || is_bytes_serializer(value),
         Support::Refused => value.eq_ignore_ascii_case(entry.default),

@@ -13,6 +13,9 @@ use parking_lot::Mutex;
 use super::{ConsumerConfig, FetchPosition, PartitionError};
 use crate::cluster::TopicPartition;
 
+/// The maximum size of a decompressed batch in bytes.
+pub const DECOMPRESSED_MAX: usize = 256 << 20;
+
 /// The complete batches of a partition in a fetch response (Kafka: `CompletedFetch`). The driver reads only the headers. The application's
 /// thread checks the checksums.
 #[derive(Clone, Debug)]

@@ -16,6 +16,7 @@
 //! | `offsets_manager.rs` | `OffsetsManager`: the manager that sends ListOffsets and OffsetForLeaderEpoch |
 //! | `offset_query.rs` | `OffsetQuery`: looks up offsets with one request per leader, and retries |
 //! | `group/` | members of consumer groups |
+//! | `share/` | members of share groups |
 //! | `config.rs`, `error.rs` | settings and errors |
 
 mod config;
@@ -30,6 +31,7 @@ pub mod group;
 mod missing_topics;
 mod offset_query;
 mod offsets_manager;
+pub mod share;
 mod start_at;
 mod subscription_state;
 
@@ -40,7 +42,7 @@ pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
 pub use fetch_buffer::FetchOutcome;
-pub use fetched_batches::{Bookmark, FetchedBatches, leader_epoch_of};
+pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
 use crate::{

@@ -8,6 +8,7 @@ pub(crate) enum MetricsRole {
     Producer,
     Consumer,
     GroupMember,
+    ShareConsumer,
     Admin,
 }
 
@@ -33,9 +34,12 @@ impl MetricsRole {
     pub(super) fn tables(self) -> Vec<(&'static str, MetricScope, &'static [MetricRow])> {
         use MetricScope::{Client, Node, Partition, Topic};
         let fetch = "consumer-fetch-manager-metrics";
+        let share_fetch = "consumer-share-fetch-manager-metrics";
         let (main, node) = match self {
             Self::Producer => ("producer-metrics", "producer-node-metrics"),
-            Self::Consumer | Self::GroupMember => ("consumer-metrics", "consumer-node-metrics"),
+            Self::Consumer | Self::GroupMember | Self::ShareConsumer => {
+                ("consumer-metrics", "consumer-node-metrics")
+            }
             Self::Admin => ("admin-client-metrics", "admin-client-node-metrics"),
         };
         let mut tables =
@@ -44,6 +48,7 @@ impl MetricsRole {
             tables.extend([
                 (main, Client, OFFSET_CALLS),
                 ("consumer-coordinator-metrics", Client, COORDINATOR),
+                ("consumer-coordinator-metrics", Client, MEMBERSHIP),
             ]);
         }
         match self {
@@ -56,9 +61,17 @@ impl MetricsRole {
             Self::Consumer | Self::GroupMember => tables.extend([
                 (main, Client, CONSUMER),
                 (fetch, Client, FETCHER),
+                (fetch, Client, ALL_POSITIONS),
                 (fetch, Client, CONSUMED),
                 (fetch, Topic, CONSUMED),
                 (fetch, Partition, POSITION),
+            ]),
+            Self::ShareConsumer => tables.extend([
+                ("consumer-share-metrics", Client, CONSUMER),
+                ("consumer-share-coordinator-metrics", Client, MEMBERSHIP),
+                (share_fetch, Client, FETCHER),
+                (share_fetch, Client, CONSUMED),
+                (share_fetch, Client, SHARE_FETCHER),
             ]),
             Self::Admin => {}
         }
@@ -179,6 +192,15 @@ const FETCHER: &[MetricRow] = rows! {
     Fetches "fetch" [CountRate Count] "Answered fetch requests."
     Fetches "fetch-latency" [Avg Max] "Milliseconds from a fetch request to its response."
     ThrottleTime "fetch-throttle-time" [Avg Max] "Milliseconds for which a broker has throttled the client."
+};
+
+const SHARE_FETCHER: &[MetricRow] = rows! {
+    AcknowledgementsSent "acknowledgements-send" [Rate Total] "Records whose acknowledgement was sent, including retries."
+    AcknowledgementsFailed "acknowledgements-error" [Rate Total] "Records whose acknowledgement has failed."
+    RecordsPerRequest "records-per-request" [Max] "Records in a fetch response."
+};
+
+const ALL_POSITIONS: &[MetricRow] = rows! {
     Lag "records-lag" [Max] "Records from the position to the end of a partition."
     Lead "records-lead" [Min] "Records from the start of a partition to the position."
 };
@@ -201,18 +223,21 @@ const OFFSET_CALLS: &[MetricRow] = rows! {
     CommittedTime "committed-time-ns" [Total] "Nanoseconds in which calls have waited for committed offsets."
 };
 
+const MEMBERSHIP: &[MetricRow] = rows! {
+    Heartbeats "heartbeat" [CountRate Count] "Answered heartbeats."
+    Heartbeats "heartbeat-response-time" [Max] "Milliseconds from a heartbeat to its response."
+    Heartbeats "last-heartbeat-seconds-ago" [Age] "Seconds since the last answered heartbeat."
+    Rebalances "rebalance" [PerHour Count] "Completed rebalances."
+};
+
 const COORDINATOR: &[MetricRow] = rows! {
     AssignedPartitions "assigned-partitions" [Last] "The partitions of this member."
     Commits "commit" [CountRate Count] "Answered commits."
     Commits "commit-latency" [Avg Max] "Milliseconds from a commit to its response."
-    Heartbeats "heartbeat" [CountRate Count] "Answered heartbeats."
-    Heartbeats "heartbeat-response-time" [Max] "Milliseconds from a heartbeat to its response."
-    Heartbeats "last-heartbeat-seconds-ago" [Age] "Seconds since the last answered heartbeat."
     Joins "join" [CountRate Count] "Answered JoinGroup requests."
     Joins "join-time" [Avg Max] "Milliseconds from JoinGroup to its response."
     Syncs "sync" [CountRate Count] "Answered SyncGroup requests."
     Syncs "sync-time" [Avg Max] "Milliseconds from SyncGroup to its response."
-    Rebalances "rebalance" [PerHour Count] "Completed rebalances."
     Rebalances "rebalance-latency" [Avg Max Total] "Milliseconds of a rebalance, including its callbacks."
     Rebalances "last-rebalance-seconds-ago" [Age] "Seconds since the last completed rebalance."
     FailedRebalances "failed-rebalance" [PerHour Count] "Rebalances that have ended without an assignment."

@@ -24,6 +24,8 @@ pub enum SensorId {
     // Members of groups.
     AssignedPartitions, Commits, Heartbeats, Joins, Syncs,
     Rebalances, FailedRebalances, AssignedCallback, RevokedCallback, LostCallback,
+    // Members of share groups.
+    AcknowledgementsSent, AcknowledgementsFailed,
     // From here on, times are in nanoseconds. All others are in milliseconds.
     IoTime, IoWaitTime, BufferWaitTime, MetadataWaitTime, FlushTime, CommitSyncTime, CommittedTime,
     TxnInitTime, TxnBeginTime, TxnSendOffsetsTime, TxnPrepareTime, TxnCommitTime, TxnAbortTime,

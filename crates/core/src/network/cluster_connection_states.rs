@@ -417,8 +417,8 @@ impl ClusterConnectionStates {
 
     /// All connections to a node.
     pub(super) fn lanes(&self, id: NodeId) -> impl Iterator<Item = (NodeLane, &NodeConnection)> {
-        let lanes = NodeLane { id, lane: Lane::Main }..=NodeLane { id, lane: Lane::Transaction };
-        self.nodes.range(lanes).map(|(node, connection)| (*node, connection))
+        let lanes = self.nodes.range(NodeLane::from(id)..).take_while(move |(node, _)| node.id == id);
+        lanes.map(|(node, connection)| (*node, connection))
     }
 
     /// The main connection of each node, sorted by node id.

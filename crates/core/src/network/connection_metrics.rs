@@ -121,9 +121,11 @@ impl ConnectionMetrics {
         sensors.node(node).time(SensorId::RequestLatency, latency);
         let of_api = match request.api {
             ApiKey::Produce => SensorId::ProduceLatency,
-            ApiKey::Fetch => SensorId::Fetches,
+            ApiKey::Fetch | ApiKey::ShareFetch => SensorId::Fetches,
             ApiKey::OffsetCommit => SensorId::Commits,
-            ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat => SensorId::Heartbeats,
+            ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat => {
+                SensorId::Heartbeats
+            }
             ApiKey::JoinGroup => SensorId::Joins,
             ApiKey::SyncGroup => SensorId::Syncs,
             _ => return,

@@ -20,11 +20,13 @@ pub enum Lane {
     Rebalance,
     /// The connection of a transactional producer to its coordinators. An abort must not wait behind batches, nor batches behind it.
     Transaction,
+    /// The connection of a share session. Its end releases the locked records, so it is never closed for idleness.
+    Share,
 }
 
 impl Lane {
     /// The connections that are opened only when they are needed.
-    pub(super) const ON_DEMAND: [Self; 3] = [Self::Fetch, Self::Rebalance, Self::Transaction];
+    pub(super) const ON_DEMAND: [Self; 4] = [Self::Fetch, Self::Rebalance, Self::Transaction, Self::Share];
 }
 
 /// A broker and one of the connections to it. A [`NodeId`] alone means [`Lane::Main`].

@@ -3,6 +3,7 @@
 mod fetching;
 mod metrics;
 mod positions;
+mod share;
 #[path = "../support/mod.rs"]
 mod support;
 

@@ -72,7 +72,7 @@ impl CommitManager {
             channel: Arc::clone(channel),
             calls: VecDeque::new(),
             in_flight: None,
-            retry: RetrySchedule::new(config, seed),
+            retry: RetrySchedule::new(&config.consumer.client, seed),
             last_error: None,
             auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
             renew_at: Instant::ORIGIN,

@@ -53,12 +53,12 @@ impl OutboundRequest for LeaveGroup {
     }
 }
 
-pub(super) fn to_millis(duration: Duration) -> i32 {
+pub(crate) fn to_millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
 /// Whether a new request may succeed after this failure.
-pub(super) fn is_temporary(failure: &RequestFailure) -> bool {
+pub(crate) fn is_temporary(failure: &RequestFailure) -> bool {
     is_retriable_failure(failure) || matches!(failure, RequestFailure::DeadlinePassed { .. })
 }
 

@@ -67,7 +67,7 @@ impl MemberLifecycle {
             coordinator: config.coordinator(),
             topics: SubscribedTopics::new(config, channel),
             owned: OwnedPartitions::new(config, channel),
-            retry: RetrySchedule::new(config, seed),
+            retry: RetrySchedule::new(&config.consumer.client, seed),
             rebalance: RebalanceMetrics::default(),
             presence: MemberPresence::Outside,
             session: MemberSession::default(),

@@ -52,7 +52,7 @@ impl OffsetFetchManager {
             channel: Arc::clone(channel),
             lookup: None,
             failed: BTreeSet::new(),
-            retry: RetrySchedule::new(config, seed),
+            retry: RetrySchedule::new(&config.consumer.client, seed),
             calls: BTreeMap::new(),
         }
     }

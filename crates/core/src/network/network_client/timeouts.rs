@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{ConnectionState, DisconnectCause, NetworkClient, NodeLane, StateChange};
+use super::{ConnectionState, DisconnectCause, Lane, NetworkClient, NodeLane, StateChange};
 use crate::{
     network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection},
     time::Instant,
@@ -39,13 +39,16 @@ impl NetworkClient {
 
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub fn next_timeout(&self) -> Option<Instant> {
-        let due = self.nodes.iter().map(|(_, state)| self.next_timeout_of(state));
+        let due = self.nodes.iter().map(|(node, state)| self.next_timeout_of(node, state));
         due.min().filter(|at| *at != Instant::FAR_FUTURE)
     }
 
-    fn next_timeout_of(&self, state: &NodeConnection) -> Instant {
-        let is_idle = state.state == ConnectionState::Ready && state.in_flight() == 0;
-        let idle = if is_idle { state.last_used + self.connections_max_idle } else { Instant::FAR_FUTURE };
+    fn next_timeout_of(&self, node: NodeLane, state: &NodeConnection) -> Instant {
+        let idle = if is_idle(node, state) {
+            state.last_used + self.connections_max_idle
+        } else {
+            Instant::FAR_FUTURE
+        };
         let floor = self.suspicion_floor;
         let by_silence =
             [floor.and_then(|floor| state.suspect_at(floor)), floor.and_then(|floor| state.rival_at(floor))];
@@ -143,13 +146,17 @@ impl NetworkClient {
 
     /// Closes the connection that has been idle longest, if connections.max.idle.ms has passed (Kafka: `Selector.IdleExpiryManager`).
     fn close_idle(&mut self, now: Instant) {
-        let idle = self.nodes.iter().filter(|(_, s)| s.state == ConnectionState::Ready && s.in_flight() == 0);
+        let idle = self.nodes.iter().filter(|(node, state)| is_idle(*node, state));
         let oldest =
             idle.min_by_key(|(_, state)| state.last_used).map(|(node, state)| (node, state.last_used));
         if let Some((node, _)) = oldest.filter(|(_, used)| now >= *used + self.connections_max_idle) {
             self.disconnect(node, DisconnectCause::Idle, "idle for connections.max.idle.ms", now);
         }
     }
+}
+
+fn is_idle(node: NodeLane, state: &NodeConnection) -> bool {
+    node.lane != Lane::Share && state.state == ConnectionState::Ready && state.in_flight() == 0
 }
 
 /// When to warn that the node cannot be reached. Only while the client is connecting: during the backoff it may no longer need the node. An

@@ -1,0 +1,203 @@
+//! [`Acknowledgements`]: from the application's decision to the broker's answer.
+
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
+
+use milena_protocol::ErrorCode;
+
+use super::locked_record::{AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage};
+use crate::{cluster::TopicPartition, consumer::LeaderRequestError, network::RequestFailure, time::Instant};
+
+/// The most ranges of unconfirmed offsets per partition. An application that never commits never takes them.
+const UNCONFIRMED_RANGES_MAX: usize = 1_000;
+
+/// The results of the acknowledgements since the last commit.
+pub type AcknowledgementResults = BTreeMap<TopicPartition, Result<(), UnconfirmedOffsets>>;
+
+/// Records whose acknowledgement has failed. They may be delivered again.
+#[derive(Clone, Debug)]
+pub struct UnconfirmedOffsets {
+    /// The first error.
+    pub error: LeaderRequestError,
+    /// The offsets. After very many failures, the last range also covers offsets between them.
+    pub offsets: Vec<RangeInclusive<i64>>,
+}
+
+/// One decision about consecutive offsets.
+#[derive(Clone, Debug)]
+pub(super) struct Acknowledgement {
+    /// The place in the order of all acknowledgements.
+    number: u64,
+    pub(super) source: Arc<LockSource>,
+    pub(super) first: i64,
+    pub(super) last: i64,
+    pub(super) kind: AcknowledgeType,
+    pub(super) deadline: Instant,
+    /// The record, if this is a renewal.
+    renewed: Option<LockedRecord>,
+}
+
+impl Acknowledgement {
+    pub(super) fn new(
+        source: &Arc<LockSource>,
+        offsets: RangeInclusive<i64>,
+        kind: AcknowledgeType,
+        period: LockPeriod,
+    ) -> Self {
+        let (first, last) = offsets.into_inner();
+        Self {
+            number: 0,
+            source: Arc::clone(source),
+            first,
+            last,
+            kind,
+            deadline: period.deadline(),
+            renewed: None,
+        }
+    }
+
+    pub(super) fn is_renewal(&self) -> bool {
+        self.renewed.is_some()
+    }
+
+    pub(super) fn offset_count(&self) -> f64 {
+        self.last.abs_diff(self.first) as f64 + 1.0
+    }
+
+    /// Why it must not be sent. One ended lock would make all acknowledgements of its partition in the request fail.
+    pub(super) fn obstacle(&self, now: Instant) -> Option<LeaderRequestError> {
+        let expiry = LeaderRequestError::Refused(ErrorCode::INVALID_RECORD_STATE);
+        self.source.loss.get().cloned().or((now >= self.deadline).then_some(expiry))
+    }
+
+    fn is_continued_by(&self, next: &Self) -> bool {
+        Arc::ptr_eq(&self.source, &next.source)
+            && !self.is_renewal()
+            && (self.kind, self.deadline, self.last.checked_add(1))
+                == (next.kind, next.deadline, Some(next.first))
+    }
+}
+
+/// All acknowledgements without a result. The brokers' limit of locks limits their number.
+#[derive(Debug, Default)]
+pub(super) struct Acknowledgements {
+    pending: BTreeMap<u64, Acknowledgement>,
+    /// The number of the next acknowledgement or timer.
+    next_number: u64,
+    /// The driver has taken all acknowledgements before this number.
+    taken_until: u64,
+    /// A commit waits for all acknowledgements before this number.
+    committed_until: u64,
+    results: AcknowledgementResults,
+    /// The records that renew themselves, by the time of their next renewal.
+    timers: BTreeMap<(Instant, u64), LockedRecord>,
+    /// Renewed records for the next poll.
+    pub(super) returning: Vec<LockedRecord>,
+}
+
+impl Acknowledgements {
+    pub(super) fn push(&mut self, new: Acknowledgement) {
+        match self.pending.values_mut().next_back() {
+            Some(last) if last.number >= self.taken_until && last.is_continued_by(&new) => {
+                last.last = new.last;
+            }
+            _ => {
+                self.pending.insert(self.next_number, Acknowledgement { number: self.next_number, ..new });
+                self.next_number += 1;
+            }
+        }
+    }
+
+    /// Queues the acknowledgement of a record. `lock` is its lock.
+    pub(super) fn push_record(
+        &mut self,
+        record: &LockedRecord,
+        lock: &mut RecordLock,
+        kind: AcknowledgeType,
+    ) {
+        if let Some(timer) = lock.timer.take() {
+            self.timers.remove(&timer);
+        }
+        let offset = record.record.offset;
+        let new = Acknowledgement::new(&record.source, offset..=offset, kind, lock.period);
+        if kind != AcknowledgeType::Renew {
+            lock.stage = RecordStage::Acknowledged;
+            self.push(new);
+        } else if !std::mem::replace(&mut lock.is_renewing, true) {
+            self.push(Acknowledgement { renewed: Some(record.clone()), ..new });
+        }
+    }
+
+    /// Plans a renewal after half of the lock, if the record needs one.
+    pub(super) fn schedule_renewal(&mut self, record: &LockedRecord, lock: &mut RecordLock) {
+        let is_needed = lock.stage != RecordStage::Acknowledged && lock.keep_until > lock.period.deadline();
+        if is_needed && !lock.is_renewing && lock.timer.is_none() {
+            let timer = (lock.period.began_at + lock.period.timeout / 2, self.next_number);
+            self.next_number += 1;
+            self.timers.insert(*lock.timer.insert(timer), record.clone());
+        }
+    }
+
+    pub(super) fn next_renewal_at(&self) -> Instant {
+        self.timers.keys().next().map_or(Instant::FAR_FUTURE, |(at, _)| *at)
+    }
+
+    /// Returns the new acknowledgements, including the renewals that are due. The driver must complete each of them.
+    pub(super) fn take_new(&mut self, now: Instant) -> Vec<Acknowledgement> {
+        while let Some(timer) = self.timers.first_entry().filter(|timer| timer.key().0 <= now) {
+            let record = timer.remove();
+            self.push_record(&record, &mut record.lock.lock(), AcknowledgeType::Renew);
+        }
+        let from = std::mem::replace(&mut self.taken_until, self.next_number);
+        self.pending.range(from..).map(|(_, new)| new.clone()).collect()
+    }
+
+    /// Stores the result of an acknowledgement. A renewal gets the new period.
+    pub(super) fn complete(
+        &mut self,
+        ended: &Acknowledgement,
+        result: Result<LockPeriod, LeaderRequestError>,
+    ) {
+        self.pending.remove(&ended.number);
+        if let Some(record) = &ended.renewed {
+            let mut lock = record.lock.lock();
+            lock.is_renewing = false;
+            if let Ok(period) = result {
+                lock.period = period;
+                self.schedule_renewal(record, &mut lock);
+                self.returning.extend((lock.stage == RecordStage::Returning).then(|| record.clone()));
+            }
+        }
+        let known = self.results.entry(ended.source.partition.clone()).or_insert(Ok(()));
+        // A failed release has the same effect as a successful one.
+        let is_harmless = matches!(ended.kind, AcknowledgeType::Gap | AcknowledgeType::Release);
+        let Some(error) = result.err().filter(|_| !is_harmless) else { return };
+        match known {
+            Ok(()) => *known = Err(UnconfirmedOffsets { error, offsets: vec![ended.first..=ended.last] }),
+            Err(UnconfirmedOffsets { offsets, .. }) => {
+                let is_full = offsets.len() >= UNCONFIRMED_RANGES_MAX;
+                let joined = offsets.pop_if(|last| is_full || last.end().checked_add(1) == Some(ended.first));
+                let (first, last) = joined.map_or((ended.first, ended.last), RangeInclusive::into_inner);
+                offsets.push(first.min(ended.first)..=last.max(ended.last));
+            }
+        }
+    }
+
+    pub(super) fn begin_commit(&mut self) {
+        self.committed_until = self.next_number;
+    }
+
+    pub(super) fn is_committing(&self) -> bool {
+        self.pending.keys().next().is_some_and(|oldest| *oldest < self.committed_until)
+    }
+
+    pub(super) fn take_results(&mut self) -> AcknowledgementResults {
+        std::mem::take(&mut self.results)
+    }
+
+    /// Fails all acknowledgements, because the driver has ended.
+    pub(super) fn fail_all(&mut self) {
+        for pending in std::mem::take(&mut self.pending).values() {
+            self.complete(pending, Err(RequestFailure::Closed.into()));
+        }
+    }
+}

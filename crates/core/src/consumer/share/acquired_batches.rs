@@ -1,0 +1,167 @@
+//! [`AcquiredBatches`]: the locked offsets of a partition in a response. Kafka: `ShareCompletedFetch`.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use milena_protocol::{
+    messages::AcquiredRecords,
+    records::{AnyRecordBatch, AnyRecordBatches, RecordsError},
+};
+use parking_lot::Mutex;
+
+use super::{
+    acknowledgements::Acknowledgement,
+    error::ShareError,
+    locked_record::{AcknowledgeType, AcquiredRecord, LockPeriod, LockSource, RecordLock},
+};
+use crate::consumer::{DECOMPRESSED_MAX, PartitionError, leader_epoch_of};
+
+/// Batches with the offsets in them that are locked for this member. The application's thread decodes them.
+#[derive(Debug)]
+pub(super) struct AcquiredBatches {
+    pub(super) source: Arc<LockSource>,
+    pub(super) period: LockPeriod,
+    pub(super) bytes: Bytes,
+    /// The number of locked offsets.
+    pub(super) count: i64,
+    /// The locked offsets that are not decoded yet, in order.
+    ranges: VecDeque<AcquiredRecords>,
+}
+
+/// The content of [`AcquiredBatches`].
+#[derive(Debug, Default)]
+pub(super) struct DecodedBatches {
+    pub(super) records: Vec<AcquiredRecord>,
+    /// For the locked offsets that the application does not get.
+    pub(super) acknowledgements: Vec<Acknowledgement>,
+    pub(super) errors: Vec<ShareError>,
+    /// The bytes of the records after decompression.
+    pub(super) inflated: usize,
+    /// The batches for a later poll.
+    pub(super) rest: Option<AcquiredBatches>,
+}
+
+impl AcquiredBatches {
+    pub(super) fn new(
+        source: Arc<LockSource>,
+        period: LockPeriod,
+        bytes: Bytes,
+        mut ranges: Vec<AcquiredRecords>,
+    ) -> Self {
+        ranges.sort_by_key(|range| range.first_offset);
+        let (mut next, mut count) = (0, 0);
+        // A faulty broker could send ranges that overlap or run backwards.
+        ranges.retain_mut(|range| {
+            range.first_offset = range.first_offset.max(next);
+            let is_valid = (range.first_offset..i64::MAX).contains(&range.last_offset);
+            if is_valid {
+                next = range.last_offset + 1;
+                count += next - range.first_offset;
+            }
+            is_valid
+        });
+        Self { source, period, bytes, count: count.min(i32::MAX.into()), ranges: ranges.into() }
+    }
+
+    /// Returns the acknowledgements that release all records.
+    pub(super) fn release(mut self) -> Vec<Acknowledgement> {
+        let mut decoded = DecodedBatches::default();
+        self.skip_to(i64::MAX, AcknowledgeType::Release, &mut decoded);
+        decoded.acknowledgements
+    }
+
+    /// Decodes batches until their records have `budget` bytes.
+    pub(super) fn decode(mut self, check_crcs: bool, budget: usize) -> DecodedBatches {
+        let mut decoded = DecodedBatches::default();
+        let mut batches = AnyRecordBatches::new(self.bytes.clone());
+        loop {
+            if decoded.inflated >= budget && !self.ranges.is_empty() {
+                self.bytes = batches.remaining().clone();
+                self.count -= decoded.records.len() as i64;
+                return DecodedBatches { rest: Some(self), ..decoded };
+            }
+            let Some(Ok(batch)) = batches.next() else { break };
+            let (kind, result) = match check_crcs.then(|| batch.check_crc()) {
+                Some(Err(error)) => (AcknowledgeType::Reject, Err(error)),
+                _ => (AcknowledgeType::Release, self.decode_batch(&batch, &mut decoded)),
+            };
+            if let Err(error) = result {
+                // The last offset in a damaged header may be wrong. It must not reject the records of later batches.
+                let end = match batches.clone().next() {
+                    Some(Ok(next @ AnyRecordBatch::Current(_))) => next.base_offset(),
+                    _ => batch.next_offset(),
+                };
+                self.fail_to(end, kind, error, &mut decoded);
+            }
+        }
+        // The leader never delivers a gap again, so offsets in unreadable bytes must not count as gaps.
+        if !batches.remaining().is_empty()
+            && let Err(error) = AnyRecordBatch::parse(&mut batches.remaining().clone())
+        {
+            self.fail_to(i64::MAX, AcknowledgeType::Release, error, &mut decoded);
+        }
+        self.skip_to(i64::MAX, AcknowledgeType::Gap, &mut decoded);
+        decoded
+    }
+
+    fn decode_batch(
+        &mut self,
+        batch: &AnyRecordBatch,
+        decoded: &mut DecodedBatches,
+    ) -> Result<(), RecordsError> {
+        if batch.is_control()
+            || self.ranges.front().is_none_or(|range| range.first_offset > batch.last_offset())
+        {
+            return Ok(());
+        }
+        for record in batch.records(DECOMPRESSED_MAX)? {
+            let record = record?;
+            let payload: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
+            decoded.inflated += size_of::<AcquiredRecord>() + payload + record.headers.encoded_len();
+            self.skip_to(record.offset, AcknowledgeType::Gap, decoded);
+            if let Some(range) = self.take_before(record.offset.saturating_add(1)) {
+                decoded.records.push(AcquiredRecord {
+                    record,
+                    leader_epoch: leader_epoch_of(batch),
+                    timestamp_type: batch.timestamp_type(),
+                    delivery_count: range.delivery_count,
+                    source: Arc::clone(&self.source),
+                    lock: Mutex::new(RecordLock::new(self.period)),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the part of the first range that lies before `end`.
+    fn take_before(&mut self, end: i64) -> Option<AcquiredRecords> {
+        let range = self.ranges.front_mut().filter(|range| range.first_offset < end)?;
+        if range.last_offset < end {
+            return self.ranges.pop_front();
+        }
+        let part = AcquiredRecords { last_offset: end - 1, ..*range };
+        range.first_offset = end;
+        Some(part)
+    }
+
+    fn skip_to(&mut self, end: i64, kind: AcknowledgeType, decoded: &mut DecodedBatches) {
+        while let Some(range) = self.take_before(end) {
+            let offsets = range.first_offset..=range.last_offset;
+            decoded.acknowledgements.push(Acknowledgement::new(&self.source, offsets, kind, self.period));
+        }
+    }
+
+    fn fail_to(
+        &mut self,
+        end: i64,
+        kind: AcknowledgeType,
+        source: RecordsError,
+        decoded: &mut DecodedBatches,
+    ) {
+        if let Some(range) = self.ranges.front().filter(|range| range.first_offset < end) {
+            let error = PartitionError::Records { offset: range.first_offset, source };
+            decoded.errors.push(ShareError::Partition(self.source.partition.clone(), error));
+        }
+        self.skip_to(end, kind, decoded);
+    }
+}

@@ -1,0 +1,168 @@
+//! [`ShareBuffer`]: the state that the application and the driver share. Kafka: `ShareFetchBuffer`.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+    task::Waker,
+};
+
+use parking_lot::Mutex;
+
+use super::{
+    acknowledgements::Acknowledgements,
+    acquired_batches::AcquiredBatches,
+    error::ShareError,
+    locked_record::{AcknowledgeType, LockedRecord, PartitionKey, RecordStage},
+    poll_pace::PollPace,
+    share_config::ShareConfig,
+};
+use crate::{client::Turn, time::Instant};
+
+/// The most errors that wait for a poll. Further ones are only logged.
+const ERRORS_MAX: usize = 16;
+
+pub(super) type ShareTurn<'a> = Turn<'a, ShareState>;
+
+/// The state that the managers of a share consumer share.
+#[derive(Debug)]
+pub struct ShareState {
+    pub(super) config: Arc<ShareConfig>,
+    /// It stays the same until the client ends.
+    pub(super) member_id: String,
+    pub(super) buffer: Arc<Mutex<ShareBuffer>>,
+    pub(super) assignment: BTreeSet<PartitionKey>,
+    /// The partitions whose broker the fetcher must determine again.
+    pub(super) changed: BTreeSet<PartitionKey>,
+}
+
+impl ShareState {
+    /// Changes the buffer, and wakes the application.
+    pub(super) fn publish(&self, change: impl FnOnce(&mut ShareBuffer)) {
+        publish(&self.buffer, change);
+    }
+}
+
+impl Drop for ShareState {
+    /// Ends the application's waits, even if the driver has panicked.
+    fn drop(&mut self) {
+        self.publish(|buffer| buffer.phase = SharePhase::Ended);
+    }
+}
+
+/// Changes the buffer, and wakes the application without the lock.
+pub(super) fn publish(buffer: &Mutex<ShareBuffer>, change: impl FnOnce(&mut ShareBuffer)) {
+    let mut buffer = buffer.lock();
+    change(&mut buffer);
+    let waker = buffer.waker.take();
+    drop(buffer);
+    waker.into_iter().for_each(Waker::wake);
+}
+
+/// Whether the consumer wants records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SharePhase {
+    /// The next poll joins the group.
+    #[default]
+    Idle,
+    Active,
+    Closing,
+    /// The driver has ended.
+    Ended,
+}
+
+/// The records on their way to the application, and the acknowledgements on their way back.
+#[derive(Debug, Default)]
+pub(super) struct ShareBuffer {
+    pub(super) phase: SharePhase,
+    pub(super) topics: Arc<BTreeSet<Arc<str>>>,
+    /// At most one response of each broker.
+    pub(super) unread: VecDeque<AcquiredBatches>,
+    /// The records of the last poll whose acknowledgement is not queued.
+    pub(super) polled: Vec<LockedRecord>,
+    /// The number of detached records without an acknowledgement.
+    pub(super) detached: usize,
+    pub(super) acknowledgements: Acknowledgements,
+    pub(super) errors: VecDeque<ShareError>,
+    pub(super) pace: PollPace,
+    /// The poll or the commit that waits.
+    pub(super) waker: Option<Waker>,
+}
+
+impl ShareBuffer {
+    pub(super) fn report(&mut self, error: ShareError) {
+        if self.errors.len() < ERRORS_MAX {
+            self.errors.push_back(error);
+        } else {
+            tracing::warn!("{error}");
+        }
+    }
+
+    /// Keeps records for a poll, or releases them if the application no longer wants them.
+    pub(super) fn push(&mut self, batches: AcquiredBatches) {
+        if self.phase == SharePhase::Active && self.topics.contains(&batches.source.partition.topic) {
+            self.unread.push_back(batches);
+        } else {
+            batches.release().into_iter().for_each(|release| self.acknowledgements.push(release));
+        }
+    }
+
+    /// Changes the phase, unless the close has begun. Releases the unread records that are no longer wanted.
+    pub(super) fn enter(&mut self, phase: SharePhase) {
+        if self.phase < SharePhase::Closing {
+            self.phase = phase;
+        }
+        std::mem::take(&mut self.unread).into_iter().for_each(|batches| self.push(batches));
+    }
+
+    /// Takes the batches for one poll. Only the first ones may exceed `max_records`.
+    pub(super) fn take_unread(&mut self, max_records: i64, now: Instant) -> Vec<AcquiredBatches> {
+        let (mut taken, mut count) = (Vec::new(), 0);
+        while self.unread.front().is_some_and(|next| count == 0 || count + next.count <= max_records)
+            && let Some(next) = self.unread.pop_front()
+        {
+            if now >= next.period.deadline() {
+                tracing::warn!(
+                    partition = %next.source.partition,
+                    "the locks of fetched records have ended before a poll; poll more often, or set `share.acquire.mode=record_limit`"
+                );
+            } else if next.source.loss.get().is_none() {
+                count += next.count;
+                taken.push(next);
+            }
+        }
+        taken
+    }
+
+    /// Takes the renewed records that the application has not acknowledged meanwhile.
+    pub(super) fn take_returning(&mut self, max_records: i64) -> Vec<LockedRecord> {
+        let returning = &mut self.acknowledgements.returning;
+        returning.retain(|record| record.lock.lock().stage == RecordStage::Returning);
+        returning.sort_by_key(|record| (record.source.key, record.record.offset));
+        let count = returning.len().min(usize::try_from(max_records).unwrap_or(usize::MAX));
+        returning
+            .drain(..count)
+            .inspect(|record| record.lock.lock().stage = RecordStage::Polled(None))
+            .collect()
+    }
+
+    /// Queues the acknowledgements of the last poll. Records without one get `default`, or stay.
+    pub(super) fn flush(&mut self, default: Option<AcknowledgeType>) {
+        let mut renewals = Vec::new();
+        self.polled.retain(|record| {
+            let mut lock = record.lock.lock();
+            let RecordStage::Polled(kind) = lock.stage else { return false };
+            match kind.or(lock.is_unreadable.then_some(AcknowledgeType::Release)).or(default) {
+                Some(AcknowledgeType::Renew) => renewals.push(record.clone()),
+                Some(kind) => self.acknowledgements.push_record(record, &mut lock, kind),
+                None => return true,
+            }
+            false
+        });
+        // Renewals have their own request, so they are queued together.
+        for record in renewals {
+            let mut lock = record.lock.lock();
+            lock.stage = RecordStage::Returning;
+            self.acknowledgements.push_record(&record, &mut lock, AcknowledgeType::Renew);
+        }
+    }
+}

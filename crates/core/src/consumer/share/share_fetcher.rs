@@ -1,0 +1,414 @@
+//! [`ShareFetcher`]: fetches records from the leaders, and sends their acknowledgements. Kafka: `ShareConsumeRequestManager`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use milena_protocol::{
+    ErrorCode,
+    messages::{ShareAcknowledgeRequest, ShareFetchRequest, share_fetch_response::PartitionData},
+};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
+
+use super::{
+    acknowledgements::Acknowledgement,
+    acquired_batches::AcquiredBatches,
+    error::ShareError,
+    fetch_demand::FetchDemand,
+    locked_record::{LockPeriod, PartitionKey},
+    share_buffer::{ShareState, ShareTurn},
+    share_response::{ShareResponse, ends_locks, ends_session},
+    share_session::{SessionRequest, ShareSession},
+};
+use crate::{
+    client::{Completion, RequestManager},
+    cluster::{Node, NodeId, TopicPartition},
+    consumer::{
+        LeaderRequestError, PartitionError, group::RetrySchedule, offset_query::is_retriable_failure,
+    },
+    metadata::{LeaderHint, MetadataChange, RefreshReason},
+    metrics::SensorId,
+    network::{ConnectionState, Lane, NodeStateChange, RequestFailure, StateChange},
+    time::Instant,
+};
+
+/// The lock timeout until a broker has named it: Kafka's group.share.min.record.lock.duration.ms.
+const ASSUMED_LOCK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// An acknowledgement with its result.
+type AcknowledgementEnd = (Acknowledgement, Result<LockPeriod, LeaderRequestError>);
+
+/// Keeps a session with each leader of an assigned partition.
+#[derive(Debug)]
+pub(super) struct ShareFetcher {
+    sessions: BTreeMap<NodeId, ShareSession>,
+    /// The backoffs of partitions that have failed since their last records.
+    retries: BTreeMap<PartitionKey, RetrySchedule>,
+    /// When the partitions in their backoff return to a session.
+    retry_timers: BTreeSet<(Instant, PartitionKey)>,
+    lock_timeout: Duration,
+    is_closing: bool,
+    rng: SmallRng,
+}
+
+impl ShareFetcher {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            sessions: BTreeMap::new(),
+            retries: BTreeMap::new(),
+            retry_timers: BTreeSet::new(),
+            lock_timeout: ASSUMED_LOCK_TIMEOUT,
+            is_closing: false,
+            rng: SmallRng::seed_from_u64(seed),
+        }
+    }
+
+    /// Adds a partition to the session of its leader if it can be fetched now, and removes it from all others.
+    fn place(&mut self, key: PartitionKey, turn: &mut ShareTurn<'_>) {
+        let mut leader = None;
+        if !turn.state.assignment.contains(&key) {
+            self.retries.remove(&key);
+        } else if self.retries.get(&key).is_none_or(|retry| turn.now >= retry.next_at) {
+            let cluster = turn.client.metadata.cluster();
+            leader =
+                cluster.topic_name(key.0).and_then(|topic| cluster.leader(topic, key.1)).map(|node| node.id);
+            if let Some(id) = leader {
+                let config = &turn.state.config.consumer.client;
+                self.sessions.entry(id).or_insert_with(|| ShareSession::new(id, config, self.rng.random()));
+            } else {
+                turn.client.metadata.request_update(RefreshReason::Missing);
+                self.back_off(key, turn);
+            }
+        }
+        self.sessions.iter_mut().for_each(|(id, session)| session.set_wanted(key, leader == Some(*id)));
+    }
+
+    fn back_off(&mut self, key: PartitionKey, turn: &ShareTurn<'_>) {
+        let config = &turn.state.config.consumer.client;
+        let retry = self.retries.entry(key).or_insert_with(|| RetrySchedule::new(config, self.rng.random()));
+        retry.back_off(turn.now);
+        self.retry_timers.insert((retry.next_at, key));
+    }
+
+    /// Passes new acknowledgements to their sessions, and fails those that can no longer succeed.
+    fn queue_acknowledgements(&mut self, new: Vec<Acknowledgement>, turn: &ShareTurn<'_>) {
+        let mut hopeless = Vec::new();
+        for one in new {
+            self.sessions
+                .get_mut(&one.source.node)
+                .map_or(&mut hopeless, |session| &mut session.queue)
+                .push(one);
+        }
+        for session in self.sessions.values_mut() {
+            hopeless.extend(session.queue.extract_if(.., |one| one.obstacle(turn.now).is_some()));
+            // A commit must not wait for a silent broker that is no longer the leader.
+            if let Some(request) = session.in_flight.as_mut().filter(|request| turn.now >= request.overdue_at)
+            {
+                hopeless
+                    .extend(request.acknowledgements.extract_if(.., |one| one.source.loss.get().is_some()));
+            }
+        }
+        let ends = hopeless.into_iter().map(|one| {
+            let error = one.obstacle(turn.now).unwrap_or(RequestFailure::Closed.into());
+            (one, Err(error))
+        });
+        complete(ends.collect(), turn);
+    }
+
+    fn handle_response(
+        &mut self,
+        id: NodeId,
+        request: SessionRequest,
+        response: ShareResponse,
+        turn: &mut ShareTurn<'_>,
+    ) {
+        if let Ok(millis @ 1..) = u64::try_from(response.lock_timeout_ms) {
+            self.lock_timeout = Duration::from_millis(millis);
+        }
+        let period = LockPeriod { began_at: request.sent_at, timeout: self.lock_timeout };
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        session.advance(None);
+        let code_of = |key| response.partitions.get(&key).map(|data| data.acknowledge_error_code);
+        handle_acknowledged(session, request.acknowledgements, code_of, period, turn);
+        let partitions = response.partitions.into_iter();
+        let acquired: Vec<AcquiredBatches> = partitions
+            .filter_map(|entry| self.handle_partition(id, entry, &response.endpoints, period, turn))
+            .collect();
+        let (Some(session), Some(throttle_ms)) = (self.sessions.get_mut(&id), response.fetch_throttle_ms)
+        else {
+            return;
+        };
+        let count: i64 = acquired.iter().map(|batches| batches.count).sum();
+        session.last_fetch.was_full = count >= turn.state.config.consumer.max_poll_records;
+        session.fetch_retry.reset();
+        session.check_leaders(turn.client.metadata.cluster());
+        turn.client
+            .network
+            .metrics()
+            .lock()
+            .client()
+            .record(SensorId::FetchSize, acquired.iter().map(|batches| batches.bytes.len() as f64).sum())
+            .record(SensorId::RecordsPerRequest, count as f64)
+            .record(SensorId::ThrottleTime, throttle_ms.into());
+        if count > 0 {
+            turn.state.publish(|buffer| acquired.into_iter().for_each(|batches| buffer.push(batches)));
+        }
+    }
+
+    /// Handles the errors of a partition in a response. Returns its records.
+    fn handle_partition(
+        &mut self,
+        id: NodeId,
+        (key, data): (PartitionKey, PartitionData),
+        endpoints: &[Node],
+        period: LockPeriod,
+        turn: &mut ShareTurn<'_>,
+    ) -> Option<AcquiredBatches> {
+        let (session, metadata) = (self.sessions.get_mut(&id)?, &mut turn.client.metadata);
+        let partition = TopicPartition::new(Arc::clone(metadata.cluster().topic_name(key.0)?), key.1);
+        let code = data.error_code;
+        if let Some(code) = [code, data.acknowledge_error_code].into_iter().find(|code| ends_locks(*code)) {
+            session.lose_locks(&LeaderRequestError::Refused(code), |source| source.key == key);
+            let hint = LeaderHint {
+                leader_id: data.current_leader.leader_id,
+                leader_epoch: data.current_leader.leader_epoch,
+            };
+            if !metadata.apply_leader_hint(&partition.topic, key.1, hint, endpoints) {
+                metadata.request_update(RefreshReason::Stale(code));
+            }
+        } else if code.refreshes_metadata() {
+            metadata.request_update(RefreshReason::Stale(code));
+        }
+        if code.is_ok() {
+            if data.acquired_records.is_empty() {
+                return None;
+            }
+            self.retries.remove(&key);
+            return Some(AcquiredBatches::new(
+                session.source(key, partition),
+                period,
+                data.records,
+                data.acquired_records,
+            ));
+        }
+        let may_pass = code.is_retriable() || ends_locks(code) || code == ErrorCode::UNKNOWN_SERVER_ERROR;
+        if may_pass && code != ErrorCode::CORRUPT_MESSAGE {
+            tracing::debug!(%partition, %code, "the fetch failed and will be retried");
+        } else {
+            turn.state.publish(|buffer| {
+                buffer.report(ShareError::Partition(partition, PartitionError::Refused(code)));
+            });
+        }
+        // In the session, the error would end each wait for the other partitions at once.
+        session.set_wanted(key, false);
+        self.back_off(key, turn);
+        None
+    }
+}
+
+/// Handles a request that has failed as a whole.
+fn handle_failure(
+    session: &mut ShareSession,
+    request: SessionRequest,
+    error: &LeaderRequestError,
+    turn: &mut ShareTurn<'_>,
+) {
+    let is_fetch = request.changes.is_some();
+    if is_fetch {
+        session.fetch_retry.back_off(turn.now);
+    }
+    let may_pass = match error {
+        LeaderRequestError::Refused(code)
+            if code.is_retriable() && session.is_open() && !ends_session(*code) =>
+        {
+            session.advance(request.changes);
+            session.acknowledge_retry.back_off(turn.now);
+            session.queue.splice(..0, request.acknowledgements);
+            return;
+        }
+        LeaderRequestError::Refused(code) => code.is_retriable(),
+        LeaderRequestError::Request(failure) if is_retriable_failure(failure) => {
+            turn.client.metadata.request_update(RefreshReason::Requested);
+            true
+        }
+        _ => false,
+    };
+    // A renewal that the broker does not support was never sent.
+    if is_fetch || !matches!(error, LeaderRequestError::Request(RequestFailure::UnsupportedVersion { .. })) {
+        session.end(error);
+    }
+    complete(request.acknowledgements.into_iter().map(|one| (one, Err(error.clone()))).collect(), turn);
+    if is_fetch && !may_pass {
+        turn.state.publish(|buffer| buffer.report(ShareError::Fetch(error.clone())));
+    } else {
+        tracing::info!(node = session.lane.id, %error, "a request of the share session has failed");
+    }
+}
+
+/// Completes the acknowledgements of a response, or queues them again.
+fn handle_acknowledged(
+    session: &mut ShareSession,
+    acknowledgements: Vec<Acknowledgement>,
+    code_of: impl Fn(PartitionKey) -> Option<ErrorCode>,
+    period: LockPeriod,
+    turn: &ShareTurn<'_>,
+) {
+    let (mut ends, mut repeated) = (Vec::new(), Vec::new());
+    for one in acknowledgements {
+        match code_of(one.source.key) {
+            Some(ErrorCode::NONE) => ends.push((one, Ok(period))),
+            Some(code) if code.is_retriable() && !ends_locks(code) => repeated.push(one),
+            Some(code) => ends.push((one, Err(LeaderRequestError::Refused(code)))),
+            None => {
+                let error = LeaderRequestError::Incomplete(one.source.partition.clone());
+                ends.push((one, Err(error)));
+            }
+        }
+    }
+    if !repeated.is_empty() {
+        session.acknowledge_retry.back_off(turn.now);
+        session.queue.splice(..0, repeated);
+    } else if !ends.is_empty() {
+        session.acknowledge_retry.reset();
+    }
+    complete(ends, turn);
+}
+
+/// Passes the results of acknowledgements to the application.
+fn complete(ends: Vec<AcknowledgementEnd>, turn: &ShareTurn<'_>) {
+    let mut failed = ends.iter().filter_map(|(one, result)| Some((one, result.as_ref().err()?)));
+    let records: f64 = failed.clone().map(|(one, _)| one.offset_count()).sum();
+    if let Some((one, error)) = failed.next() {
+        turn.client.network.metrics().lock().client().record(SensorId::AcknowledgementsFailed, records);
+        let (partition, offset) = (&one.source.partition, one.first);
+        tracing::warn!(%partition, offset, records, %error, "acknowledgements have failed: the records may be delivered again");
+    }
+    if !ends.is_empty() {
+        turn.state.publish(|buffer| {
+            ends.into_iter().for_each(|(one, result)| buffer.acknowledgements.complete(&one, result));
+        });
+    }
+}
+
+/// When a session needs the next turn, if no event comes before.
+fn next_timeout(session: &ShareSession, now: Instant) -> Instant {
+    let deadlines = session.queue.iter().map(|one| one.deadline);
+    let retries = [session.fetch_retry.next_at, session.acknowledge_retry.next_at];
+    let overdue_at = session.in_flight.as_ref().map(|request| request.overdue_at);
+    deadlines.chain(retries).chain(overdue_at).filter(|at| *at > now).min().unwrap_or(Instant::FAR_FUTURE)
+}
+
+impl RequestManager<ShareState> for ShareFetcher {
+    fn poll(&mut self, turn: &mut ShareTurn<'_>) -> Instant {
+        let (config, now) = (Arc::clone(&turn.state.config), turn.now);
+        while self.retry_timers.first().is_some_and(|(at, _)| *at <= now) {
+            turn.state.changed.extend(self.retry_timers.pop_first().map(|(_, key)| key));
+        }
+        for key in std::mem::take(&mut turn.state.changed) {
+            self.place(key, turn);
+        }
+        let mut buffer = turn.state.buffer.lock();
+        let new = buffer.acknowledgements.take_new(now);
+        let is_committing = buffer.acknowledgements.is_committing();
+        let mut poll_at = buffer.acknowledgements.next_renewal_at();
+        let mut demand = FetchDemand::new(&config, &buffer, self.lock_timeout);
+        drop(buffer);
+        self.queue_acknowledgements(new, turn);
+        let mut sessions: Vec<&mut ShareSession> = self.sessions.values_mut().collect();
+        sessions.iter().for_each(|session| demand.count_session(session, now));
+        // If not all brokers can be asked at once, they take turns.
+        sessions.sort_by_key(|session| session.last_fetch.token);
+        for session in sessions {
+            let max_wait = demand.max_wait(session, now);
+            let must_close = self.is_closing && session.is_open() && session.queue.is_empty();
+            let has_work = session.in_flight.is_none()
+                && (max_wait.is_some() || must_close || !session.queue.is_empty());
+            if has_work && !turn.client.network.ready(session.lane, now) {
+                poll_at = poll_at.min(turn.client.network.poll_delay(session.lane, now));
+            } else if has_work {
+                let acknowledgements = session.take_acknowledgements(now);
+                let is_urgent = !acknowledgements.is_empty() && (is_committing || !session.queue.is_empty());
+                if let Some(max_wait) =
+                    max_wait.filter(|_| !is_urgent && session.can_fetch_with(&acknowledgements))
+                {
+                    session.fetch(acknowledgements, max_wait, turn);
+                    session.last_fetch.deliveries = demand.pace.deliveries;
+                    demand.count_fetch();
+                } else if !acknowledgements.is_empty() {
+                    session.acknowledge(acknowledgements, turn);
+                } else if must_close {
+                    session.close(turn);
+                }
+            }
+            poll_at = poll_at.min(next_timeout(session, now));
+        }
+        self.retry_timers.first().map_or(poll_at, |(at, _)| poll_at.min(*at))
+    }
+
+    fn handle_completion(&mut self, completion: Completion, turn: &mut ShareTurn<'_>) {
+        let Some(session) = completion.node.and_then(|node| self.sessions.get_mut(&node.id)) else { return };
+        let Some(request) = session.in_flight.take_if(|request| request.token == completion.token) else {
+            return;
+        };
+        let result = match request.changes {
+            Some(_) => {
+                turn.client.decode::<ShareFetchRequest>(&completion, turn.now).map(ShareResponse::from)
+            }
+            None => {
+                turn.client.decode::<ShareAcknowledgeRequest>(&completion, turn.now).map(ShareResponse::from)
+            }
+        };
+        let lane = session.lane;
+        match result {
+            Ok(response) if response.error_code.is_ok() => {
+                self.handle_response(lane.id, request, response, turn);
+            }
+            Ok(response) => {
+                handle_failure(session, request, &LeaderRequestError::Refused(response.error_code), turn);
+            }
+            Err(failure) => handle_failure(session, request, &failure.into(), turn),
+        }
+        // The engine reports the end of a connection before its last response.
+        if turn.client.network.state(lane) == ConnectionState::Disconnected
+            && let Some(session) = self.sessions.get_mut(&lane.id)
+        {
+            session.end(&LeaderRequestError::Refused(ErrorCode::SHARE_SESSION_NOT_FOUND));
+        }
+    }
+
+    fn handle_metadata(&mut self, change: &MetadataChange, turn: &mut ShareTurn<'_>) {
+        let cluster = turn.client.metadata.cluster();
+        self.sessions.values_mut().for_each(|session| session.check_leaders(cluster));
+        for key in &turn.state.assignment {
+            if change.nodes_changed
+                || cluster.topic_name(key.0).is_none_or(|topic| change.topics.contains(topic))
+            {
+                self.retries.remove(key);
+                turn.state.changed.insert(*key);
+            }
+        }
+    }
+
+    /// A session ends with its connection.
+    fn handle_node(&mut self, change: &NodeStateChange, _: &mut ShareTurn<'_>) {
+        if let (StateChange::Disconnected { reason, .. }, Lane::Share) = (&change.change, change.node.lane)
+            && let Some(session) = self.sessions.get_mut(&change.node.id)
+        {
+            let (node_address, reason) = (Arc::clone(&change.address), Arc::clone(reason));
+            session.end(&RequestFailure::Disconnected { node_address, reason }.into());
+        }
+    }
+
+    /// Waits for a silent broker only if it has acknowledgements. The end of the connection releases its records too.
+    fn close(&mut self, turn: &mut ShareTurn<'_>) -> bool {
+        std::mem::replace(&mut self.is_closing, true)
+            && self.sessions.values().all(|session| {
+                let is_useless = |request: &SessionRequest| {
+                    request.acknowledgements.is_empty() && turn.now >= request.overdue_at
+                };
+                session.queue.is_empty() && session.in_flight.as_ref().map_or(!session.is_open(), is_useless)
+            })
+    }
+}

@@ -1,0 +1,269 @@
+//! [`ShareHandle`]: the application's side of a share consumer.
+
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use milena_protocol::Uuid;
+use parking_lot::{Mutex, MutexGuard};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
+
+use super::{
+    acknowledgements::AcknowledgementResults,
+    acquired_batches::AcquiredBatches,
+    error::ShareError,
+    locked_record::{AcknowledgeType, LockedRecord, RecordStage},
+    share_buffer::{ShareBuffer, SharePhase, ShareState, publish},
+    share_config::{AcknowledgementMode, ShareConfig},
+    share_fetcher::ShareFetcher,
+    share_membership::ShareMembership,
+};
+use crate::{
+    client::{ClientEngine, ClientHandle},
+    metadata::MetadataTopics,
+    metrics::{MetricsRole, SensorId},
+    time::Instant,
+};
+
+/// The engine of a share consumer.
+pub type ShareEngine = ClientEngine<ShareState>;
+
+impl ShareEngine {
+    /// Creates an engine without a subscription, and the application's handle. The member id depends on `seed`.
+    pub fn new(config: &ShareConfig, seed: u64, now: Instant) -> (Self, ShareHandle) {
+        let mut config = config.clone();
+        config.consumer.client.allow_auto_create_topics.get_or_insert(false);
+        let (config, buffer) = (Arc::new(config), Arc::default());
+        let member_id = Uuid(SmallRng::seed_from_u64(seed).random()).to_string();
+        let state = ShareState {
+            config: Arc::clone(&config),
+            member_id: member_id.clone(),
+            buffer: Arc::clone(&buffer),
+            assignment: BTreeSet::new(),
+            changed: BTreeSet::new(),
+        };
+        let common = &config.consumer.client;
+        let (engine, client) = Self::without_managers(common, MetadataTopics::Wanted, state, seed, now);
+        for (name, value) in [
+            ("client_rack", &config.consumer.rack),
+            ("group_id", &config.group_id),
+            ("group_member_id", &member_id),
+        ] {
+            client.metrics().lock().describe_client(name, value);
+        }
+        let engine = engine
+            .with(ShareFetcher::new(seed ^ 5))
+            .with(ShareMembership::new(&config, seed ^ 6))
+            .with_metrics(MetricsRole::ShareConsumer, common, seed, |_| {});
+        (engine, ShareHandle { client, config, buffer })
+    }
+}
+
+/// The application's side of a share consumer. Only one task may poll or commit at a time.
+#[derive(Clone, Debug)]
+pub struct ShareHandle {
+    client: ClientHandle,
+    config: Arc<ShareConfig>,
+    buffer: Arc<Mutex<ShareBuffer>>,
+}
+
+impl ShareHandle {
+    /// The parts that all clients have.
+    pub fn client(&self) -> &ClientHandle {
+        &self.client
+    }
+
+    /// Changes the buffer, and wakes the driver.
+    fn change<T>(&self, change: impl FnOnce(&mut ShareBuffer) -> T) -> T {
+        let result = change(&mut self.buffer.lock());
+        self.client.signal().notify();
+        result
+    }
+
+    fn default_acknowledgement(&self) -> Option<AcknowledgeType> {
+        (self.config.acknowledgement_mode == AcknowledgementMode::Implicit).then_some(AcknowledgeType::Accept)
+    }
+
+    /// Replaces the subscription. The next poll joins the group. Without topics, the member leaves it.
+    pub fn subscribe(&self, topics: BTreeSet<Arc<str>>) {
+        self.change(|buffer| {
+            buffer.topics = Arc::new(topics);
+            buffer.enter(if buffer.topics.is_empty() { SharePhase::Idle } else { buffer.phase });
+        });
+    }
+
+    /// Begins a poll: queues the acknowledgements of the last one. [`poll_records`](Self::poll_records) must follow.
+    ///
+    /// # Errors
+    /// There is no subscription, or a record lacks its explicit acknowledgement.
+    pub fn begin_poll(&self, now: Instant) -> Result<(), ShareError> {
+        let mut buffer = self.buffer.lock();
+        if buffer.topics.is_empty() {
+            return Err(ShareError::NotSubscribed);
+        }
+        buffer.flush(self.default_acknowledgement());
+        // Otherwise all polls would fail after the application has dropped such a record.
+        buffer.polled.retain(|record| !record.is_lost(now));
+        if let Some(open) = buffer.polled.first() {
+            return Err(ShareError::Unacknowledged(open.partition().clone(), open.record.offset));
+        }
+        buffer.phase = buffer.phase.max(SharePhase::Active);
+        buffer.pace.begin_poll(now);
+        Ok(())
+    }
+
+    /// Returns the next records, at least one. None after the close.
+    pub fn poll_records(
+        &self,
+        cx: &mut Context<'_>,
+        now: Instant,
+    ) -> Poll<Option<Result<Vec<LockedRecord>, ShareError>>> {
+        let max_records = self.config.consumer.max_poll_records;
+        let mut buffer = self.buffer.lock();
+        (buffer.pace.is_waiting, buffer.pace.polled_at) = (false, now);
+        let mut records = Vec::new();
+        let outcome = loop {
+            if buffer.phase >= SharePhase::Closing {
+                break Poll::Ready(None);
+            }
+            if records.is_empty() {
+                if let Some(error) = buffer.errors.pop_front() {
+                    break Poll::Ready(Some(Err(error)));
+                }
+                // Unread records come first, or a record that each poll renews could keep them waiting.
+                let unread = buffer.take_unread(max_records, now);
+                if !unread.is_empty() {
+                    records = MutexGuard::unlocked(&mut buffer, || self.decode(unread, now));
+                    continue;
+                }
+                records = buffer.take_returning(max_records);
+            }
+            if records.is_empty() {
+                buffer.phase = SharePhase::Active;
+                (buffer.pace.is_waiting, buffer.waker) = (true, Some(cx.waker().clone()));
+                break Poll::Pending;
+            }
+            buffer.pace.note_delivery(records.len(), now);
+            buffer.polled.extend_from_slice(&records);
+            break Poll::Ready(Some(Ok(records)));
+        };
+        drop(buffer);
+        self.client.signal().notify();
+        outcome
+    }
+
+    /// Decodes about fetch.max.bytes, and leaves the rest unread. A small response can be huge after decompression.
+    fn decode(&self, unread: Vec<AcquiredBatches>, now: Instant) -> Vec<LockedRecord> {
+        let (mut records, mut rests) = (Vec::new(), Vec::<AcquiredBatches>::new());
+        let (mut budget, mut size) = (self.config.consumer.broker_limit(), 0);
+        for batches in unread {
+            size += batches.bytes.len();
+            let decoded = batches.decode(self.config.consumer.check_crcs, budget);
+            budget = budget.saturating_sub(decoded.inflated);
+            records.extend(LockedRecord::all_of(decoded.records));
+            rests.extend(decoded.rest);
+            let mut buffer = self.buffer.lock();
+            decoded.acknowledgements.into_iter().for_each(|skipped| buffer.acknowledgements.push(skipped));
+            decoded.errors.into_iter().for_each(|error| buffer.report(error));
+        }
+        for rest in rests.into_iter().rev() {
+            size -= rest.bytes.len();
+            self.buffer.lock().unread.push_front(rest);
+        }
+        self.client
+            .metrics()
+            .at(now)
+            .client()
+            .record(SensorId::RecordsConsumed, records.len() as f64)
+            .record(SensorId::BytesConsumed, size as f64);
+        records
+    }
+
+    /// Ends a poll, also a failed or cancelled one.
+    pub fn end_poll(&self, now: Instant) {
+        self.change(|buffer| (buffer.pace.is_waiting, buffer.pace.polled_at) = (false, now));
+    }
+
+    /// Acknowledges a record. Has no effect after its final acknowledgement was queued.
+    pub fn acknowledge(&self, record: &LockedRecord, kind: AcknowledgeType) {
+        let mut buffer = self.buffer.lock();
+        let mut lock = record.lock.lock();
+        match (lock.stage, kind) {
+            (RecordStage::Polled(_), _) => lock.stage = RecordStage::Polled(Some(kind)),
+            (RecordStage::Acknowledged, _) | (RecordStage::Returning, AcknowledgeType::Renew) => {}
+            (stage, _) => {
+                buffer.detached -=
+                    usize::from(stage == RecordStage::Detached && kind != AcknowledgeType::Renew);
+                buffer.acknowledgements.push_record(record, &mut lock, kind);
+                drop((lock, buffer));
+                self.client.signal().notify();
+            }
+        }
+    }
+
+    /// Makes a record without an acknowledgement independent of polls and commits. Returns whether the record was detached by this call.
+    pub fn detach(&self, record: &LockedRecord) -> bool {
+        let mut buffer = self.buffer.lock();
+        let mut lock = record.lock.lock();
+        let is_open = matches!(
+            lock.stage,
+            RecordStage::Polled(None | Some(AcknowledgeType::Renew)) | RecordStage::Returning
+        );
+        let wants_renewal = lock.stage == RecordStage::Polled(Some(AcknowledgeType::Renew));
+        if is_open {
+            lock.stage = RecordStage::Detached;
+            buffer.detached += 1;
+        }
+        drop((lock, buffer));
+        if wants_renewal {
+            self.acknowledge(record, AcknowledgeType::Renew);
+        }
+        is_open
+    }
+
+    /// Releases a record with the next poll or commit, unless it has or gets another acknowledgement.
+    pub fn release_by_default(&self, record: &LockedRecord) {
+        record.lock.lock().is_unreadable = true;
+    }
+
+    /// Renews the lock of a record in the background, until it is acknowledged or lasts to `until`.
+    pub fn keep_locked(&self, record: &LockedRecord, until: Instant) {
+        self.change(|buffer| {
+            let mut lock = record.lock.lock();
+            lock.keep_until = until;
+            buffer.acknowledgements.schedule_renewal(record, &mut lock);
+        });
+    }
+
+    /// Sends the acknowledgements of the last poll.
+    pub fn begin_commit(&self) {
+        self.change(|buffer| {
+            buffer.flush(self.default_acknowledgement());
+            buffer.acknowledgements.begin_commit();
+        });
+    }
+
+    /// Ready when all acknowledgements from before [`begin_commit`](Self::begin_commit) have their result.
+    pub fn poll_commit(&self, cx: &mut Context<'_>) -> Poll<AcknowledgementResults> {
+        let mut buffer = self.buffer.lock();
+        if buffer.phase == SharePhase::Ended {
+            buffer.acknowledgements.fail_all();
+        }
+        if buffer.acknowledgements.is_committing() {
+            buffer.waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(buffer.acknowledgements.take_results())
+    }
+
+    /// Sends the acknowledgements, releases all other records, closes the sessions and leaves the group, until `deadline`.
+    pub fn close(&self, deadline: Instant) {
+        publish(&self.buffer, |buffer| {
+            buffer.flush(Some(AcknowledgeType::Release));
+            buffer.enter(SharePhase::Closing);
+        });
+        self.client.begin_close(deadline);
+    }
+}

@@ -1,0 +1,268 @@
+//! [`ShareMembership`]: makes the consumer a member of its share group.
+//!
+//! Kafka: `ShareMembershipManager`, `ShareHeartbeatRequestManager`.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use milena_protocol::{
+    ErrorCode,
+    messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
+};
+
+use super::{
+    error::ShareError,
+    locked_record::PartitionKey,
+    share_buffer::{SharePhase, ShareState, ShareTurn},
+    share_config::ShareConfig,
+};
+use crate::{
+    client::{Completion, RequestManager, Target, UnsentRequest},
+    consumer::{
+        group::{MembershipError, RetrySchedule, is_temporary},
+        missing_topics::{MissingTopics, refused_topics},
+    },
+    metrics::SensorId,
+    network::{RequestFailure, RequestToken},
+    time::Instant,
+};
+
+/// The epoch of a member that joins.
+const JOINING: i32 = 0;
+/// The epoch of a member that leaves.
+const LEAVING: i32 = -1;
+
+/// The first pause between heartbeats after a new subscription. The coordinator needs a moment to initialize new partitions, so the
+/// pause doubles from here to its interval.
+const FIRST_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A member that fails to leave holds no records, so the close does not wait long for it.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Sends the heartbeats, and passes the coordinator's assignments to the fetcher.
+#[derive(Debug)]
+pub(super) struct ShareMembership {
+    coordinator: Target,
+    /// None outside of the group.
+    epoch: Option<i32>,
+    topics: Arc<BTreeSet<Arc<str>>>,
+    missing_topics: MissingTopics,
+    /// The version of the metadata whose topic errors were reported.
+    metadata_version: u64,
+    heartbeat: Option<RequestToken>,
+    heartbeat_at: Instant,
+    interval: Duration,
+    leaving: Option<RequestToken>,
+    retry: RetrySchedule,
+}
+
+impl ShareMembership {
+    pub(super) fn new(config: &ShareConfig, seed: u64) -> Self {
+        Self {
+            coordinator: Target::group_coordinator(&config.group_id),
+            epoch: None,
+            topics: Arc::default(),
+            missing_topics: MissingTopics::default(),
+            metadata_version: 0,
+            heartbeat: None,
+            heartbeat_at: Instant::ORIGIN,
+            interval: FIRST_INTERVAL,
+            leaving: None,
+            retry: RetrySchedule::new(&config.consumer.client, seed),
+        }
+    }
+
+    fn join(&mut self, turn: &mut ShareTurn<'_>) {
+        // A retry of it would end the new membership, which has the same id.
+        if let Some(leaving) = self.leaving.take() {
+            turn.client.cancel(leaving);
+        }
+        tracing::info!(
+            group = turn.state.config.group_id,
+            "joining the share group; a new group reads only new records, unless `share.auto.offset.reset` in the settings of the \
+             group says otherwise"
+        );
+        (self.epoch, self.heartbeat_at, self.interval) = (Some(JOINING), turn.now, FIRST_INTERVAL);
+        assign(BTreeSet::new(), turn);
+    }
+
+    fn leave(&mut self, turn: &mut ShareTurn<'_>) {
+        let Some(epoch) = self.epoch.take() else { return };
+        let mut may_be_member = epoch != JOINING;
+        if let Some(heartbeat) = self.heartbeat.take() {
+            may_be_member |= turn.client.asked_node(heartbeat).is_some();
+            turn.client.cancel(heartbeat);
+        }
+        if may_be_member {
+            let request = UnsentRequest::new(request(LEAVING, turn.state), turn.now + LEAVE_TIMEOUT);
+            let request = UnsentRequest { retries_lost: true, ..request };
+            self.leaving = Some(turn.client.submit(self.coordinator.clone(), request, turn.now));
+        }
+        assign(BTreeSet::new(), turn);
+    }
+
+    /// Sends a heartbeat if one is due. Returns when the next one is due.
+    fn send_heartbeat(&mut self, turn: &mut ShareTurn<'_>) -> Instant {
+        let (Some(epoch), None) = (self.epoch, self.heartbeat) else { return Instant::FAR_FUTURE };
+        let due_at = self.heartbeat_at.max(self.retry.next_at);
+        if turn.now < due_at {
+            return due_at;
+        }
+        for topic in self.topics.iter() {
+            match turn.client.metadata.cluster().topic(topic) {
+                Some(known) => known.touch(turn.now),
+                None => turn.client.metadata.add_topic(topic, turn.now),
+            }
+        }
+        let config = &turn.state.config.consumer;
+        // With the topics, each answer has the whole assignment. So a lost answer does no harm.
+        let request = ShareGroupHeartbeatRequest {
+            rack_id: Some(config.rack.clone()).filter(|rack| !rack.is_empty()),
+            subscribed_topic_names: Some(self.topics.iter().map(ToString::to_string).collect()),
+            ..request(epoch, turn.state)
+        };
+        let request = UnsentRequest::new(request, turn.now + config.client.request_timeout);
+        self.heartbeat = Some(turn.client.submit(self.coordinator.clone(), request, turn.now));
+        Instant::FAR_FUTURE
+    }
+
+    fn handle_heartbeat(&mut self, response: ShareGroupHeartbeatResponse, turn: &mut ShareTurn<'_>) {
+        match response.error_code {
+            ErrorCode::NONE => {
+                self.retry.reset();
+                self.epoch = Some(response.member_epoch);
+                let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
+                let interval = self.interval.min(Duration::from_millis(interval));
+                (self.heartbeat_at, self.interval) = (turn.now + interval, interval * 2);
+                let Some(assignment) = response.assignment else { return };
+                let topics = assignment.topic_partitions.iter();
+                let keys =
+                    topics.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
+                if assign(keys.collect(), turn) {
+                    turn.client.network.metrics().lock().client().record(SensorId::Rebalances, 0.0);
+                }
+            }
+            code @ (ErrorCode::FENCED_MEMBER_EPOCH
+            | ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::GROUP_ID_NOT_FOUND)
+                if self.epoch != Some(JOINING) =>
+            {
+                tracing::warn!(group = turn.state.config.group_id, %code, "the membership is lost; joining again");
+                self.join(turn);
+            }
+            code if code.is_retriable() => {
+                turn.client.note_coordinator_error(&self.coordinator, code);
+                self.retry.back_off_if_repeated(turn.now);
+            }
+            code => self.refuse(code, response.error_message, turn),
+        }
+    }
+
+    fn refuse(&mut self, code: ErrorCode, message: Option<String>, turn: &ShareTurn<'_>) {
+        let message = message.unwrap_or_else(|| code.message().to_owned());
+        self.fail(ShareError::Refused { group: turn.state.config.group_id.clone(), code, message }, turn);
+    }
+
+    /// Ends the membership until the next poll.
+    fn fail(&mut self, error: ShareError, turn: &ShareTurn<'_>) {
+        self.retry.back_off(turn.now);
+        turn.state.publish(|buffer| {
+            buffer.report(error);
+            buffer.enter(SharePhase::Idle);
+        });
+    }
+
+    /// Reports topics that are refused or missing. They have no partitions that could return the error.
+    fn report_topic_errors(&mut self, turn: &ShareTurn<'_>) {
+        let metadata = &turn.client.metadata;
+        if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
+            return;
+        }
+        self.topics.iter().for_each(|topic| self.missing_topics.check(topic, metadata));
+        let missing =
+            self.missing_topics.take_expired(turn.state.config.consumer.missing_topic_timeout, metadata);
+        let missing = missing.iter().map(|topic| (topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        for (topic, code) in
+            missing.chain(refused_topics(metadata)).filter(|(topic, _)| self.topics.contains(*topic))
+        {
+            let error = MembershipError::Topic { topic: Arc::clone(topic), code };
+            turn.state.publish(|buffer| buffer.report(ShareError::Membership(error)));
+        }
+    }
+}
+
+fn request(member_epoch: i32, state: &ShareState) -> ShareGroupHeartbeatRequest {
+    let (group_id, member_id) = (state.config.group_id.clone(), state.member_id.clone());
+    ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, ..Default::default() }
+}
+
+/// Applies an assignment at once. Returns whether it is a new one.
+fn assign(assignment: BTreeSet<PartitionKey>, turn: &mut ShareTurn<'_>) -> bool {
+    let is_new = assignment != turn.state.assignment;
+    turn.state.changed.extend(assignment.symmetric_difference(&turn.state.assignment));
+    turn.state.assignment = assignment;
+    turn.poll_again |= is_new;
+    is_new
+}
+
+impl RequestManager<ShareState> for ShareMembership {
+    fn poll(&mut self, turn: &mut ShareTurn<'_>) -> Instant {
+        let mut buffer = turn.state.buffer.lock();
+        let polled_at = if buffer.pace.is_waiting { turn.now } else { buffer.pace.polled_at };
+        let poll_deadline = polled_at + turn.state.config.max_poll_interval;
+        if buffer.phase == SharePhase::Active && turn.now >= poll_deadline {
+            tracing::warn!(
+                group = turn.state.config.group_id,
+                "no poll within max.poll.interval.ms: leaving the share group until the next poll"
+            );
+            buffer.enter(SharePhase::Idle);
+            turn.poll_again = true;
+        }
+        if self.topics != buffer.topics {
+            self.topics = Arc::clone(&buffer.topics);
+            (self.heartbeat_at, self.interval) = (turn.now, FIRST_INTERVAL);
+        }
+        let phase = buffer.phase;
+        drop(buffer);
+        if phase == SharePhase::Idle {
+            self.leave(turn);
+        }
+        if phase != SharePhase::Active {
+            return Instant::FAR_FUTURE;
+        }
+        if self.epoch.is_none() {
+            self.join(turn);
+        }
+        self.report_topic_errors(turn);
+        self.send_heartbeat(turn).min(poll_deadline)
+    }
+
+    fn handle_completion(&mut self, completion: Completion, turn: &mut ShareTurn<'_>) {
+        let result = turn.client.decode::<ShareGroupHeartbeatRequest>(&completion, turn.now);
+        if self.leaving == Some(completion.token) {
+            match result.map(|response| response.error_code) {
+                Ok(code) if code.is_retriable() => turn.client.retry(completion, code, turn.now),
+                _ => self.leaving = None,
+            }
+        } else if self.heartbeat.take_if(|token| *token == completion.token).is_some() {
+            match result {
+                Ok(response) => self.handle_heartbeat(response, turn),
+                Err(failure) if is_temporary(&failure) => {
+                    tracing::warn!(group = turn.state.config.group_id, %failure, "no answer to a heartbeat");
+                    self.retry.back_off_if_repeated(turn.now);
+                }
+                Err(failure @ RequestFailure::UnsupportedVersion { .. }) => {
+                    self.refuse(ErrorCode::UNSUPPORTED_VERSION, Some(failure.to_string()), turn);
+                }
+                Err(source) => {
+                    let group = turn.state.config.group_id.clone();
+                    self.fail(ShareError::Membership(MembershipError::Request { group, source }), turn);
+                }
+            }
+        }
+    }
+
+    fn close(&mut self, turn: &mut ShareTurn<'_>) -> bool {
+        self.leave(turn);
+        self.leaving.is_none()
+    }
+}
