@@ -5,7 +5,7 @@ use std::time::Duration;
 use milena_core::{
     admin::AdminConfig,
     config::{self, ConfigError, ProducerConfig},
-    consumer::{ConsumerConfig, group::GroupConfig},
+    consumer::{ConsumerConfig, group::GroupConfig, share::ShareConfig},
 };
 use milena_security::Secret;
 
@@ -211,6 +211,17 @@ set_by_name!(
         self.adapt_defaults(|key| names.iter().any(|name| name == key));
     }
 );
+
+impl SetByName for ShareConfig {
+    fn set_by_name(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        Self::check_name(key)?;
+        self.set(key, value)
+    }
+
+    fn client(&self) -> &config::ClientConfig {
+        &self.consumer.client
+    }
+}
 
 #[cfg(test)]
 mod tests {

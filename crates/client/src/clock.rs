@@ -64,6 +64,11 @@ impl Clock {
         self.synced_at.store(now, Ordering::Relaxed);
     }
 
+    /// Converts `instant` to the clock of the standard library.
+    pub(crate) fn to_std(&self, instant: Instant) -> StdInstant {
+        self.origin + (instant - Instant::ORIGIN)
+    }
+
     /// Converts `instant` to tokio's clock.
     pub(crate) fn to_tokio(&self, instant: Instant) -> tokio::time::Instant {
         // Longer than any timeout, and within the range of tokio's timer.

@@ -5,6 +5,7 @@
 //! | send records | [`Producer`] |
 //! | read partitions | [`Consumer`] |
 //! | read topics as a member of a consumer group | [`GroupConsumer`] |
+//! | read topics as a queue, and acknowledge each record | [`ShareConsumer`] |
 //! | manage topics, settings, groups, transactions, ACLs, quotas and users | [`Admin`] |
 //! | use these clients without `async` | [`blocking`] |
 //!
@@ -177,6 +178,7 @@ mod meters;
 mod producer;
 mod receive_buffer;
 mod security;
+mod share_consumer;
 mod transact_session;
 mod transport;
 
@@ -184,13 +186,13 @@ pub use admin::{
     Admin, AdminBuilder, AdminFuture, AdminRequest, AlterOptions, BrokerDescription, ClusterDescription,
     ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, CreateTopicsOptions,
     CreatedTopic, DelegationToken, DescribeClusterOptions, DescribeConfigsOptions, DescribeProducersOptions,
-    ElectionType, FeatureMetadata, FeatureUpdate, GroupDescription, GroupListing, ListOffsetsOptions,
-    LogDirDescription, MemberDescription, NewDelegationToken, NewPartitions, NewTopic, OffsetSpec,
-    PartitionDescription, PartitionReassignment, PerItem, ProducerDescription, QuorumInfo, QuorumReplica,
-    QuotaAlteration, QuotaEntity, RaftVoterEndpoint, ReassignmentOptions, ReplicaInfo, ScramAlteration,
-    ScramCredentialInfo, ScramMechanism, SharePartitionOffset, StreamsAssignment, StreamsGroupDescription,
-    StreamsMemberDescription, SubtopologyDescription, TopicDescription, TopicPartitionReplica,
-    TransactionDescription, TransactionFilter, TransactionListing,
+    ElectionType, FeatureMetadata, FeatureUpdate, GroupDescription, GroupListing, GroupProgress,
+    ListOffsetsOptions, LogDirDescription, MemberDescription, NewDelegationToken, NewPartitions, NewTopic,
+    OffsetSpec, PartitionDescription, PartitionProgress, PartitionReassignment, PerItem, ProducerDescription,
+    QuorumInfo, QuorumReplica, QuotaAlteration, QuotaEntity, RaftVoterEndpoint, ReassignmentOptions,
+    ReplicaInfo, ScramAlteration, ScramCredentialInfo, ScramMechanism, SharePartitionOffset,
+    StreamsAssignment, StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
+    TopicDescription, TopicPartitionReplica, TransactionDescription, TransactionFilter, TransactionListing,
 };
 pub use client_config::ClientConfig;
 pub use consumer::{
@@ -210,6 +212,7 @@ pub use milena_core::{
     consumer::{
         IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt,
         group::{GroupMembershipOperation, GroupMetadata},
+        share::{AcknowledgementMode, AcquireMode},
     },
     metadata::{MetadataView, RefreshReason, RefreshReport},
     record::{Record, RecordBuf, RecordMetadata, Timestamp},
@@ -229,4 +232,7 @@ pub use producer::{
     TransactionalProducerBuilder, TypedProducer,
 };
 pub use security::{AwsCredentials, AwsCredentialsProvider, Sasl, Tls, Token, TokenProvider};
+pub use share_consumer::{
+    AcknowledgementFailure, ShareConsumer, ShareConsumerBuilder, ShareControl, ShareRecord,
+};
 pub use transact_session::{TransactBatch, TransactSession, TransactionOutcome};

@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 use milena_core::{
     admin::AdminConfig,
     config::{ConfigError, ProducerConfig, is_security_setting},
-    consumer::{ConsumerConfig, group::GroupConfig},
+    consumer::{ConsumerConfig, group::GroupConfig, share::ShareConfig},
 };
 
 pub use self::config_providers::ConfigProviders;
@@ -25,6 +25,8 @@ pub enum ClientKind {
     GroupConsumer,
     /// [`Admin`](crate::Admin).
     Admin,
+    /// [`ShareConsumer`](crate::ShareConsumer).
+    ShareConsumer,
 }
 
 /// Returns the kinds of clients that have a setting. A builder refuses the settings of other kinds, so use this to split a shared file.
@@ -44,6 +46,10 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
         (ClientKind::Producer, ProducerConfig::default().set(key, "")),
         (ClientKind::Consumer, ConsumerConfig::default().set(key, "")),
         (ClientKind::GroupConsumer, GroupConfig::default().set(key, "")),
+        (
+            ClientKind::ShareConsumer,
+            ShareConfig::check_name(key).and_then(|()| ShareConfig::default().set(key, "")),
+        ),
         (ClientKind::Admin, AdminConfig::default().set(key, "")),
     ] {
         match outcome {
@@ -55,7 +61,7 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
             ) => {
                 return Err(error.into());
             }
-            Err(ConfigError::OfOtherClients { .. }) => {}
+            Err(ConfigError::OfOtherClients { .. } | ConfigError::Conflict(_)) => {}
             _ => clients.push(kind),
         }
     }

@@ -8,7 +8,7 @@
 //! | `offsets.rs`, `replicas.rs`, `log_dirs.rs` | the calls for the logs, leaders and replicas of partitions |
 //! | `configs.rs` | the calls for settings |
 //! | `cluster.rs`, `quorum.rs` | the calls for brokers, features and controllers |
-//! | `groups.rs`, `share_groups.rs`, `streams_groups.rs` | the calls for groups and their offsets |
+//! | `groups.rs`, `share_groups.rs`, `streams_groups.rs`, `group_progress.rs` | the calls for groups and their offsets |
 //! | `transactions.rs` | the calls for transactions and producers |
 //! | `acls.rs`, `quotas.rs`, `users.rs`, `delegation_tokens.rs` | the calls for security |
 
@@ -16,6 +16,7 @@ mod acls;
 mod cluster;
 mod configs;
 mod delegation_tokens;
+mod group_progress;
 mod groups;
 mod item_call;
 mod log_dirs;
@@ -37,6 +38,7 @@ use std::{sync::Arc, time::Duration};
 pub use cluster::{BrokerDescription, ClusterDescription, FeatureMetadata, FeatureUpdate};
 pub use configs::{ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
 pub use delegation_tokens::{DelegationToken, NewDelegationToken};
+pub use group_progress::{GroupProgress, PartitionProgress};
 pub use groups::{GroupDescription, GroupListing, MemberDescription};
 pub use log_dirs::{LogDirDescription, ReplicaInfo, TopicPartitionReplica};
 use milena_core::{

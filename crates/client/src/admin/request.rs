@@ -51,6 +51,10 @@ pub(super) struct Call {
 }
 
 impl Call {
+    pub(super) fn timeout(&self) -> Duration {
+        self.deadline - self.started_at
+    }
+
     /// Sends a request at once, and returns the future of its response.
     pub(super) fn send<R: Request>(
         &self,

@@ -3,7 +3,9 @@
 use std::{marker::PhantomData, sync::Arc, time::Duration};
 
 use milena_core::{
-    consumer::{ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig},
+    consumer::{
+        ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig, share::ShareConfig,
+    },
     metadata::AuthenticationWatch,
 };
 
@@ -14,6 +16,7 @@ use crate::{
     driver,
     error::Result,
     group_consumer::{GroupConsumer, GroupConsumerBuilder},
+    share_consumer::ShareConsumerBuilder,
 };
 
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
@@ -29,6 +32,12 @@ impl ConsumerBuilder {
     /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
     pub fn group(self, id: &str) -> GroupConsumerBuilder {
         self.into_group(id)
+    }
+
+    /// Makes the consumer a member of this share group (group.id). It then reads topics as a queue.
+    pub fn share_group(self, id: &str) -> ShareConsumerBuilder {
+        let of_group = |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+        ShareConsumerBuilder { settings: self.settings.map(of_group) }
     }
 }
 

@@ -5,7 +5,7 @@ use std::{str, sync::Arc};
 use bytes::Bytes;
 use milena_core::{
     cluster::TopicPartition,
-    consumer::{Bookmark, FetchedBatches, leader_epoch_of},
+    consumer::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of},
     record::{Record, RecordBuf},
 };
 use milena_protocol::records::{
@@ -13,9 +13,6 @@ use milena_protocol::records::{
 };
 
 use crate::error::{Error, Result};
-
-/// The maximum size of a decompressed batch in bytes.
-const DECOMPRESSED_MAX: usize = 256 << 20;
 
 /// Records of one partition, in order. Iterating decodes them.
 ///

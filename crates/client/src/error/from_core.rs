@@ -10,6 +10,7 @@ use milena_core::{
     consumer::{
         LeaderRequestError, PartitionError,
         group::{CommitError, MembershipError},
+        share::{ShareError, UnconfirmedOffsets},
     },
     metadata::{MetadataError, MetadataView},
     network::RequestFailure,
@@ -245,6 +246,46 @@ impl Error {
             CommitError::TimedOut { .. } => {
                 Details { is_retriable: true, ..Details::new(timeout_kind(view), Fault::Environment, error) }
             }
+        }
+        .into()
+    }
+
+    /// The error of a poll in a share group.
+    pub(crate) fn of_share(error: ShareError, view: &MetadataView) -> Self {
+        let text = error.to_string();
+        match error {
+            ShareError::Membership(error) => return Self::of_membership(error, view),
+            ShareError::Partition(partition, error) => return Self::of_partition(&partition, error),
+            ShareError::NotSubscribed => Details::new(ErrorKind::Refused, Fault::Caller, text),
+            ShareError::Unacknowledged(partition, offset) => Details {
+                offset: Some(offset),
+                ..Details::new(ErrorKind::Refused, Fault::Caller, text).at(&partition)
+            },
+            ShareError::Refused { code, .. } => Details::of_code(code, text),
+            ShareError::Fetch(error) => Details { cause: text.into(), ..of_leader(error, None) },
+        }
+        .into()
+    }
+
+    /// The error of failed acknowledgements. A retry cannot succeed.
+    pub(crate) fn of_acknowledgements(partition: &TopicPartition, failed: &UnconfirmedOffsets) -> Self {
+        let UnconfirmedOffsets { error, offsets } = failed;
+        let first = offsets.iter().map(|range| *range.start()).min().unwrap_or_default();
+        let last = offsets.iter().map(|range| *range.end()).max().unwrap_or_default();
+        let Details { code, fault, .. } = of_leader(error.clone(), None);
+        let advice = match code {
+            Some(ErrorCode::INVALID_RECORD_STATE) => {
+                ". If the lock is too short, use `keep_locked`, or raise the group's `share.record.lock.duration.ms`"
+            }
+            _ => "",
+        };
+        let text = format!(
+            "acknowledgements of {partition} have failed, so records from offset {first} to {last} may be processed twice: {error}{advice}"
+        );
+        Details {
+            code,
+            offset: Some(first),
+            ..Details::new(ErrorKind::CommitFailed, fault, text).at(partition)
         }
         .into()
     }

@@ -75,7 +75,7 @@ pub enum ErrorKind {
     /// The group is rebalancing. The call may succeed afterwards.
     RebalanceInProgress,
     /// Offsets were not committed, because the partitions have moved to other members of the group. These members get the
-    /// records again.
+    /// records again. In a share group: acknowledgements have failed, and their records may be delivered again.
     CommitFailed,
     /// Records or a response of a broker cannot be decoded.
     Corrupt,

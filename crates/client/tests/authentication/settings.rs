@@ -142,6 +142,6 @@ fn security_32_debug_output_hides_all_secrets() {
 #[test]
 fn all_clients_have_the_security_settings() {
     for key in ["security.protocol", "ssl.keystore.type", "sasl.password"] {
-        assert_eq!(properties::clients_of(key).unwrap().len(), 4);
+        assert_eq!(properties::clients_of(key).unwrap().len(), 5);
     }
 }

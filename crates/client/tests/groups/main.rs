@@ -2,6 +2,7 @@
 
 mod callbacks;
 mod many_members;
+mod queues;
 mod reading;
 mod transactions;
 

@@ -41,9 +41,23 @@ async fn metrics_01_clients_have_the_metrics_of_javas() -> TestResult {
     let Service { cluster, producer, member } = Service::start("classic").await?;
     let admin = Admin::new(cluster.bootstrap())?;
     admin.list_topics().await?;
-    for (side, metrics) in
-        [("producer", producer.metrics()), ("consumer", member.metrics()), ("admin", admin.metrics())]
-    {
+    admin
+        .alter_share_group_offsets("q", member.control().assignment().into_iter().map(|at| (at, 0)))
+        .await?
+        .all()?;
+    let mut worker = milena::Consumer::builder(cluster.bootstrap()).share_group("q").build()?;
+    worker.subscribe(member.control().assignment().into_iter().map(|at| at.topic))?;
+    let count = timeout(LIMIT, worker.poll()).await??.ok_or("closed")?.len();
+    worker.commit().await?;
+    for name in ["records-consumed-total", "acknowledgements-send-total"] {
+        assert_eq!(worker.metrics().get(name), Some(count as f64), "{name}");
+    }
+    for (side, metrics) in [
+        ("producer", producer.metrics()),
+        ("consumer", member.metrics()),
+        ("admin", admin.metrics()),
+        ("share", worker.metrics()),
+    ] {
         let (ours, javas) = (metrics.iter().map(describe).collect::<BTreeSet<_>>(), of_java(side));
         assert!(ours == javas, "{side}: {:#?}", ours.symmetric_difference(&javas).collect::<Vec<_>>());
     }
@@ -53,8 +67,11 @@ async fn metrics_01_clients_have_the_metrics_of_javas() -> TestResult {
 #[tokio::test]
 async fn documentation_and_dashboard_match_the_metrics() -> TestResult {
     let Service { cluster, producer, member } = Service::start("classic").await?;
-    let all: Metrics =
-        [producer.metrics(), member.metrics(), cluster.metrics().await].into_iter().flatten().collect();
+    let worker = milena::Consumer::builder(cluster.bootstrap()).share_group("q").build()?;
+    let all: Metrics = [producer.metrics(), member.metrics(), worker.metrics(), cluster.metrics().await]
+        .into_iter()
+        .flatten()
+        .collect();
     let documentation = std::fs::read_to_string("../../docs/metrics.md")?;
     for Metric { name, help, .. } in &all {
         let name = format!("`{name}`");

@@ -1,6 +1,6 @@
 //! The settings of Java's clients. `java-4.4.tsv` has the `ConfigDef`s of producer, consumer and admin client; `-` is no default.
 
-use milena::{Acks, Admin, Consumer, GroupConsumer, Producer, properties::ConfigProviders};
+use milena::{Acks, Admin, Consumer, GroupConsumer, Producer, ShareConsumer, properties::ConfigProviders};
 use milena_broker::EmbeddedCluster;
 use milena_core::config::{CatalogEntry, Support, is_security_setting};
 
@@ -28,6 +28,7 @@ fn build(client: &str, settings: &[(&str, &str)]) -> Result<(), String> {
     let built = match client {
         "producer" => Producer::from_properties(settings).build().map(drop),
         "consumer" => GroupConsumer::from_properties(settings).set("group.id", "g").build().map(drop),
+        "share" => ShareConsumer::from_properties(settings).set("group.id", "g").build().map(drop),
         _ => Admin::from_properties(settings).build().map(drop),
     };
     built.map_err(|error| error.to_string())
@@ -48,6 +49,7 @@ fn settings_01_each_one_works_or_is_accepted_or_refused() {
     for [client, name, kind, default] in java_settings() {
         let entry = CatalogEntry::find(name).expect(name);
         assert!(["-", entry.default].contains(&default) || OTHER_DEFAULTS.contains(&name), "{name}");
+        let client = if entry.clients == "share" { "share" } else { client };
         let error = build(client, &[(name, "?")]).err().unwrap_or_default();
         let is_as_listed = match entry.support {
             Support::Refused if is_security_setting(name) => error.contains("leave it out"),
@@ -124,4 +126,24 @@ async fn settings_10_consumer_creates_a_topic_only_if_allowed() -> crate::TestRe
     cluster.wait("the new topic", |cluster| cluster.leader("wanted", 0).is_some()).await?;
     assert_eq!(cluster.leader("misspelled", 0), None);
     Ok(())
+}
+
+#[test]
+fn share_47_settings_of_consumer_groups_are_refused() {
+    for (key, value) in [
+        ("auto.offset.reset", "latest"),
+        ("isolation.level", "read_uncommitted"),
+        ("enable.auto.commit", "true"),
+        ("group.instance.id", "a"),
+        ("group.protocol", "consumer"),
+        ("session.timeout.ms", "45000"),
+        ("heartbeat.interval.ms", "3000"),
+        ("partition.assignment.strategy", "range"),
+        ("group.remote.assignor", "range"),
+    ] {
+        let error = build("share", &[(key, value)]).unwrap_err();
+        assert!(error.starts_with(&format!("`{key}` is not a setting of share consumers")), "{error}");
+    }
+    let built = Consumer::builder("a:1").set("auto.offset.reset", "earliest").share_group("g").build();
+    assert!(built.unwrap_err().to_string().contains("`share.auto.offset.reset`"));
 }

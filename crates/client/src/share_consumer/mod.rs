@@ -1,0 +1,243 @@
+//! [`ShareConsumer`]: a member of a share group.
+//!
+//! | file | what it is |
+//! |---|---|
+//! | `builder.rs` | [`ShareConsumerBuilder`]: the settings |
+//! | `record.rs` | [`ShareRecord`]: a record with its lock and its acknowledgement |
+
+mod builder;
+mod record;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::poll_fn,
+    ops::RangeInclusive,
+    sync::Arc,
+    task::Poll,
+    time::Duration,
+};
+
+pub use builder::ShareConsumerBuilder;
+use milena_core::{
+    cluster::TopicPartition,
+    consumer::share::ShareHandle,
+    metadata::{AuthenticationWatch, MetadataError},
+};
+use milena_metrics::Metrics;
+pub use record::ShareRecord;
+
+use crate::{
+    client_config::Settings,
+    clock::Clock,
+    driver::DriverHandle,
+    error::{Error, ErrorKind, Fault, Result},
+    metadata::MetadataWatch,
+    meters::Meter,
+};
+
+/// How long a close in the background may take.
+const BACKGROUND_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Reads topics as a queue (KIP-932): many members get records of the same partition, and acknowledge each record. Needs Kafka 4.2.
+///
+/// ```no_run
+/// # async fn send_mail(text: &str) -> std::io::Result<()> { Ok(()) }
+/// # async fn run() -> milena::Result<()> {
+/// let mut queue = milena::Consumer::builder("localhost:9092").share_group("mailers").build()?;
+/// queue.subscribe(["mails"])?;
+/// while let Some(records) = queue.poll().await? {
+///     for record in records {
+///         match send_mail(record.value_str()?).await {
+///             Ok(()) => record.accept(),
+///             Err(_) if record.delivery_count < 3 => record.release(),
+///             Err(_) => record.reject(),
+///         }
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
+///
+/// A new group reads only new records, unless `share.auto.offset.reset` in the settings of the group says otherwise. Dropping the
+/// consumer closes it in the background. Without `async`, pass its futures to [`blocking::wait`](crate::blocking::wait).
+#[derive(Debug)]
+pub struct ShareConsumer {
+    control: Arc<ShareControl>,
+    driver: DriverHandle,
+}
+
+/// Closes a [`ShareConsumer`] and reads its metrics, from other tasks.
+#[derive(Clone, Debug)]
+pub struct ShareControl {
+    handle: ShareHandle,
+    clock: Arc<Clock>,
+}
+
+/// Acknowledgements of one partition have failed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct AcknowledgementFailure {
+    /// The first error. Its code is INVALID_RECORD_STATE if the lock had ended.
+    pub error: Error,
+    /// The records that may be processed twice.
+    pub offsets: Vec<RangeInclusive<i64>>,
+}
+
+/// A running poll. The consumer fetches for it until it is dropped.
+struct RunningPoll<'a>(&'a ShareControl);
+
+impl Drop for RunningPoll<'_> {
+    fn drop(&mut self) {
+        let now = self.0.clock.now();
+        self.0.handle.end_poll(now);
+        self.0.meter().end_poll(now);
+    }
+}
+
+impl ShareConsumer {
+    /// A builder with settings under Kafka's names. One of them is `group.id`. With settings in the program, begin with
+    /// [`Consumer::builder`](crate::Consumer::builder).
+    pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
+        properties: impl IntoIterator<Item = (K, V)>,
+    ) -> ShareConsumerBuilder {
+        let builder = ShareConsumerBuilder { settings: Settings::default() };
+        crate::properties::set_all(builder, properties, ShareConsumerBuilder::set)
+    }
+
+    /// Replaces the subscription with these topics. The next [`poll`](Self::poll) joins the group.
+    ///
+    /// # Errors
+    /// A name is empty. The subscription does not change.
+    pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
+        let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
+        if names.iter().any(|name| name.trim().is_empty()) {
+            return Err(Error::new(
+                ErrorKind::Refused,
+                Fault::Caller,
+                "cannot subscribe: the name of a topic is empty",
+            ));
+        }
+        self.control.handle.subscribe(names);
+        Ok(())
+    }
+
+    /// Leaves the group in the background. The records that polls have returned can still be acknowledged and committed.
+    pub fn unsubscribe(&mut self) {
+        self.control.handle.subscribe(BTreeSet::new());
+    }
+
+    /// Sends the acknowledgements of the last poll, and waits for the next records. Those of a partition are in order. Returns None when
+    /// the consumer was closed through its [control](Self::control).
+    ///
+    /// By default, it accepts the records of the last poll that are neither acknowledged nor [detached](ShareRecord::detach). It does
+    /// not wait for the result: failed acknowledgements are logged, and the next [`commit`](Self::commit) returns them.
+    ///
+    /// If this future is dropped, no record is lost.
+    ///
+    /// # Errors
+    /// A record of the last poll lacks its explicit acknowledgement, the group refuses the member, or a partition or a batch cannot be
+    /// read. The consumer stays usable.
+    pub async fn poll(&mut self) -> Result<Option<Vec<ShareRecord>>> {
+        let ShareControl { handle, clock } = &*self.control;
+        let metadata = handle.client().metadata();
+        let convert = |error| Error::of_share(error, &metadata.view());
+        let mut authentication = AuthenticationWatch::new(metadata);
+        self.control.meter().begin_poll();
+        let _poll = RunningPoll(&self.control);
+        handle.begin_poll(clock.now()).map_err(convert)?;
+        let polled = poll_fn(|cx| match handle.poll_records(cx, clock.now()) {
+            Poll::Ready(outcome) => Poll::Ready(outcome.transpose().map_err(convert)),
+            Poll::Pending => {
+                authentication.poll_failure(cx).map(|failure| Err(Error::of_authentication(&failure)))
+            }
+        });
+        let Some(records) = polled.await? else {
+            let view = metadata.view();
+            let fatal = view.fatal.clone().map(MetadataError::Fatal);
+            return fatal.map_or(Ok(None), |fatal| Err(Error::of_metadata(&fatal, &view)));
+        };
+        Ok(Some(records.into_iter().map(|record| ShareRecord::new(record, &self.control)).collect()))
+    }
+
+    /// Sends the acknowledgements like [`poll`](Self::poll), and waits until the brokers have stored all of them. It retries until the
+    /// locks end.
+    ///
+    /// If this future is dropped, the acknowledgements are still sent, and the next commit has their result.
+    ///
+    /// # Errors
+    /// [`ErrorKind::CommitFailed`] if an acknowledgement since the last commit has failed, so that its record may be delivered again. The
+    /// consumer stays usable.
+    pub async fn commit(&mut self) -> Result<()> {
+        self.commit_per_partition()
+            .await
+            .into_values()
+            .try_for_each(|result| result.map_err(|failure| failure.error))
+    }
+
+    /// Like [`commit`](Self::commit), with a result for each partition that has had acknowledgements since the last commit.
+    #[must_use = "acknowledgements may have failed"]
+    pub async fn commit_per_partition(
+        &mut self,
+    ) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
+        self.control.handle.begin_commit();
+        let results = poll_fn(|cx| self.control.handle.poll_commit(cx)).await;
+        let results = results.into_iter().map(|(partition, result)| {
+            let result = result.map_err(|failed| AcknowledgementFailure {
+                error: Error::of_acknowledgements(&partition, &failed),
+                offsets: failed.offsets,
+            });
+            (partition, result)
+        });
+        results.collect()
+    }
+
+    /// Returns a handle that can close the consumer from other tasks.
+    pub fn control(&self) -> ShareControl {
+        ShareControl::clone(&self.control)
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.control.metrics()
+    }
+
+    /// Returns the metadata of the cluster that this consumer has.
+    pub fn metadata(&self) -> MetadataWatch {
+        MetadataWatch::new(self.control.handle.client().metadata().clone(), Arc::clone(&self.control.clock))
+    }
+
+    /// Sends the acknowledgements, releases all other records, and leaves the group. Takes at most `timeout`.
+    ///
+    /// It accepts no record implicitly: call [`commit`](Self::commit) first for that. If this future is dropped, the close continues in
+    /// the background.
+    ///
+    /// # Errors
+    /// Like [`commit`](Self::commit).
+    pub async fn close(mut self, timeout: Duration) -> Result<()> {
+        self.control.handle.close(self.control.clock.now() + timeout);
+        self.driver.ended().await;
+        self.commit().await
+    }
+}
+
+impl Drop for ShareConsumer {
+    fn drop(&mut self) {
+        self.control.close();
+    }
+}
+
+impl ShareControl {
+    /// Like [`ShareConsumer::close`], in the background. The consumer's `poll` then returns None.
+    pub fn close(&self) {
+        self.handle.close(self.clock.now() + BACKGROUND_CLOSE_TIMEOUT);
+    }
+
+    /// Returns a snapshot of the metrics. docs/metrics.md lists them.
+    pub fn metrics(&self) -> Metrics {
+        self.meter().snapshot()
+    }
+
+    fn meter(&self) -> Meter<'_> {
+        Meter::new(self.handle.client(), &self.clock)
+    }
+}
