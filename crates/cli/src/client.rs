@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use milena::{
-    Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, TransactionalProducer,
-    properties::ClientKind,
+    Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, ShareConsumer,
+    TransactionalProducer, properties::ClientKind,
 };
 
 use crate::{
@@ -118,6 +118,17 @@ pub(crate) fn group_consumer(
         .map_err(usage)?;
     silence::report_silence(cluster, consumer.metadata(), None);
     Ok(consumer)
+}
+
+/// # Errors
+/// A setting is invalid.
+pub(crate) fn share_consumer(
+    cluster: &Cluster,
+    defaults: &[(&str, &str)],
+    overrides: &[Property],
+) -> anyhow::Result<ShareConsumer> {
+    let settings = ClientSettings::new(cluster, ClientKind::ShareConsumer, defaults, overrides);
+    ShareConsumer::from_properties(settings.pairs()).build().map_err(usage)
 }
 
 /// The topics that an admin client needs in its metadata.

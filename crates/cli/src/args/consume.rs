@@ -9,6 +9,7 @@ const EXAMPLES: &str = r"Examples:
   milena consume -t quakes -o end                         only new records, until Ctrl-C
   milena consume -g billing -t orders refunds             as a member of a group, from its committed offsets
   milena consume -g audit --pattern 'orders-.*' -o end    all matching topics; a new group starts at the end
+  milena consume --share-group mailers -t mails           as a worker of a queue: each record goes to one member
   milena consume -t quakes -o -10 -e                      the last 10 records of each partition
   milena consume -t quakes -o @1517363399650 -c 100       100 records from this time on (milliseconds since 1970, UTC)
   milena consume -t quakes -e -f '%p/%o %k: %s\n'         partition, offset, key and payload
@@ -44,6 +45,10 @@ pub(crate) struct ConsumeArgs {
     /// Join this consumer group [default: group.id of -X or -F]. -g '' joins no group
     #[arg(short, long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
+    /// Join this share group: read the topics as a queue, and accept each printed record. A new share group starts at the end; -o beginning
+    /// changes its share.auto.offset.reset
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "pattern", "partition"])]
+    pub(crate) share_group: Option<String>,
     /// Where to start: beginning, end, an offset, -N for the last N records of each partition, or @MILLISECONDS for a time. In a group,
     /// only for partitions without a committed offset; the next run continues where this one ends
     /// [default: beginning; in a group auto.offset.reset, if it is set]

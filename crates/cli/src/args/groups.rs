@@ -14,7 +14,7 @@ Examples:
   milena groups reset billing -t orders --to-datetime 2026-03-01T08:00:00+01:00
   milena groups reset billing -t orders --by-duration PT2H30M";
 
-/// List, describe, reset and delete consumer groups
+/// List, describe, reset and delete consumer groups and share groups
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupsCommand {
     /// List the groups with their state, number of members and lag
@@ -74,7 +74,9 @@ pub(crate) struct ResetArgs {
     /// Create the group if it does not exist
     #[arg(long)]
     pub(crate) create: bool,
-
+    /// With --create: the new group is a share group
+    #[arg(long, requires = "create")]
+    pub(crate) share: bool,
     /// Print the new offsets, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -35,7 +35,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long `-e` waits after an empty assignment. Other members may need two heartbeats of 5 s to hand partitions over.
 const EMPTY_ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A pattern finds new topics after this time.
 const PATTERN_METADATA_AGE: (&str, &str) = ("metadata.max.age.ms", "5000");
 
@@ -290,7 +290,7 @@ impl MemberProgress {
 }
 
 /// Prints an error after which the member can continue, and returns any other.
-fn tolerate(error: milena::Error) -> milena::Result<()> {
+pub(super) fn tolerate(error: milena::Error) -> milena::Result<()> {
     let is_temporary = matches!(error.kind(), ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress)
         || (error.is_retriable() && error.partition().is_none());
     if !is_temporary {

@@ -4,14 +4,16 @@
 //! |---|---|
 //! | `standalone.rs` | reads partitions without a group |
 //! | `member.rs` | reads as a member of a group, and commits |
+//! | `share_member.rs` | reads as a member of a share group, and acknowledges |
 //! | `printer.rs` | writes records to standard output |
 
 mod member;
 mod printer;
+mod share_member;
 mod standalone;
 
 use anyhow::{anyhow, bail};
-use milena::{ErrorKind, properties::ClientKind};
+use milena::{ErrorKind, StartAt, properties::ClientKind};
 
 use self::printer::Printer;
 use crate::{
@@ -40,6 +42,13 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
             );
         }
         None if args.pattern.is_some() => return Err(usage_error("--pattern needs a group: add -g GROUP")),
+        _ if args.share_group.is_some()
+            && !matches!(args.offset, None | Some(StartAt::Beginning | StartAt::End)) =>
+        {
+            return Err(usage_error(
+                "a share group takes only -o beginning or -o end: use `milena groups reset`",
+            ));
+        }
         _ => {}
     }
     if let Some(reason) = Cluster::without_data(global) {
@@ -49,13 +58,17 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         );
     }
     let stop = Stop::listen()?;
-    Cluster::with(global, async |cluster| match group {
-        Some(group) => tokio::select! {
+    Cluster::with(global, async |cluster| match (&args.share_group, group) {
+        (Some(group), _) => tokio::select! {
+            outcome = Box::pin(share_member::consume(cluster, group, args, printer, &stop)) => outcome,
+            () = stop.asked(2) => Ok(Outcome::Interrupted),
+        },
+        (None, Some(group)) => tokio::select! {
             outcome = member::consume(global, cluster, group, args, printer, &stop) => outcome,
             // After the first signal, the member commits and leaves its group.
             () = stop.asked(2) => Ok(Outcome::Interrupted),
         },
-        None => tokio::select! {
+        (None, None) => tokio::select! {
             outcome = standalone::consume(cluster, args, printer) => outcome,
             // A consumer that follows a topic usually ends with Ctrl-C.
             () = stop.asked(1) => Ok(Outcome::Done),

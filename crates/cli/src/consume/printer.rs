@@ -1,6 +1,6 @@
 //! Writes records to standard output.
 
-use milena::ConsumerRecords;
+use milena::{ConsumerRecord, ConsumerRecords, ShareRecord};
 
 use crate::output::{Format, Sink, write_json};
 
@@ -31,16 +31,38 @@ impl Printer {
                 next_offset = record.offset;
                 break;
             }
-            self.remaining -= 1;
-            is_open = self.sink.print(|out| match &self.format {
-                Some(format) => format.write(out, &record),
-                None => write_json(out, &record),
-            })?;
+            is_open = self.write(&record)?;
         }
-        if is_open && self.sink.flush()? {
-            return Ok(Some(next_offset));
+        Ok(self.flush(is_open)?.then_some(next_offset))
+    }
+
+    /// Prints records of a share group. Returns those that were certainly written out.
+    pub(super) fn print_shared<'a>(
+        &mut self,
+        records: &'a [ShareRecord],
+    ) -> anyhow::Result<&'a [ShareRecord]> {
+        let wanted = &records[..records.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX))];
+        let mut is_open = true;
+        for record in wanted {
+            is_open = is_open && self.write(record)?;
         }
-        self.remaining = 0;
-        Ok(None)
+        Ok(if self.flush(is_open)? { wanted } else { &[] })
+    }
+
+    /// Returns whether the output is still open.
+    fn write(&mut self, record: &ConsumerRecord) -> anyhow::Result<bool> {
+        self.remaining -= 1;
+        self.sink.print(|out| match &self.format {
+            Some(format) => format.write(out, record),
+            None => write_json(out, record),
+        })
+    }
+
+    fn flush(&mut self, was_open: bool) -> anyhow::Result<bool> {
+        let is_open = was_open && self.sink.flush()?;
+        if !is_open {
+            self.remaining = 0;
+        }
+        Ok(is_open)
     }
 }

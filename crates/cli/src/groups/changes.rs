@@ -1,6 +1,6 @@
 //! `milena groups reset` and `delete`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
 use milena::{Admin, ErrorCode, OffsetSpec, TopicPartition};
@@ -24,6 +24,11 @@ struct OffsetChange {
     new: i64,
 }
 
+struct ResetPlan {
+    is_share_group: bool,
+    changes: Vec<OffsetChange>,
+}
+
 pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Outcome> {
     let mut plans = Vec::new();
     // Plan for all groups first, so that a mistake in the command changes nothing.
@@ -34,10 +39,14 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
         ));
     }
     let mut errors = Vec::new();
-    for (group, mut changes) in plans {
+    for (group, ResetPlan { is_share_group, mut changes }) in plans {
         if !args.dry_run {
             let offsets = changes.iter().map(|change| (change.partition.clone(), change.new));
-            let results = admin.alter_group_offsets(group, offsets).await?.into_iter().zip(changes);
+            let request = match is_share_group {
+                true => admin.alter_share_group_offsets(group, offsets),
+                false => admin.alter_group_offsets(group, offsets),
+            };
+            let results = request.await?.into_iter().zip(changes);
             changes = results
                 .filter_map(|((_, result), change)| succeeded(result, &mut errors).then_some(change))
                 .collect();
@@ -52,17 +61,22 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
     Ok(report(&errors))
 }
 
-async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Vec<OffsetChange>> {
-    match admin.describe_groups([group]).await?.all() {
-        Ok(found) if found.iter().any(|group| !group.members.is_empty()) => {
-            ensure!(args.dry_run, "it has members: stop them first");
-            say(&format!("group {group} has members: stop them before the reset"));
+async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<ResetPlan> {
+    let (is_share_group, committed) = match admin.describe_group_progress([group]).await?.one() {
+        Ok(found) => {
+            if !found.description.members.is_empty() {
+                ensure!(args.dry_run, "it has members: stop them first");
+                say(&format!("group {group} has members: stop them before the reset"));
+            }
+            ensure!(found.description.is_share_group() || !args.share, "it is not a share group");
+            (found.description.is_share_group(), found.offsets?)
         }
         Err(error) if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) => return Err(error.into()),
-        Err(_) => ensure!(args.create, "it does not exist: check its name, or add --create"),
-        Ok(_) => {}
-    }
-    let committed = admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
+        Err(_) => {
+            ensure!(args.create, "it does not exist: check its name, or add --create");
+            (args.share, BTreeMap::new())
+        }
+    };
     let mut selectors = args.topics.clone();
     if args.all_topics {
         let topics: BTreeSet<_> = committed.keys().map(|partition| &partition.topic).collect();
@@ -95,7 +109,7 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Ve
         changes.push(OffsetChange { partition, old, new: new.clamp(log.start, log.end) });
     }
     ensure!(!changes.is_empty(), "it has committed no offsets in these partitions");
-    Ok(changes)
+    Ok(ResetPlan { is_share_group, changes })
 }
 
 fn print_changes(group: &str, changes: &[OffsetChange], is_json: bool) -> anyhow::Result<Outcome> {
@@ -126,6 +140,19 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
     }
     let partitions = select_partitions(admin, &args.topics).await?;
     for group in args.names.unique() {
+        if admin.describe_share_groups([group]).await.is_ok_and(|described| described.one().is_ok()) {
+            ensure!(
+                args.topics.iter().all(|selector| selector.partitions.is_none()),
+                "{group} is a share group: only the offsets of whole topics can be deleted"
+            );
+            let topics: BTreeSet<_> = args.topics.iter().map(|selector| &selector.topic).collect();
+            for (topic, result) in admin.delete_share_group_offsets(group, topics).await? {
+                if succeeded(result, &mut errors) {
+                    print(&format!("deleted offsets of {group}: {topic}\n"))?;
+                }
+            }
+            continue;
+        }
         let results = admin.delete_group_offsets(group, partitions.clone()).await?.into_iter();
         let deleted: Vec<_> = results
             .filter_map(|(partition, result)| succeeded(result, &mut errors).then_some(partition))

@@ -6,9 +6,7 @@ use std::{
     time::Duration,
 };
 
-use milena::{
-    Admin, ErrorCode, GroupDescription, GroupListing, MemberDescription, OffsetSpec, TopicPartition,
-};
+use milena::{Admin, ErrorCode, GroupDescription, GroupListing, GroupProgress, OffsetSpec, TopicPartition};
 
 use crate::offsets::{Offsets, partitions_of};
 
@@ -19,7 +17,7 @@ const END_OFFSET_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Default)]
 pub(super) struct GroupsSnapshot {
     pub(super) groups: Vec<GroupLag>,
-    /// Groups that cannot be described, such as share groups.
+    /// Groups that cannot be described, such as streams groups.
     pub(super) only_listed: Vec<GroupListing>,
     /// The errors of single brokers, groups and partitions.
     pub(super) errors: Vec<String>,
@@ -35,8 +33,9 @@ pub(super) struct GroupLag {
 pub(super) struct PartitionLag {
     pub(super) committed: Option<i64>,
     pub(super) end: Option<i64>,
-    /// The index in the group's members.
-    owner: Option<usize>,
+    share_lag: Option<i64>,
+    /// The indexes in the group's members. Only a share group has several.
+    owners: Vec<usize>,
 }
 
 impl GroupsSnapshot {
@@ -49,20 +48,17 @@ impl GroupsSnapshot {
                 admin.list_groups().await?.into_iter().filter_map(|(_, groups)| snapshot.keep_error(groups));
             listed.extend(groups.flatten().map(|group| (group.group_id.clone(), group)));
         }
-        let ids = || names.iter().copied().chain(listed.keys().map(String::as_str));
-        let (described, offsets) = tokio::try_join!(
-            admin.describe_groups(ids()).into_future(),
-            admin.list_group_offsets(ids()).into_future()
-        )?;
-        for ((id, description), (_, offsets)) in described.into_iter().zip(offsets) {
-            let description = match description {
-                Ok(description) => description,
+        let ids = names.iter().copied().chain(listed.keys().map(String::as_str));
+        let described = admin.describe_group_progress(ids).await?;
+        for (id, progress) in described {
+            let GroupProgress { description, offsets, .. } = match progress {
+                Ok(progress) => progress,
                 Err(error) => {
                     if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) {
                         snapshot.errors.push(error.to_string());
                     } else if !names.is_empty() {
                         snapshot.errors.push(format!(
-                            "there is no consumer group {id}; list the groups with `milena groups list`"
+                            "there is no consumer or share group {id}; list the groups with `milena groups list`"
                         ));
                     }
                     snapshot.only_listed.extend(listed.remove(&id));
@@ -71,11 +67,12 @@ impl GroupsSnapshot {
             };
             let mut partitions: BTreeMap<_, PartitionLag> = BTreeMap::new();
             for (partition, committed) in snapshot.keep_error(offsets).unwrap_or_default() {
-                partitions.entry(partition).or_default().committed = Some(committed.offset);
+                let lag = partitions.entry(partition).or_default();
+                (lag.committed, lag.share_lag) = (Some(committed.offset), committed.share_lag);
             }
             for (index, member) in description.members.iter().enumerate() {
                 for partition in &member.assignment {
-                    partitions.entry(partition.clone()).or_default().owner = Some(index);
+                    partitions.entry(partition.clone()).or_default().owners.push(index);
                 }
             }
             snapshot.groups.push(GroupLag { description, partitions });
@@ -140,13 +137,13 @@ impl GroupLag {
         }
     }
 
-    pub(super) fn owner(&self, partition: &PartitionLag) -> Option<&MemberDescription> {
-        self.description.members.get(partition.owner?)
+    pub(super) fn owners(&self, partition: &PartitionLag) -> Vec<&str> {
+        partition.owners.iter().map(|index| &*self.description.members[*index].member_id).collect()
     }
 }
 
 impl PartitionLag {
     pub(super) fn lag(&self) -> Option<i64> {
-        Some((self.end? - self.committed?).max(0))
+        self.share_lag.or_else(|| Some((self.end? - self.committed?).max(0)))
     }
 }

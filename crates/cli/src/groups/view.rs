@@ -136,20 +136,23 @@ fn description(group: &GroupLag) -> String {
     let columns = [
         ("TOPIC", Left),
         ("PARTITION", Right),
-        ("COMMITTED", Right),
+        (if group.description.is_share_group() { "START" } else { "COMMITTED" }, Right),
         ("END", Right),
         ("LAG", Right),
         ("MEMBER", Left),
     ];
     let rows = group.partitions.iter().map(|(partition, lag)| {
-        let owner = group.owner(lag).map_or("", |member| &member.member_id);
+        let owner = match group.owners(lag) {
+            several if several.len() > 1 => format!("{} members", several.len()),
+            one => one.concat(),
+        };
         [
             text(&partition.topic),
             partition.partition.to_string(),
             number(lag.committed),
             number(lag.end),
             number(lag.lag()),
-            text(owner),
+            text(&owner),
         ]
     });
     lines + &table(columns, rows)
@@ -187,7 +190,8 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
                 "committed": lag.committed,
                 "end": lag.end,
                 "lag": lag.lag(),
-                "member": group.owner(lag).map(|member| &member.member_id),
+                "member": group.owners(lag).first(),
+                "members": group.owners(lag),
             })
         });
         object["members"] = members.collect();

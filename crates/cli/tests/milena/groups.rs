@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::support::{Sandbox, words};
 
-fn with_ten_records() -> Sandbox {
+pub(crate) fn with_ten_records() -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.ok(&words("topics create -t t -c retention.ms=-1"));
     let lines: Vec<_> = (0..10).map(|n| format!("{{\"payload\":\"{n}\",\"ts\":{}}}\n", n * 1_000)).collect();
@@ -133,7 +133,9 @@ fn delete_removes_offsets_or_the_group() {
         sandbox.ok(&words("groups list")),
         "GROUP  TYPE     STATE  MEMBERS  LAG\ng      classic  Empty        0    1\n"
     );
-    assert!(sandbox.run(&words("groups describe h")).error(1).contains("there is no consumer group h"));
+    assert!(
+        sandbox.run(&words("groups describe h")).error(1).contains("there is no consumer or share group h")
+    );
 }
 
 #[test]

@@ -18,5 +18,6 @@ mod read_committed;
 mod rights;
 mod secured;
 mod settings;
+mod share_groups;
 mod support;
 mod topics;

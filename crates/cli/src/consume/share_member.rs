@@ -1,0 +1,142 @@
+//! Reads as a member of a share group. It accepts only the records that it has written out; the close releases the others.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use milena::{
+    Admin, ConfigAlteration, ConfigResource, ShareConsumer, ShareRecord, StartAt, properties::ClientKind,
+};
+use tokio::time::timeout;
+
+use super::{
+    Printer,
+    member::{CLOSE_TIMEOUT, tolerate},
+};
+use crate::{
+    Outcome,
+    args::{ConsumeArgs, Property, groups::TopicSelector},
+    client::{self, Scope},
+    cluster::Cluster,
+    offsets::{Offsets, log_ranges, select_partitions},
+    say,
+    signals::Stop,
+    usage_error,
+};
+
+/// How often the member reports failed acknowledgements, and checks whether `-e` has reached the end.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long `-e` waits for records of a partition without a start offset. Kafka reports none before the first acknowledgement.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The default of max.poll.records.
+const POLL_RECORDS_MAX: u64 = 500;
+
+pub(super) async fn consume(
+    cluster: &Cluster,
+    group: &str,
+    args: &ConsumeArgs,
+    printer: Printer,
+    stop: &Stop,
+) -> anyhow::Result<Outcome> {
+    let mut consumer = subscribe(cluster, group, args)?;
+    let admin = client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?;
+    let member = ShareMember { admin, group, args };
+    let read = tokio::select! {
+        read = member.read(&mut consumer, printer) => read,
+        () = stop.asked(1) => Ok(()),
+    };
+    let closed = consumer.close(CLOSE_TIMEOUT).await;
+    read?;
+    closed?;
+    Ok(Outcome::Done)
+}
+
+fn subscribe(cluster: &Cluster, group: &str, args: &ConsumeArgs) -> anyhow::Result<ShareConsumer> {
+    // Each record that is locked but not printed loses one of its deliveries.
+    let limit = args.count.map(|count| count.clamp(1, POLL_RECORDS_MAX).to_string());
+    let defaults = limit
+        .iter()
+        .flat_map(|limit| [("share.acquire.mode", "record_limit"), ("max.poll.records", limit.as_str())]);
+    let mut overrides = args.properties.properties.clone();
+    overrides
+        .extend([Property::new("group.id", group), Property::new("share.acknowledgement.mode", "explicit")]);
+    let mut consumer = client::share_consumer(cluster, &defaults.collect::<Vec<_>>(), &overrides)?;
+    consumer.subscribe(&args.topics).map_err(usage_error)?;
+    Ok(consumer)
+}
+
+struct ShareMember<'a> {
+    admin: Admin,
+    group: &'a str,
+    args: &'a ConsumeArgs,
+}
+
+impl ShareMember<'_> {
+    async fn read(&self, consumer: &mut ShareConsumer, mut printer: Printer) -> anyhow::Result<()> {
+        let ends = if self.args.exit_at_end { Some(self.end_offsets().await?) } else { None };
+        self.prepare_start().await?;
+        let (mut checked_at, mut printed_at) = (Instant::now(), Instant::now());
+        while !printer.is_done() {
+            if checked_at.elapsed() >= CHECK_INTERVAL {
+                consumer.commit().await.or_else(tolerate)?;
+                if let Some(ends) = &ends
+                    && self.is_at_end(ends, printed_at).await?
+                {
+                    break;
+                }
+                checked_at = Instant::now();
+            }
+            match timeout(CHECK_INTERVAL, consumer.poll()).await {
+                Ok(Ok(Some(records))) => {
+                    printer.print_shared(&records)?.iter().for_each(ShareRecord::accept);
+                    printed_at = Instant::now();
+                }
+                Ok(Ok(None)) => break,
+                Ok(Err(error)) => tolerate(error)?,
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies `-o` to the group. Without it, explains why a new group prints no old records.
+    async fn prepare_start(&self) -> anyhow::Result<()> {
+        let Self { admin, group, args } = self;
+        let Some(start) = args.offset else {
+            let described = admin.describe_share_groups([group]).await.and_then(milena::PerItem::one);
+            if described.is_err_and(|error| error.code() == Some(milena::ErrorCode::GROUP_ID_NOT_FOUND)) {
+                say(
+                    "a new share group reads only new records, unless its share.auto.offset.reset is set, as with -o beginning",
+                );
+            }
+            return Ok(());
+        };
+        let reset = if start == StartAt::Beginning { "earliest" } else { "latest" };
+        let change = ConfigAlteration::new(ConfigResource::Group((*group).to_owned()))
+            .set("share.auto.offset.reset", reset);
+        let changed = admin.incremental_alter_configs([change]).await?.one();
+        changed.with_context(|| format!("cannot set share.auto.offset.reset of group {group} for -o"))
+    }
+
+    /// Returns the ends of the partitions that have records.
+    async fn end_offsets(&self) -> anyhow::Result<Offsets> {
+        let topics =
+            self.args.topics.iter().map(|topic| TopicSelector { topic: topic.clone(), partitions: None });
+        let partitions = select_partitions(&self.admin, &topics.collect::<Vec<_>>()).await?;
+        let logs = log_ranges(&self.admin, &partitions).await?;
+        Ok(partitions
+            .into_iter()
+            .zip(logs)
+            .filter(|(_, log)| log.start < log.end)
+            .map(|(at, log)| (at, log.end))
+            .collect())
+    }
+
+    /// Whether the group has finished all records before `ends`.
+    async fn is_at_end(&self, ends: &Offsets, printed_at: Instant) -> milena::Result<bool> {
+        let starts = self.admin.list_share_group_offsets([self.group]).await?.one()?;
+        let is_idle = printed_at.elapsed() >= IDLE_TIMEOUT;
+        Ok(ends.iter().all(|(partition, end)| {
+            starts.get(partition).map_or(is_idle, |start| start.start_offset >= *end || start.lag == Some(0))
+        }))
+    }
+}
