@@ -36,11 +36,11 @@ interface Progress {
 }
 interface Histogram { from: number; step_ms: number; counts: number[] }
 
-interface Group { name: string; state: string; members: number; lag: number | null; uncommitted: number; behind_ms: number | null; lags: number[]; growing_since: number | null }
+interface Group { name: string; type: string; state: string; members: number; lag: number | null; uncommitted: number; behind_ms: number | null; lags: number[]; growing_since: number | null }
 interface GroupList extends List<Group> { omitted: number; omitted_matches: string[]; incomplete: string | null }
 interface GroupDetail extends Group {
   topics: string[]; history: Point[]; member_list: { id: string; client_id: string; host: string; partitions: number }[];
-  partitions: List<{ topic: string; partition: number; committed: number | null; end?: number; lag?: number; client_id?: string; host?: string }>;
+  partitions: List<{ topic: string; partition: number; committed: number | null; end?: number; lag?: number; members: number; client_id?: string; host?: string }>;
 }
 
 interface FaultCommand {

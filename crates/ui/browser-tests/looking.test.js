@@ -186,6 +186,18 @@ test('ui_13_lag_has_records_seconds_and_an_earlier_history', async () => {
   assert.ok(at <= openedAt && lag === 1707);
 });
 
+test('share_group_has_its_lag_and_can_be_moved', async () => {
+  const { address } = await startBroker('queue');
+  const run = (args, input) => milena([...args, '-t', 'mails', '-b', address], input);
+  await run(['produce'], 'a\nb\nc\n');
+  await run(['consume', '--share-group', 'mailers', '-o', 'beginning', '-c', 2]);
+  const ui = await startUi(['-b', address, '--allow-writes']);
+  const page = await open(ui, 'groups');
+  await expectText(rowsOf(page, 'Groups'), /mailers share groupEmpty01/);
+  await api(ui, 'groups/mailers/offsets', { to: 'earliest', confirm: 'mailers' });
+  await expectText(rowsOf(page, 'Offsets'), /mails-0033/);
+});
+
 test('follow_shows_new_records_and_samples_a_fast_topic', async () => {
   const ui = await quakes();
   await ui.createTopic('followed', [{ payload: 'old' }], '-p', 2);

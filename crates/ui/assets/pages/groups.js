@@ -1,4 +1,4 @@
-// Consumer groups and their lag.
+// Consumer groups, share groups and their lag.
 
 import { html, useEffect, useState } from '../vendor/preact.js';
 import { api, now, post, useApi, useSettled } from '../lib/api.js';
@@ -57,7 +57,7 @@ export function GroupTable({ groups, selected, children }) {
   /** @param {Group} group */
   const row = (group) => html`
     <tr key=${group.name}>
-      <td class="name"><a data-row href=${path(['groups', group.name], { filter, after })} aria-current=${group.name === selected || null}><b>${group.name}</b></a></td>
+      <td class="name"><a data-row href=${path(['groups', group.name], { filter, after })} aria-current=${group.name === selected || null}><b>${group.name}</b></a>${group.type === 'share' && html`<span class="muted"> share group</span>`}</td>
       <td class=${group.state === 'Stable' ? 'muted' : 'warn'}>${group.state}</td>
       <td class="num">${int(group.members)}</td>
       <td class="num ${group.growing_since ? 'warn' : ''}">${int(group.lag)}${group.lag !== null && group.uncommitted > 0 && '+'}</td>
@@ -86,12 +86,12 @@ function GroupCard({ name, tag }) {
       <${LoadState} of=${loaded} />
       ${group && html`
         ${group.lag !== null && lagChart(name, [...group.history, [now(), group.lag]])}
-        <${Table} label="Offsets" columns=${['Partition', '#Committed', '#End', '#Lag', 'Member']}>
-          ${group.partitions.rows.map(({ topic, partition, committed, end, lag, client_id, host }) => html`
+        <${Table} label="Offsets" columns=${['Partition', group.type === 'share' ? '#Start' : '#Committed', '#End', '#Lag', 'Member']}>
+          ${group.partitions.rows.map(({ topic, partition, committed, end, lag, members, client_id, host }) => html`
             <tr key="${topic}-${partition}">
               <td class="name"><a data-row href=${path(['topics', topic], { partition, from: `offset:${committed ?? 0}` })}>${topic}-${partition}</a></td>
               ${[committed, end, lag].map((number) => html`<td class="num">${int(number)}</td>`)}
-              <td class="mono muted name">${member({ client_id, host })}</td>
+              <td class="mono muted name">${members > 1 ? counted(members, 'member') : member({ client_id, host })}</td>
             </tr>`)}
           ${group.partitions.total === 0 && html`<tr><td colspan="5" class="muted">No committed offsets.</td></tr>`}
         <//>

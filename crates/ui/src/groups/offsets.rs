@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use milena::{OffsetSpec, TopicPartition};
+use milena::{OffsetSpec, PartitionProgress, TopicPartition};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -50,14 +50,14 @@ pub(crate) async fn move_offsets(
     if !params.dry_run {
         check_confirmation(&group, request.confirm.as_deref())?;
     }
-    let described = app.admin.describe_groups([&group]).await?.all()?;
-    if !params.dry_run && described.iter().any(|group| !group.members.is_empty()) {
+    let described = app.admin.describe_group_progress([&group]).await?.one()?;
+    if !params.dry_run && !described.description.members.is_empty() {
         return Err(ApiError::new(
             StatusCode::CONFLICT,
             format!("group {group} has members: stop its consumers first"),
         ));
     }
-    let committed = select_partitions(&app, &group, &request).await?;
+    let committed = select_partitions(&app, &described.offsets?, &request).await?;
     if committed.is_empty() {
         return Err(ApiError::not_found(&format!("committed offset of group {group} for these partitions")));
     }
@@ -80,7 +80,11 @@ pub(crate) async fn move_offsets(
         moved.push((id.clone(), wanted.unwrap_or(end).max(start).min(end)));
     }
     if !params.dry_run {
-        app.admin.alter_group_offsets(&group, moved.clone()).await?.all()?;
+        let request = match described.description.is_share_group() {
+            true => app.admin.alter_share_group_offsets(&group, moved.clone()),
+            false => app.admin.alter_group_offsets(&group, moved.clone()),
+        };
+        request.await?.all()?;
         app.groups.refresh().await;
     }
     let rows = moved.iter().zip(committed.values()).map(
@@ -92,10 +96,9 @@ pub(crate) async fn move_offsets(
 /// Returns the partitions to move, with their committed offsets. Only a shift needs a committed offset.
 async fn select_partitions(
     app: &App,
-    group: &str,
+    committed: &BTreeMap<TopicPartition, PartitionProgress>,
     request: &OffsetMove,
 ) -> ApiResult<BTreeMap<TopicPartition, Option<i64>>> {
-    let committed = app.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
     let topics: BTreeSet<&str> = match &request.topic {
         Some(topic) => [topic.as_str()].into(),
         None => committed.keys().map(|id| &*id.topic).collect(),

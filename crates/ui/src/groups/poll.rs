@@ -67,7 +67,7 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
         outcome = outcome.and(listed.map(|groups| {
             let consumers = groups
                 .into_iter()
-                .filter(|group| ["classic", "consumer"].contains(&group.group_type.as_str()));
+                .filter(|group| ["classic", "consumer", "share"].contains(&group.group_type.as_str()));
             names.extend(consumers.map(|group| (group.state == "Empty", group.group_id)));
         }));
     }
@@ -82,14 +82,13 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     if names.is_empty() {
         return outcome;
     }
-    let descriptions = app.admin.describe_groups(&names).timeout(POLL_TIMEOUT).await?;
-    let offsets = app.admin.list_group_offsets(&names).timeout(POLL_TIMEOUT).await?;
-    let assigned = descriptions.iter().flat_map(|(_, description)| description).flat_map(assigned_partitions);
-    let partitions: BTreeSet<TopicPartition> = offsets
+    let groups = app.admin.describe_group_progress(&names).timeout(POLL_TIMEOUT).await?;
+    let partitions: BTreeSet<TopicPartition> = groups
         .iter()
-        .flat_map(|(_, offsets)| offsets)
-        .flat_map(BTreeMap::keys)
-        .chain(assigned)
+        .flat_map(|(_, group)| group)
+        .flat_map(|group| {
+            group.offsets.iter().flat_map(BTreeMap::keys).chain(assigned_partitions(&group.description))
+        })
         .cloned()
         .collect();
     let mut ends = known_offsets(&app.admin, &Vec::from_iter(partitions), OffsetSpec::Latest).await;
@@ -99,10 +98,10 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
             ends.entry(old.id.clone()).or_insert(end);
         }
     }
-    for ((name, description), (_, offsets)) in descriptions.into_iter().zip(offsets) {
-        let (description, offsets) = match (description, offsets) {
-            (Ok(description), Ok(offsets)) => (description, offsets),
-            (Err(error), _) | (_, Err(error)) => {
+    for (name, group) in groups {
+        let (description, offsets) = match group.and_then(|group| Ok((group.description, group.offsets?))) {
+            Ok(both) => both,
+            Err(error) => {
                 outcome = outcome.and(Err(error));
                 continue;
             }
@@ -111,6 +110,7 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
         let lags = ids.into_iter().map(|id| PartitionLag {
             end: ends.get(&id).copied(),
             committed: offsets.get(&id).map(|committed| committed.offset),
+            share_lag: offsets.get(&id).and_then(|committed| committed.share_lag),
             id,
         });
         let (history, first_unread) =
@@ -144,7 +144,7 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
     };
     let deadline = Instant::now() + POLL_TIMEOUT;
     for group in due {
-        let Some(PartitionLag { id, committed: Some(committed), end: Some(end) }) =
+        let Some(PartitionLag { id, committed: Some(committed), end: Some(end), .. }) =
             group.partitions.first().cloned()
         else {
             continue;

@@ -47,6 +47,8 @@ pub(super) struct PartitionLag {
     /// `None` for a partition that is only assigned.
     pub(super) committed: Option<i64>,
     pub(super) end: Option<i64>,
+    /// The lag according to the broker, in a share group.
+    pub(super) share_lag: Option<i64>,
 }
 
 /// The record at the committed offset of the partition with the largest lag.
@@ -60,7 +62,7 @@ pub(super) struct FirstUnread {
 
 impl PartitionLag {
     pub(super) fn lag(&self) -> Option<i64> {
-        Some(self.end?.saturating_sub(self.committed?).max(0))
+        self.share_lag.or_else(|| Some(self.end?.saturating_sub(self.committed?).max(0)))
     }
 }
 
@@ -106,6 +108,7 @@ impl GroupLag {
     pub(super) fn row(&self, topic: Option<&str>) -> Value {
         json!({
             "name": self.description.group_id,
+            "type": self.description.group_type,
             "state": self.description.state,
             "members": self.description.members.len(),
             "lag": self.lag(topic),
@@ -120,13 +123,16 @@ impl GroupLag {
     pub(super) fn detail(&self, paging: &Paging) -> Value {
         let members = &self.description.members;
         let partitions = paging.select(&self.partitions, MAX_ROWS).iter().map(|partition| {
-            let owner = members.iter().find(|member| member.assignment.contains(&partition.id));
+            let owners: Vec<_> =
+                members.iter().filter(|member| member.assignment.contains(&partition.id)).collect();
+            let owner = owners.first();
             json!({
                 "topic": partition.id.topic,
                 "partition": partition.id.partition,
                 "committed": partition.committed,
                 "end": partition.end,
                 "lag": partition.lag(),
+                "members": owners.len(),
                 "client_id": owner.map(|member| &member.client_id),
                 "host": owner.map(|member| &member.host),
             })
