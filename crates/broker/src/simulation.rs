@@ -335,17 +335,20 @@ pub struct RequestEntry {
 }
 
 impl RequestEntry {
-    /// Handles one request that arrived on `listener`. An error closes the connection.
+    /// Handles one request that arrived on `listener`. An error closes the connection. `reading` must have a receiver until the
+    /// connection ends.
     pub async fn handle(
         &self,
         client: SocketAddr,
         listener: &Arc<str>,
+        reading: &watch::Sender<()>,
         frame: Bytes,
     ) -> Result<SimulatedReply, String> {
         // The streams of the simulation count as logged in.
         let is_broker = !self.apis.node.config.is_for_clients(listener);
         let session = Arc::new(ConnectionSession {
             is_broker,
+            reading: reading.clone(),
             ..ConnectionSession::anonymous(client, listener.clone())
         });
         match self.apis.handle(session, frame).await {

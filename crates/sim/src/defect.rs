@@ -1,9 +1,10 @@
 //! [`Defect`]: an intentional error in the brokers. It shows that the checkers find errors.
 
 use bytes::Bytes;
+use milena_core::consumer::share::AcknowledgeType;
 use milena_protocol::messages::{
-    EndTxnRequest, FetchRequest, OffsetCommitRequest, ProduceRequest, SyncGroupRequest,
-    TxnOffsetCommitRequest,
+    EndTxnRequest, FetchRequest, OffsetCommitRequest, ProduceRequest, ShareAcknowledgeRequest,
+    SyncGroupRequest, TxnOffsetCommitRequest,
 };
 use milena_protocol::{ApiKey, Decoder, Message, Request, RequestHead, decode_request_head, encode_request};
 
@@ -27,6 +28,8 @@ pub enum Defect {
     SwappedEnd,
     /// Consumers with read_committed get all records.
     IgnoredIsolation,
+    /// The leader takes acknowledgements of the first type for the second one.
+    MistakenAcknowledgement(AcknowledgeType, AcknowledgeType),
 }
 
 impl Defect {
@@ -85,6 +88,16 @@ impl Defect {
             (Self::IgnoredIsolation, ApiKey::Fetch) => {
                 let request = FetchRequest::decode(&mut decoder, head.api_version).ok()?;
                 encode(&head, &FetchRequest { isolation_level: 0, ..request })
+            }
+            (Self::MistakenAcknowledgement(sent, stored), ApiKey::ShareAcknowledge) => {
+                let mut request = ShareAcknowledgeRequest::decode(&mut decoder, head.api_version).ok()?;
+                let partitions = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+                for batch in partitions.flat_map(|partition| &mut partition.acknowledgement_batches) {
+                    if batch.acknowledge_types == [sent as i8] {
+                        batch.acknowledge_types = vec![stored as i8];
+                    }
+                }
+                encode(&head, &request)
             }
             _ => None,
         }

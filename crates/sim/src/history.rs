@@ -7,6 +7,7 @@ use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
 use crate::groups::GroupHistory;
+use crate::share_groups::ShareHistory;
 use crate::transactions::TransactionHistory;
 
 /// A record that an application has sent.
@@ -217,6 +218,8 @@ pub struct History {
     pub consumer_assignments: Vec<Assignment>,
     /// The events of the consumer group.
     pub group: GroupHistory,
+    /// The events of the share group.
+    pub share: ShareHistory,
     /// The transactions and their output.
     pub transactions: TransactionHistory,
     /// The errors of all consumers.

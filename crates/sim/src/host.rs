@@ -107,6 +107,9 @@ impl Host {
         if let Some(transactions) = &plan.transactions {
             transactions.configure(&mut config);
         }
+        if let Some(share) = &plan.share {
+            share.configure(&mut config);
+        }
         if let Some(group) = &plan.group {
             group.configure(&mut config);
         }
@@ -370,6 +373,8 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
     let (answers, queue) = unbounded_channel();
     let out = stream.clone();
     let requests = async {
+        // Share sessions end with this receiver.
+        let (reading, _is_open) = tokio::sync::watch::channel(());
         while let Ok(Some(frame)) = stream.frame().await {
             let seen = if sim.trace.is_on() { tap::request(&frame) } else { None };
             if let Some((_, summary)) = &seen {
@@ -379,7 +384,7 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
                 Some(defect) => defect.spoil(frame),
                 None => frame,
             };
-            match entry.handle(address, &listener, frame).await {
+            match entry.handle(address, &listener, &reading, frame).await {
                 Ok(answer) => {
                     if answers.send((seen.map(|(seen, _)| seen), answer)).is_err() {
                         return;

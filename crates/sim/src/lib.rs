@@ -10,6 +10,7 @@
 //!    the cluster has recovered.
 //! 2. [`network`] connects machines, [`host`] is a machine with a broker, and `client` has the producers and consumers.
 //!    [`groups`] has the members of a consumer group, and [`transactions`] those that copy the topic exactly once.
+//!    [`share_groups`] has the workers that read it as a queue.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. [`trace`] is a readable log of the run.
@@ -32,6 +33,7 @@ pub mod plan;
 mod recreation;
 mod run;
 pub mod scenario;
+pub mod share_groups;
 pub mod sim;
 mod tap;
 pub mod trace;

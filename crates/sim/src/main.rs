@@ -31,7 +31,7 @@ struct Arguments {
     #[arg(long, requires = "trace")]
     logs: bool,
     /// The kind of faults: random, dead-host, zombie, partial-partition, asymmetric, slow-broker, flapping, leaders-flip, all-replaced,
-    /// topic-recreated, groups, transactions
+    /// topic-recreated, groups, transactions, share-groups
     #[arg(long, value_name = "NAME", default_value_t)]
     scenario: Scenario,
     /// The number of seeds to run in parallel
@@ -89,7 +89,8 @@ fn play_all(seeds: Range<u64>, scenario: Scenario, jobs: usize) -> Result<usize>
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
                     }
-                    for what in report.history.transactions.coverage {
+                    let of_share_group = report.history.share.coverage.into_iter().map(str::to_owned);
+                    for what in of_share_group.chain(report.history.transactions.coverage) {
                         *coverage.lock().entry(what).or_default() += 1;
                     }
                 }
@@ -117,7 +118,9 @@ fn summarise(report: &Report) -> Result<()> {
         "seed {}: {} records sent, {} read, {:?} of virtual time, history {:016x}",
         report.seed,
         history.sent.len(),
-        history.read.len() + history.group.tenures.iter().map(|tenure| tenure.handled.len()).sum::<usize>(),
+        history.read.len()
+            + history.share.records.len()
+            + history.group.tenures.iter().map(|tenure| tenure.handled.len()).sum::<usize>(),
         report.lasted,
         report.hash
     )?;

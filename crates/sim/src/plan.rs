@@ -12,6 +12,7 @@ use crate::chance::Chance;
 use crate::defect::Defect;
 use crate::groups::GroupPlan;
 use crate::network::CLIENT_PORT;
+use crate::share_groups::SharePlan;
 use crate::transactions::TransactionPlan;
 
 /// The topic of all clients.
@@ -58,6 +59,8 @@ pub struct Plan {
     pub group: Option<GroupPlan>,
     /// The transactions, if the members of the group use them.
     pub transactions: Option<TransactionPlan>,
+    /// The share group, if the run has one.
+    pub share: Option<SharePlan>,
     /// An intentional error in all brokers.
     pub defect: Option<Defect>,
     /// The duration of the faults.
@@ -118,6 +121,7 @@ impl Plan {
             consumers: vec![ConsumerPlan::random(brokers, chance)],
             group: None,
             transactions: None,
+            share: None,
             defect: None,
             faults_for: secs(chance.range(4, 20)),
             calm_for: secs(15),
@@ -137,6 +141,7 @@ impl Plan {
     pub fn member_ids(&self) -> Range<u32> {
         let (first, count) =
             (self.consumer_ids().end, self.group.as_ref().map_or(0, |group| group.machines.len()));
+        let count = self.share.as_ref().map_or(count, |share| share.machines.len());
         first..first + u32::try_from(count).unwrap_or(0)
     }
 
@@ -149,6 +154,14 @@ impl Plan {
         self.consumers.clear();
         self.group = Some(GroupPlan::random(3, chance));
         self.faults_for += secs(10);
+    }
+
+    /// Makes the run short, with quick failovers. Its input ends soon after the faults.
+    pub(crate) fn shorten_times(&mut self, chance: &mut Chance) {
+        (self.partitions, self.partitions_max) = (2, 2);
+        (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
+        (self.faults_for, self.calm_for) = (secs(chance.range(4, 8)), ms(100));
+        self.producers.iter_mut().for_each(|producer| producer.burst = 4);
     }
 
     /// The default settings of a topic.

@@ -27,6 +27,7 @@ use crate::network::Network;
 use crate::note;
 use crate::plan::{Plan, TOPIC};
 use crate::scenario::Scenario;
+use crate::share_groups::worker;
 use crate::sim::{Phase, Sim, Surroundings};
 use crate::trace::{Trace, TraceMode};
 use crate::transactions::{OUTPUT, output, processor};
@@ -102,6 +103,7 @@ async fn play(seed: u64, options: Options) -> Report {
         Scenario::AllReplaced => plan.spare_ids = SPARE_IDS,
         Scenario::TopicRecreated => plan.partitions_max += GROWS_BY,
         Scenario::Transactions => plan.add_transactions(&mut chance),
+        Scenario::ShareGroups => plan.add_share_group(&mut chance),
         Scenario::Groups => plan.add_group(&mut chance),
         _ => {}
     }
@@ -154,6 +156,9 @@ impl ScenarioRun {
             sim.history().broken.push("no controller creates the topic".to_owned());
             return;
         }
+        if let Some(share) = &sim.plan.share {
+            share.configure_group(&sim).await;
+        }
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
@@ -172,6 +177,10 @@ impl ScenarioRun {
                 )),
                 None => self.others.spawn(member_machine::run(machine, id, plan, chance, until)),
             };
+        }
+        for (id, config) in sim.plan.member_ids().zip(sim.plan.share.iter().flat_map(|share| &share.machines))
+        {
+            self.others.spawn(worker::run(Arc::clone(&sim), id, config.clone(), self.chance.fork(), until));
         }
         if let Some(transactions) = &sim.plan.transactions {
             sim.history()
@@ -236,8 +245,8 @@ impl ScenarioRun {
 
     fn start_clients(&mut self) {
         let mut id = 0;
-        // With transactions, the input ends soon after the faults. The complete output then shows the recovery.
-        if self.sim.plan.transactions.is_none() {
+        // In short runs, the input ends soon after the faults. The complete output then shows the recovery.
+        if self.sim.plan.transactions.is_none() && self.sim.plan.share.is_none() {
             self.sim.history().producers = u32::try_from(self.sim.plan.producers.len()).unwrap_or(0);
         }
         for plan in &self.sim.plan.producers {
@@ -311,6 +320,7 @@ fn is_calm(sim: &Sim) -> bool {
             && views.iter().all(|view| (view.log_end_offset, view.high_watermark) == (end, end))
             && views.iter().all(|view| view.leader_epoch == partition.leader_epoch)
             && all_read
+            && (0..end).all(|offset| checkers::share_group::is_finished(&sim.history().share, number, offset))
             && checkers::group::unsettled(&sim.history().group, number, end).is_none()
     }) && !has_strays(sim, topic)
         && (sim.plan.transactions.is_none() || output::is_complete(sim))

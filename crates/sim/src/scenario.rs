@@ -50,11 +50,13 @@ pub enum Scenario {
     Groups,
     /// Processors copy the topic in transactions, while they, their coordinators and the leaders fail.
     Transactions,
+    /// Workers of a share group acknowledge records, while they, the leaders and both coordinators fail.
+    ShareGroups,
 }
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Random,
         Self::DeadHost,
         Self::Zombie,
@@ -67,6 +69,7 @@ impl Scenario {
         Self::TopicRecreated,
         Self::Groups,
         Self::Transactions,
+        Self::ShareGroups,
     ];
 
     /// The name on the command line.
@@ -85,6 +88,7 @@ impl Scenario {
             Self::TopicRecreated => "topic-recreated",
             Self::Groups => "groups",
             Self::Transactions => "transactions",
+            Self::ShareGroups => "share-groups",
         }
     }
 
@@ -95,7 +99,7 @@ impl Scenario {
             Self::AllReplaced => replace_all(sim, until).await,
             Self::TopicRecreated => return recreation::inject(sim, chance, until).await,
             Self::Transactions => return broker_faults::inject(sim, chance, until).await,
-            Self::Groups => return coordinator_faults::inject(sim, chance, until).await,
+            Self::Groups | Self::ShareGroups => return coordinator_faults::inject(sim, chance, until).await,
             _ => {
                 while Instant::now() < until {
                     let pause = chance.time(ms(100), ms(3_000));
@@ -129,6 +133,7 @@ impl Scenario {
             | Self::AllReplaced
             | Self::TopicRecreated
             | Self::Groups
+            | Self::ShareGroups
             | Self::Transactions => Fault::Unplug { broker },
         };
         let lasts = match self {

@@ -59,6 +59,12 @@ fn group_messages(api: ApiKey) -> Option<(Describe, Describe)> {
         ApiKey::ConsumerGroupHeartbeat => both::<messages::ConsumerGroupHeartbeatRequest>(),
         ApiKey::OffsetCommit => both::<messages::OffsetCommitRequest>(),
         ApiKey::OffsetFetch => both::<messages::OffsetFetchRequest>(),
+        ApiKey::ShareGroupHeartbeat => both::<messages::ShareGroupHeartbeatRequest>(),
+        ApiKey::ShareFetch => both::<messages::ShareFetchRequest>(),
+        ApiKey::ShareAcknowledge => both::<messages::ShareAcknowledgeRequest>(),
+        ApiKey::InitializeShareGroupState => both::<messages::InitializeShareGroupStateRequest>(),
+        ApiKey::ReadShareGroupState => both::<messages::ReadShareGroupStateRequest>(),
+        ApiKey::WriteShareGroupState => both::<messages::WriteShareGroupStateRequest>(),
         _ => None,
     }
 }

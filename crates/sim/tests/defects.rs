@@ -1,5 +1,6 @@
 //! Checks that the simulation finds intentional errors in the brokers.
 
+use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
 use milena_sim::defect::Defect;
 use milena_sim::scenario::Scenario;
 use milena_sim::{Options, run};
@@ -58,4 +59,14 @@ fn visible_aborted_record_is_found() {
 fn wrong_offset_in_a_transaction_is_found() {
     finds(Scenario::Transactions, Defect::ShiftedCommit(-1), "processed twice");
     finds(Scenario::Transactions, Defect::ShiftedCommit(1), "never processed");
+}
+
+#[test]
+fn wrongly_stored_acknowledgement_is_found() {
+    finds(Scenario::ShareGroups, Defect::MistakenAcknowledgement(Release, Accept), "dropped from the queue");
+    finds(
+        Scenario::ShareGroups,
+        Defect::MistakenAcknowledgement(Accept, Release),
+        "delivered after its commit",
+    );
 }

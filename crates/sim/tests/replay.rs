@@ -60,6 +60,25 @@ fn transactions_18_each_input_has_one_result_despite_faults() {
 }
 
 #[test]
+fn seed_determines_the_history_of_a_share_group() {
+    let options = Options { scenario: Scenario::ShareGroups, trace: TraceMode::Hash, defect: None };
+    assert_eq!(run(0, options).hash, run(0, options).hash);
+}
+
+/// Runs seeds until workers have crashed and closed, the three roles of brokers and an acknowledgement have failed, and a record was exhausted.
+#[test]
+fn share_31_no_record_is_lost_when_any_process_fails() {
+    let mut coverage = std::collections::BTreeSet::new();
+    let is_complete = (0..200).any(|seed| {
+        let report = run(seed, Options { scenario: Scenario::ShareGroups, ..Options::default() });
+        assert_eq!(report.violations, Vec::<String>::new(), "seed {seed}");
+        coverage.extend(report.history.share.coverage);
+        coverage.len() == 7
+    });
+    assert!(is_complete, "only {coverage:?}");
+}
+
+#[test]
 fn every_scenario_passes() {
     for scenario in Scenario::ALL {
         for seed in 0..2 {

@@ -11,6 +11,7 @@ pub mod leaders;
 pub mod liveness;
 pub mod order;
 pub mod replicas;
+pub mod share_group;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(delayed::check(history));
     violations.extend(exactly_once::check(history));
     violations.extend(group::check(history));
+    violations.extend(share_group::check(history));
     violations.extend(order::check(history));
     violations.extend(high_watermark::check(history));
     violations.extend(leaders::check(history));

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::chance::Chance;
 use crate::faults::{self, Fault};
-use crate::plan::{ms, secs};
+use crate::plan::{TOPIC, ms, secs};
 use crate::sim::Sim;
 
 const REQUESTS: [ApiKey; 7] = [
@@ -21,6 +21,12 @@ const REQUESTS: [ApiKey; 7] = [
     ApiKey::OffsetFetch,
 ];
 
+/// Half of the faults wait for an acknowledgement, which the leader passes to the share coordinator.
+const SHARE_REQUESTS: [ApiKey; 4] =
+    [ApiKey::ShareGroupHeartbeat, ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::ShareAcknowledge];
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
 /// Runs until `until`, then heals the faults. Some runs have faults of all brokers instead.
 pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     if chance.one_in(5) {
@@ -28,11 +34,15 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     }
     let mut under_way = JoinSet::new();
     let mut former = None;
+    let (requests, topic) = match sim.plan.share {
+        Some(_) => (&SHARE_REQUESTS[..], SHARE_STATE_TOPIC),
+        None => (&REQUESTS[..], OFFSETS_TOPIC),
+    };
     while Instant::now() < until {
-        let api = chance.pick(&REQUESTS);
+        let api = chance.pick(requests);
         let moment = async {
             match former.take() {
-                Some(former) => ("loading", next_coordinator(sim, "__consumer_offsets", former).await),
+                Some(former) => ("loading", next_coordinator(sim, topic, former).await),
                 None => (api.name(), next_request(sim, &[api]).await.1),
             }
         };
@@ -41,6 +51,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         };
         // Before the request arrives, before its records are replicated, or just after the response.
         sleep(chance.time(ms(0), (sim.plan.latency.1 + sim.plan.disk) * 3)).await;
+        let broker = if sim.plan.share.is_some() { share_victim(sim, broker, &mut chance) } else { broker };
         let fault = random_failure(broker, &mut chance);
         let lasts = chance
             .time(ms(10), sim.plan.session_timeout * 2)
@@ -54,6 +65,25 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     }
     while under_way.join_next().await.is_some() {}
     faults::heal(sim).await;
+}
+
+/// Returns the broker that has the request, or the share coordinator. Notes its roles.
+fn share_victim(sim: &Sim, asked: i32, chance: &mut Chance) -> i32 {
+    let broker = first_leader(sim, SHARE_STATE_TOPIC).filter(|_| chance.one_in(3)).unwrap_or(asked);
+    for (topic, event) in [
+        (TOPIC, "a leader failed"),
+        (OFFSETS_TOPIC, "the group coordinator failed"),
+        (SHARE_STATE_TOPIC, "the share coordinator failed"),
+    ] {
+        if first_leader(sim, topic) == Some(broker) {
+            sim.history().share.coverage.insert(event);
+        }
+    }
+    broker
+}
+
+fn first_leader(sim: &Sim, topic: &str) -> Option<i32> {
+    Some(sim.registry.cluster_state().topics.get(topic)?.partition(0)?.leader).filter(|leader| *leader >= 0)
 }
 
 /// Returns one of the ways in which a broker stops working for its clients.
@@ -85,9 +115,7 @@ pub(crate) async fn next_request(sim: &Sim, apis: &[ApiKey]) -> (ApiKey, i32) {
 pub(crate) async fn next_coordinator(sim: &Sim, topic: &str, former: i32) -> i32 {
     loop {
         sleep(ms(5)).await;
-        let state = sim.registry.cluster_state();
-        let leader = state.topics.get(topic).and_then(|topic| Some(topic.partition(0)?.leader));
-        if let Some(leader) = leader.filter(|leader| ![former, -1].contains(leader)) {
+        if let Some(leader) = first_leader(sim, topic).filter(|leader| *leader != former) {
             return leader;
         }
     }

@@ -1,6 +1,7 @@
 //! A machine on which members start, stall, lose their network, close and crash, until all faults are healed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use milena_core::consumer::ConsumerEngine;
 use tokio::task::JoinSet;
@@ -88,12 +89,7 @@ async fn disturb(
         note!(sim.trace, "fault: c{client} {fault:?} for {lasts:?}");
         match fault {
             Stall => member.stall_until(Instant::now() + lasts),
-            CutOff => {
-                let (own, brokers) =
-                    (MachineId::Client(client), sim.plan.brokers.iter().copied().map(MachineId::Broker));
-                blocked(sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
-                    .await;
-            }
+            CutOff => cut_off(sim, client, lasts).await,
             Resubscribe => {
                 member.unsubscribe().await;
                 member.subscribe();
@@ -101,4 +97,10 @@ async fn disturb(
             Close | Drop | Crash => return fault,
         }
     }
+}
+
+/// Blocks all packets between a machine and the brokers.
+pub(crate) async fn cut_off(sim: &Sim, client: u32, lasts: Duration) {
+    let (own, brokers) = (MachineId::Client(client), sim.plan.brokers.iter().copied().map(MachineId::Broker));
+    blocked(sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts).await;
 }

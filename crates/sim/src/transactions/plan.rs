@@ -35,10 +35,7 @@ impl Plan {
     /// Replaces the consumers with processors. All times are short, so that a run has many faults for its cost.
     pub fn add_transactions(&mut self, chance: &mut Chance) {
         self.add_group(chance);
-        (self.partitions, self.partitions_max) = (2, 2);
-        (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
-        (self.faults_for, self.calm_for) = (secs(chance.range(4, 8)), ms(100));
-        self.producers.iter_mut().for_each(|producer| producer.burst = 4);
+        self.shorten_times(chance);
         if let Some(group) = &mut self.group {
             group.machines.truncate(chance.pick(&[1, 2, 2]));
             for machine in &mut group.machines {

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `produced.rs` | the topic ids of sent and acknowledged records |
 //! | `fetched.rs` | the records, high watermarks and rejected offsets in fetch responses |
+//! | `acquired.rs` | the records that are locked for a member of a share group |
 //! | `grouped.rs` | the commits and assignments of a member |
 
+mod acquired;
 mod fetched;
 mod grouped;
 mod produced;
@@ -22,6 +24,7 @@ use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_resp
 
 use crate::history::RecordId;
 use crate::sim::Sim;
+use acquired::AskedShareFetch;
 use fetched::{AskedFetch, FetchWitness};
 use grouped::{GroupWitness, PendingGroupRequest};
 use produced::Carried;
@@ -43,6 +46,7 @@ pub(super) struct Witness {
 enum Asked {
     Produce(Vec<Carried>),
     Fetch(AskedFetch),
+    ShareFetch(AskedShareFetch),
     Coordinator(PendingGroupRequest),
 }
 
@@ -74,6 +78,10 @@ impl Witness {
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version)
                 .ok()
                 .map(|request| Asked::Fetch(self.fetches.note_request(self.broker(connection), &request))),
+            Some(api @ ApiKey::ShareFetch) => {
+                let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
+                Some(Asked::ShareFetch(AskedShareFetch::new(&self.sim, self.broker(connection))))
+            }
             Some(api) => {
                 let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
                 let history = &mut self.sim.history().group;
@@ -102,6 +110,11 @@ impl Witness {
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
                     produced::note_response(self.client, &carried, &response, &mut history);
+                }
+            }
+            Asked::ShareFetch(asked) => {
+                if let Some(response) = decode(ApiKey::ShareFetch, version, frame) {
+                    asked.note_response(&response, &mut history.share);
                 }
             }
             Asked::Fetch(asked) => {
