@@ -12,6 +12,9 @@ struct Produce;
 #[doc = include_str!("../../docs/consume.md")]
 struct Consume;
 
+#[doc = include_str!("../../docs/queues.md")]
+struct Queues;
+
 #[doc = include_str!("../../docs/exactly-once.md")]
 struct ExactlyOnce;
 
