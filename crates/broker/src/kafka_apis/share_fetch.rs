@@ -104,7 +104,8 @@ async fn answer(
     };
     let mut fetch = WaitingShareFetch { context: &context, begun: &begun, reader, results: BTreeMap::new() };
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
-    if throttle_time_ms == 0 && request.max_records > 0 && request.share_session_epoch != FINAL_EPOCH {
+    let wants_records = request.max_records > 0 && request.max_bytes > 0;
+    if throttle_time_ms == 0 && wants_records && request.share_session_epoch != FINAL_EPOCH {
         fetch.run(request.share_session_epoch, u64::try_from(request.min_bytes).unwrap_or(0), deadline).await;
     }
     for (key, code) in saved {

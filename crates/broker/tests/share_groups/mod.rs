@@ -90,6 +90,16 @@ async fn share_22_compacted_offsets_are_skipped() {
 }
 
 #[tokio::test]
+async fn share_23_fetch_of_zero_bytes_acquires_nothing() {
+    let queue = Queue::start(1, &[]).await;
+    let mut member = queue.member("a").await;
+    member.next.max_bytes = 0;
+    member.send_fetch().await;
+    assert!(acquired(&member.receive().await).is_empty());
+    assert_eq!(queue.member("b").await.fetch().await, [(0..4, 1)]);
+}
+
+#[tokio::test]
 async fn share_23_concurrent_fetches_get_different_records() {
     let (queue, mut members, mut offsets) = (Queue::start(1, &[]).await, Vec::new(), Vec::new());
     for id in ["a", "b", "c", "d"] {
