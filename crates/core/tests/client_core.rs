@@ -208,6 +208,22 @@ fn coordinator_is_looked_up_again_after_it_moved() {
 }
 
 #[test]
+fn request_soon_follows_a_silent_coordinator_that_moves() {
+    for moved_after in [8_050, 8_300, 8_600, 8_900] {
+        let mut test = Test::new();
+        coordinate(&mut test, Ok(2));
+        test.submit(group(), |_| {});
+        test.harness.advance(ms(50));
+        test.harness.peer.broker(2).silent = true;
+        test.submit(group(), |request| (request.retries_lost, request.may_repeat) = (true, false));
+        test.harness.advance(ms(moved_after));
+        coordinate(&mut test, Ok(3));
+        test.harness.advance(ms(500));
+        assert!(matches!(test.log().completions[..], [(_, Ok(2)), (_, Ok(3))]));
+    }
+}
+
+#[test]
 fn refused_coordinator_fails_the_request_at_once() {
     let mut test = Test::new();
     coordinate(&mut test, Err(ErrorCode::GROUP_AUTHORIZATION_FAILED));

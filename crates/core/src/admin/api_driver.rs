@@ -168,6 +168,8 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
                 || (client.asked_node(*token).is_none() && client.network.connection_failed(node, now))
             {
                 dead.push((*token, node));
+            } else if is_due && client.network.is_suspected(node) {
+                *check_at = client.ask_about_broker(node, now);
             } else if is_due {
                 client.metadata.request_update(RefreshReason::Suspected(node));
             }

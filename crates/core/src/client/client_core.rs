@@ -148,6 +148,11 @@ impl ClientCore {
         obstacle_of(self.unsent.get(token)?, &self.metadata, &self.network, &self.coordinators, now)
     }
 
+    /// Asks whether a suspected broker is still in the cluster. Returns when to ask again.
+    pub(crate) fn ask_about_broker(&mut self, node: NodeId, now: Instant) -> Instant {
+        self.updater.ask_about_broker(node, &mut self.metadata, now)
+    }
+
     /// Cancels a submitted request. It gets no completion.
     pub fn cancel(&mut self, token: RequestToken) {
         self.unsent.cancel(token);

@@ -17,7 +17,7 @@ use crate::{
 const COORDINATORS_MAX: usize = 10_000;
 
 /// Interval for looking up a suspected coordinator again.
-pub(super) const SUSPICION_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const SUSPICION_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The first version that can contain several coordinator keys.
 const FIRST_VERSION_WITH_KEYS: i16 = 4;
@@ -141,6 +141,14 @@ impl Coordinators {
         match self.lookups.get(key) {
             Some(Lookup::Found { node, .. }) => Some(*node),
             _ => None,
+        }
+    }
+
+    /// When to check again whether the coordinator needs a lookup.
+    pub(super) fn next_check_at(&self, key: &CoordinatorKey, now: Instant) -> Instant {
+        match self.lookups.get(key) {
+            Some(Lookup::Found { at, .. }) if now < *at + SUSPICION_INTERVAL => *at + SUSPICION_INTERVAL,
+            _ => now + SUSPICION_INTERVAL,
         }
     }
 

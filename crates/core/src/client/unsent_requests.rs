@@ -364,14 +364,15 @@ fn route(
     now: Instant,
 ) -> Route {
     if let Target::Coordinator(key) = &submitted.target {
-        // Another broker may have taken over from one that is silent or cannot be reached.
-        let is_suspected = |node| {
-            network.is_suspected_for((node, submitted.request.lane).into())
+        let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some();
+        // Another broker may have taken over from one that has left the cluster, is silent or cannot be reached.
+        let is_suspected = |node: NodeId| {
+            !is_known(&node)
+                || network.is_suspected_for((node, submitted.request.lane).into())
                 || network.unavailability(node, now).is_some()
         };
         let max_age = |node| if is_suspected(node) { SUSPICION_INTERVAL } else { Duration::MAX };
         let found = coordinators.find(key, max_age, submitted.request.deadline, now);
-        let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some();
         // The result of the lookup triggers another attempt.
         return found.map_or(Route::Wait(Instant::FAR_FUTURE), |node| {
             Some(node).filter(is_known).map_or(Route::Unknown, Route::To)
@@ -398,12 +399,12 @@ fn watch_coordinator(
     let is_suspected =
         asked.is_some_and(|asked| network.is_suspected_for((asked, submitted.request.lane).into()));
     if !is_suspected && now < submitted.submitted_at + WATCH_INTERVAL {
-        return Ok(now + SUSPICION_INTERVAL);
+        return Ok(coordinators.next_check_at(key, now));
     }
     let max_age = if is_suspected { SUSPICION_INTERVAL } else { WATCH_INTERVAL };
     match asked.zip(coordinators.find(key, |_| max_age, submitted.request.deadline, now)) {
         Some((asked, found)) if asked != found => Err(asked),
-        _ => Ok(now + SUSPICION_INTERVAL),
+        _ => Ok(coordinators.next_check_at(key, now)),
     }
 }
 

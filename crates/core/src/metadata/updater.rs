@@ -156,6 +156,21 @@ impl MetadataUpdater {
         self.ask_leaders_at = if lead { self.may_ask_leaders_at } else { Instant::FAR_FUTURE };
     }
 
+    /// Asks whether a suspected broker is still in the cluster, at most once in an interval. Returns when to ask again.
+    pub(crate) fn ask_about_broker(
+        &mut self,
+        node: NodeId,
+        metadata: &mut Metadata,
+        now: Instant,
+    ) -> Instant {
+        metadata.request_update(RefreshReason::Suspected(node));
+        if now >= self.may_ask_leaders_at {
+            self.may_ask_leaders_at = now + SUSPICION_INTERVAL;
+            metadata.retry_at_once(now);
+        }
+        self.may_ask_leaders_at
+    }
+
     /// Sends a request to another broker too if the first one has not responded for [`HEDGE_AFTER`].
     fn hedge(&mut self, network: &mut NetworkClient, now: Instant) {
         let Self { under_way, failed, request_timeout, .. } = self;

@@ -18,7 +18,7 @@ use milena_protocol::{
     },
 };
 
-use crate::support::{Client, Peer, PeerRequest, Reach, Reply, config, secs};
+use crate::support::{Client, Peer, PeerRequest, Reach, Reply, config, ms, secs};
 
 /// The names of groups are numbers, and the brokers of the cluster coordinate them in turn. `error_of` gets the group of an OffsetFetch.
 fn client(mut error_of: impl FnMut(&str) -> ErrorCode + 'static) -> Client {
@@ -215,4 +215,22 @@ fn admin_11_silent_broker_fails_when_it_is_fenced() {
     });
     let (successes, errors) = call(&mut client, ListGroupsHandler, vec![1, 2, 3], secs(4));
     assert_eq!((successes, errors.into_keys().collect()), (2, vec![3]));
+}
+
+#[test]
+fn call_continues_soon_after_its_dead_broker_is_fenced() {
+    for fenced_after in [8_050, 8_300, 8_600, 8_900] {
+        let mut client = client(|_| ErrorCode::NONE);
+        call(&mut client, ListGroupOffsetsHandler, groups(3), secs(1));
+        let broker = client.harness.peer.broker(3);
+        (broker.silent, broker.reach) = (true, Reach::BlackHole);
+        let now = client.harness.now;
+        let mut pending = client.handle.submit_items(ListGroupOffsetsHandler, groups(3), now, now + secs(60));
+        client.harness.advance(ms(fenced_after));
+        assert!(pending.try_take().is_none());
+        client.harness.peer.cluster.brokers.remove(&3);
+        client.harness.advance(ms(500));
+        let results = pending.try_take().expect("the call has ended").expect("the client is open");
+        assert_eq!(results.iter().filter(|(_, result)| result.is_ok()).count(), 3);
+    }
 }

@@ -26,6 +26,22 @@ fn transactions_19_another_broker_names_the_new_coordinator() {
 }
 
 #[test]
+fn transactions_19_fenced_coordinator_is_replaced_at_once() {
+    // The leader is also the coordinator, and only the batch waits for it.
+    let mut test = TransactionTest::ready(2).with_record(0);
+    kill_host(&mut test, 1);
+    let _delivery = test.send_now(0, "moved");
+    test.harness.advance(secs(9));
+    test.harness.peer.cluster.move_leader("t", 0, 3);
+    test.harness.peer.cluster.brokers.remove(&1);
+    test.coordinator.borrow_mut().node = 3;
+    let moved_at = test.harness.now;
+    test.commit().unwrap();
+    assert_eq!(brokers_asked(&test, EndTxn), [3]);
+    assert!(test.harness.now - moved_at < ms(500));
+}
+
+#[test]
 fn transactions_19_former_coordinator_gets_records_again() {
     let mut test = TransactionTest::ready(2).with_record(0);
     test.inject(EndTxn, Lose);
