@@ -98,6 +98,7 @@ async fn answer(
             owner: begun.session.id,
             max_records: request.max_records.into(),
             is_exact: request.share_acquire_mode == RECORD_LIMIT,
+            has_records: false,
         },
         max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_MAX_BYTES).min(burst),
         reservation: None,

@@ -85,6 +85,8 @@ pub(crate) struct AcquireLimit {
     pub(crate) max_records: i64,
     /// Whether the limit also cuts a batch: the mode record_limit (KIP-1206).
     pub(crate) is_exact: bool,
+    /// Whether the response has records of another partition already.
+    pub(crate) has_records: bool,
 }
 
 /// Records to copy to the dead-letter queue.
@@ -193,7 +195,7 @@ impl InFlightRecords {
             })
         });
         for (offsets, count, suspects) in parts {
-            if missing <= 0 || (suspects.is_some() && !acquired.is_empty()) {
+            if missing <= 0 || (suspects.is_some() && (limit.has_records || !acquired.is_empty())) {
                 break;
             }
             let limits = suspects.into_iter().chain(limit.is_exact.then_some(missing));
@@ -340,7 +342,7 @@ impl RecordState {
 /// Returns how many records of a batch are delivered together after `count` failed deliveries; None if there is no limit yet.
 ///
 /// One record that crashes its consumer must not take the rest of its batch to the delivery limit (share_24).
-fn suspect_limit(batch_records: i64, count: i16, delivery_limit: i16) -> Option<i64> {
+pub(super) fn suspect_limit(batch_records: i64, count: i16, delivery_limit: i16) -> Option<i64> {
     let halvings =
         u32::try_from(count.saturating_sub((delivery_limit + 1) / 2)).ok().filter(|_| delivery_limit > 2)?
             + 1;

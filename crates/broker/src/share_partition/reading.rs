@@ -10,7 +10,7 @@ use milena_protocol::records::{BatchHeader, RecordBatches};
 use milena_storage::{FetchData, StorageError};
 use tokio::time::Instant;
 
-use super::in_flight::AcquireLimit;
+use super::in_flight::{AcquireLimit, suspect_limit};
 use super::partition::SharePartition;
 use super::session::ShareSession;
 use crate::configs::ShareGroupSettings;
@@ -106,7 +106,9 @@ impl ShareReader<'_> {
             }
             state.records.acquire(&batches, self.limit, Instant::now(), self.settings)
         });
-        let Some((first, last)) = acquired.first().zip(acquired.last()) else { return ShareRead::Again };
+        let Some((first, last)) = acquired.first().zip(acquired.last()) else {
+            return if self.limit.has_records { ShareRead::Nothing } else { ShareRead::Again };
+        };
         let before = headers.iter().take_while(|batch| batch.last_offset() < first.first_offset);
         let through = headers.iter().take_while(|batch| batch.base_offset <= last.last_offset);
         let bytes: Range<usize> =
@@ -114,6 +116,11 @@ impl ShareReader<'_> {
         self.max_bytes = self.max_bytes.saturating_sub(bytes.len());
         self.limit.max_records -=
             acquired.iter().map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
+        self.limit.has_records = true;
+        if suspect_limit(1, first.delivery_count - 1, self.settings.delivery_limit).is_some() {
+            // A record that crashes its consumer must not take records of other partitions with it either.
+            self.limit.max_records = 0;
+        }
         match &mut self.reservation {
             Some(all) => all.merge(memory),
             None => self.reservation = Some(memory),

@@ -34,7 +34,7 @@ impl Queue {
         let wanted = self.records.next_fetch(160, max_records, &self.settings).unwrap_or_default();
         let batches: Vec<_> =
             (wanted.start / 16 * 16..wanted.end).step_by(16).map(|first| first..first + 16).collect();
-        let limit = AcquireLimit { owner, max_records, is_exact: self.is_exact };
+        let limit = AcquireLimit { owner, max_records, is_exact: self.is_exact, has_records: false };
         let acquired = self.records.acquire(&batches, limit, self.now, &self.settings);
         acquired
             .iter()

@@ -117,6 +117,32 @@ async fn share_23_concurrent_fetches_get_different_records() {
 }
 
 #[tokio::test]
+async fn share_24_last_delivery_is_alone_among_all_partitions() {
+    let queue = Queue::start(1, &[("group.share.delivery.count.limit", "3")]).await;
+    let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
+    queue.call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false }).await;
+    queue.call("t", 9, produce_request("t", 1, sealed(&["x"; 4], Seal::default()), -1)).await;
+    queue.alter_partition(1, 0).await;
+    let (mut member, mut last_deliveries) = (queue.member("a").await, 0);
+    member.next.topics[0]
+        .partitions
+        .push(share_fetch_request::FetchPartition { partition_index: 1, ..Default::default() });
+    for count in 1..=3 {
+        // A new session releases the records of the previous one.
+        let (opening, mut missing) = (member.next.clone(), 8);
+        while missing > 0 {
+            member.send_fetch().await;
+            let partitions = member.receive().await.responses.remove(0).partitions;
+            let all = partitions.iter().flat_map(|partition| &partition.acquired_records);
+            missing -= all.map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
+            last_deliveries += i32::from(count == 3);
+        }
+        member.next = opening;
+    }
+    assert_eq!(last_deliveries, 8);
+}
+
+#[tokio::test]
 async fn share_26_read_committed_skips_open_and_aborted_records() {
     let queue = Queue::start(1, &[("transaction.partition.verification.enable", "false")]).await;
     queue.configure(&[("share.isolation.level", "read_committed")]).await;

@@ -84,7 +84,11 @@ impl Queue {
     }
 
     pub(super) async fn alter(&self, start_offset: i64) -> ErrorCode {
-        let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset }];
+        self.alter_partition(0, start_offset).await
+    }
+
+    pub(super) async fn alter_partition(&self, partition_index: i32, start_offset: i64) -> ErrorCode {
+        let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index, start_offset }];
         let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
         self.call(OFFSETS, 0, AlterShareGroupOffsetsRequest { group_id: "g".into(), topics }).await.error_code
     }
