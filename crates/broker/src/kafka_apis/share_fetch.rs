@@ -31,6 +31,8 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
 
 /// The value of `share_acquire_mode` with which `max_records` also cuts a batch (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
+/// How many more partitions than the cluster a session may have. It also keeps partitions that do not exist.
+const MAX_UNKNOWN_PARTITIONS: usize = 500;
 
 pub(super) async fn handle(
     request: ShareFetchRequest,
@@ -77,7 +79,17 @@ fn begin(
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|number| (topic.topic_id, *number)));
-    begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten)?;
+    let fetched = begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten);
+    let existing = || {
+        context.node.configs.load().cluster.topics.values().map(|topic| topic.partitions.len()).sum::<usize>()
+    };
+    if fetched > MAX_UNKNOWN_PARTITIONS
+        && !request.topics.is_empty()
+        && fetched > MAX_UNKNOWN_PARTITIONS + existing()
+    {
+        context.node.shares.close_session(&begun.session);
+        return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
+    }
     Ok(begun)
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::RequestContext;
@@ -76,9 +77,13 @@ impl ShareSessionRequest {
         let key = key.ok_or(ErrorCode::INVALID_REQUEST)?;
         rights.authorize(AclOperation::Read, Resource::Group(&key.0))?;
         let session = match epoch {
-            OPENING_EPOCH => shares
-                .open_session(key)
-                .inspect(|session| close_with_connection(context, Arc::clone(session))),
+            OPENING_EPOCH => {
+                let permit = Arc::clone(&context.session.share_sessions).try_acquire_owned();
+                let permit = permit.or(Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED))?;
+                shares
+                    .open_session(key)
+                    .inspect(|session| close_with_connection(context, Arc::clone(session), permit))
+            }
             _ => shares.continue_session(&key, epoch),
         }?;
         Ok(Self {
@@ -144,9 +149,10 @@ impl ShareSessionRequest {
     }
 }
 
-fn close_with_connection(context: &RequestContext, session: Arc<ShareSession>) {
+fn close_with_connection(context: &RequestContext, session: Arc<ShareSession>, permit: OwnedSemaphorePermit) {
     let (node, reading) = (Arc::clone(&context.node), context.session.reading.clone());
     context.node.request_tasks.spawn(async move {
+        let _permit = permit;
         tokio::select! {
             biased;
             () = session.wait_for_epoch(|epoch| *epoch == FINAL_EPOCH) => {}

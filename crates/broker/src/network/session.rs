@@ -5,11 +5,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::faults::ClientActivity;
 use crate::principal::Principal;
+
+/// Clients use one. The limit keeps a connection from taking all of group.share.max.share.sessions.
+const MAX_SHARE_SESSIONS: usize = 16;
 
 /// The client of a connection. It does not change after the first login.
 #[derive(Debug, Clone)]
@@ -28,6 +31,8 @@ pub(crate) struct ConnectionSession {
     pub(crate) software: Arc<OnceLock<(String, String)>>,
     /// Has a receiver as long as the broker reads requests from the connection.
     pub(crate) reading: watch::Sender<()>,
+    /// One permit for each share session that the connection may open.
+    pub(crate) share_sessions: Arc<Semaphore>,
 }
 
 impl ConnectionSession {
@@ -42,6 +47,7 @@ impl ConnectionSession {
             mute: ConnectionMute::default(),
             software: Arc::default(),
             reading: watch::Sender::default(),
+            share_sessions: Arc::new(Semaphore::new(MAX_SHARE_SESSIONS)),
         }
     }
 }

@@ -18,8 +18,6 @@ use crate::replica_manager::{Waiter, WaiterRegistration};
 pub(crate) const OPENING_EPOCH: i32 = 0;
 /// The epoch of the request that closes a session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
-/// A session also keeps partitions that do not exist, so their number needs a limit.
-const MAX_PARTITIONS: usize = 100_000;
 
 #[derive(Debug)]
 pub(crate) struct ShareSession {
@@ -111,16 +109,14 @@ impl ShareSession {
         self.partitions.lock().mark_due(&changed);
     }
 
+    /// Returns the number of fetched partitions.
     pub(crate) fn update_partitions(
         &self,
         added: impl Iterator<Item = TopicIdPartition>,
         forgotten: impl Iterator<Item = TopicIdPartition>,
-    ) -> Result<(), ErrorCode> {
+    ) -> usize {
         let mut partitions = self.partitions.lock();
         for key in added {
-            if partitions.fetched.len() >= MAX_PARTITIONS {
-                return Err(ErrorCode::INVALID_REQUEST);
-            }
             partitions.fetched.insert(key);
             partitions.due.insert(key);
             partitions.forgotten.remove(&key);
@@ -134,7 +130,7 @@ impl ShareSession {
                 partitions.detach(&key);
             }
         }
-        Ok(())
+        partitions.fetched.len()
     }
 
     /// Returns the partitions that may have records or an error, in the order for the next fetch.

@@ -396,3 +396,22 @@ async fn share_35_session_limit_is_reported_after_max_wait() {
     assert_eq!(second.fetch_error().await, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
     assert!(sent_at.elapsed() >= Duration::from_millis(100));
 }
+
+#[tokio::test]
+async fn share_35_one_connection_cannot_exhaust_the_broker() {
+    let queue = Queue::start(1, &[]).await;
+    let mut member = queue.member("a").await;
+    let partitions = (0..1_000)
+        .map(|partition_index| share_fetch_request::FetchPartition { partition_index, ..Default::default() });
+    member.next.topics[0].partitions = partitions.collect();
+    assert_eq!(member.fetch_error().await, ErrorCode::SHARE_SESSION_NOT_FOUND);
+    let mut member = queue.member("b").await;
+    member.next.max_wait_ms = 0;
+    for id in 0..=16 {
+        (member.next.member_id, member.next.share_session_epoch) = (Some(id.to_string()), 0);
+        assert_eq!(
+            member.fetch_error().await,
+            if id < 16 { OK } else { ErrorCode::SHARE_SESSION_LIMIT_REACHED }
+        );
+    }
+}
