@@ -75,9 +75,12 @@ impl DeadLetterQueue<'_> {
                 // A record that is gone, or too large for the topic, is still reported by the headers.
                 let content =
                     original.as_ref().map(|record| (record.key.as_deref(), record.value.as_deref()));
-                let (key, value) = content
-                    .filter(|(key, value)| batch_size_upper_bound(*key, *value, &headers) <= max_bytes)
-                    .unwrap_or_default();
+                let content = content
+                    .filter(|(key, value)| batch_size_upper_bound(*key, *value, &headers) <= max_bytes);
+                if with_content && content.is_none() {
+                    tracing::warn!(partition = %share.log.name(), offset, "the dead letter in {topic} has only headers: the record is deleted or too large");
+                }
+                let (key, value) = content.unwrap_or_default();
                 if !batch.is_empty()
                     && batch.len() + batch.record_size(now_ms, key, value, &headers) > max_bytes
                 {
