@@ -9,6 +9,8 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use clap::Parser;
+use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
+use milena_sim::defect::Defect;
 use milena_sim::scenario::Scenario;
 use milena_sim::trace::TraceMode;
 use milena_sim::{Options, Report, count_panics, run};
@@ -34,6 +36,9 @@ struct Arguments {
     /// topic-recreated, groups, transactions, share-groups
     #[arg(long, value_name = "NAME", default_value_t)]
     scenario: Scenario,
+    /// Give the brokers an error that the checkers must find: early-acknowledgement, swapped-end, accepted-release, released-accept
+    #[arg(long, value_name = "NAME", requires = "seed", value_parser = parse_defect)]
+    defect: Option<Defect>,
     /// The number of seeds to run in parallel
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -54,13 +59,23 @@ fn main() -> Result<ExitCode> {
     let failed = match arguments.seed {
         Some(seed) => {
             let trace = if arguments.trace { TraceMode::Print } else { TraceMode::Hash };
-            let report = run(seed, Options { trace, scenario: arguments.scenario, ..Options::default() });
+            let report = run(seed, Options { trace, scenario: arguments.scenario, defect: arguments.defect });
             summarise(&report)?;
             usize::from(!report.violations.is_empty())
         }
         None => play_all(parse_range(&arguments.seeds)?, arguments.scenario, arguments.jobs)?,
     };
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn parse_defect(name: &str) -> Result<Defect, String> {
+    match name {
+        "early-acknowledgement" => Ok(Defect::EarlyAcknowledgement),
+        "swapped-end" => Ok(Defect::SwappedEnd),
+        "accepted-release" => Ok(Defect::MistakenAcknowledgement(Release, Accept)),
+        "released-accept" => Ok(Defect::MistakenAcknowledgement(Accept, Release)),
+        _ => Err("unknown defect: --help lists the names".to_owned()),
+    }
 }
 
 fn parse_range(text: &str) -> Result<Range<u64>> {
