@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::in_flight::{AcknowledgedRanges, InFlightRecords, ShareSessionId};
@@ -23,7 +23,8 @@ pub(crate) struct SharePartition {
     pub(super) fetch_lock: tokio::sync::Mutex<()>,
     state: Mutex<SharePartitionState>,
     /// Wakes the partition's task, and acknowledgements that wait for its write.
-    changes: watch::Sender<()>,
+    /// A watch channel would wake its waiters in random order, and a simulation could not be repeated.
+    changes: Notify,
     fetches: Arc<Watchers>,
 }
 
@@ -59,7 +60,7 @@ impl SharePartition {
             leader_epoch,
             fetch_lock: Default::default(),
             state: Mutex::default(),
-            changes: watch::Sender::default(),
+            changes: Notify::new(),
             fetches: Arc::default(),
         }
     }
@@ -67,19 +68,19 @@ impl SharePartition {
     /// Changes the state, and wakes the task and the waiting requests.
     pub(crate) fn update<T>(&self, change: impl FnOnce(&mut SharePartitionState) -> T) -> T {
         let result = change(&mut self.state.lock());
-        self.changes.send_replace(());
+        self.changes.notify_waiters();
         self.fetches.wake();
         result
     }
 
     /// Waits until `find` returns something. Cancel safe.
     pub(crate) async fn wait_for<T>(&self, find: impl Fn(&SharePartitionState) -> Option<T>) -> T {
-        let mut changes = self.changes.subscribe();
         loop {
+            let changed = self.changes.notified();
             if let Some(found) = find(&self.state.lock()) {
                 return found;
             }
-            let _sender_is_in_self = changes.changed().await;
+            changed.await;
         }
     }
 

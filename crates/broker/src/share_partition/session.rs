@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
 
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use super::in_flight::{AcknowledgedRanges, ShareSessionId};
 use super::partition::{PendingSave, ShareAttachment, SharePartition};
@@ -25,7 +26,8 @@ pub(crate) struct ShareSession {
     pub(crate) group_id: String,
     pub(super) member_id: String,
     /// The epoch of the last request.
-    epoch: watch::Sender<i32>,
+    epoch: AtomicI32,
+    epoch_changed: Notify,
     waiter: Arc<Waiter>,
     partitions: Mutex<SessionPartitions>,
 }
@@ -69,7 +71,8 @@ impl ShareSession {
             id,
             group_id,
             member_id,
-            epoch: watch::Sender::new(OPENING_EPOCH),
+            epoch: AtomicI32::new(OPENING_EPOCH),
+            epoch_changed: Notify::new(),
             waiter: Arc::default(),
             partitions: Mutex::default(),
         }
@@ -77,30 +80,32 @@ impl ShareSession {
 
     /// Accepts the epoch of the next request.
     pub(super) fn advance_epoch(&self, epoch: i32) -> Result<(), ErrorCode> {
-        let advance = |last: &mut i32| {
-            let is_next = epoch == last.checked_add(1).unwrap_or(1);
-            if is_next {
-                *last = epoch;
-            }
-            is_next
-        };
-        if epoch == FINAL_EPOCH || self.epoch.send_if_modified(advance) {
-            Ok(())
-        } else {
-            Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH)
+        if epoch != FINAL_EPOCH {
+            let advance = |last: i32| (epoch == last.checked_add(1).unwrap_or(1)).then_some(epoch);
+            self.epoch
+                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, advance)
+                .map_err(|_| ErrorCode::INVALID_SHARE_SESSION_EPOCH)?;
+            self.epoch_changed.notify_waiters();
         }
+        Ok(())
     }
 
     pub(crate) fn epoch(&self) -> i32 {
-        *self.epoch.borrow()
+        self.epoch.load(Ordering::SeqCst)
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.epoch() == FINAL_EPOCH
     }
 
-    pub(crate) async fn wait_for_epoch(&self, is_awaited: impl FnMut(&i32) -> bool) {
-        let _sender_is_in_self = self.epoch.subscribe().wait_for(is_awaited).await.is_ok();
+    pub(crate) async fn wait_for_epoch(&self, is_awaited: impl Fn(&i32) -> bool) {
+        loop {
+            let changed = self.epoch_changed.notified();
+            if is_awaited(&self.epoch()) {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Waits until a partition has changed. Cancel safe.
@@ -200,7 +205,8 @@ impl ShareSession {
 
     /// Releases all locks, and ends a waiting fetch.
     pub(super) fn close(&self, settings: &ShareGroupSettings) {
-        self.epoch.send_replace(FINAL_EPOCH);
+        self.epoch.store(FINAL_EPOCH, Ordering::SeqCst);
+        self.epoch_changed.notify_waiters();
         let partitions = std::mem::take(&mut *self.partitions.lock());
         for attached in partitions.attached.values() {
             attached.share.0.update(|state| state.records.release_locks_of(self.id, settings));
