@@ -22,6 +22,8 @@ func main() {
 	duration, err := time.ParseDuration(os.Args[3] + "s")
 	check(err)
 	client, err := kgo.NewClient(kgo.SeedBrokers(os.Args[1]), kgo.DefaultProduceTopic(os.Args[2]), kgo.TransactionalID(os.Args[2]),
+		// After an error on the new topic, the default of 5 s would use up the whole run.
+		kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	check(err)
 	ctx, value := context.Background(), make([]byte, 100)
