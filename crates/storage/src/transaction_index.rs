@@ -53,23 +53,34 @@ impl AbortedTxn {
 #[derive(Debug)]
 pub(crate) struct TransactionIndex {
     path: PathBuf,
-    /// The empty file that says that the index must exist. Kafka has none.
-    flag_path: PathBuf,
-    file: OnceLock<SharedFile>,
+    /// The file with the number of entries, which shows that the index is missing or cut short. Kafka has none.
+    count_path: PathBuf,
+    files: OnceLock<TransactionIndexFiles>,
     /// Sorted by the offsets of the markers. Never locked while a thread waits for the disk.
     entries: RwLock<Vec<AbortedTxn>>,
 }
 
+#[derive(Debug)]
+struct TransactionIndexFiles {
+    index: SharedFile,
+    /// Never synced: after a power cut, a count that is too high only causes a rebuild.
+    count: SharedFile,
+}
+
 impl TransactionIndex {
     /// Creates an empty index. Call [`load`](Self::load) if the file exists.
-    pub(crate) fn new(path: PathBuf, flag_path: PathBuf) -> Self {
-        Self { path, flag_path, file: OnceLock::new(), entries: RwLock::default() }
+    pub(crate) fn new(path: PathBuf, count_path: PathBuf) -> Self {
+        Self { path, count_path, files: OnceLock::new(), entries: RwLock::default() }
     }
 
     /// Reads the file, or creates it. Returns false if it is corrupt, and must be rebuilt.
     pub(crate) fn load(&self, fs: &dyn FileSystem) -> Result<bool> {
-        let content = read_up_to(&**self.open(fs)?, 0, usize::MAX).at(&self.path)?;
+        let files = self.open(fs)?;
+        let content = read_up_to(&*files.index, 0, usize::MAX).at(&self.path)?;
+        let count =
+            read_up_to(&*files.count, 0, size_of::<u64>()).at(&self.count_path)?.try_get_u64().unwrap_or(0);
         let entries: Option<Vec<_>> = content.chunks(ENTRY_BYTES).map(AbortedTxn::read).collect();
+        let entries = entries.filter(|entries| entries.len() as u64 >= count);
         let Some(entries) = entries.filter(|entries| entries.is_sorted_by_key(|entry| entry.last_offset))
         else {
             tracing::warn!(path = %self.path.display(), "rebuilding the corrupt transaction index");
@@ -80,7 +91,7 @@ impl TransactionIndex {
     }
 
     pub(crate) fn has_file(&self) -> bool {
-        self.file.get().is_some()
+        self.files.get().is_some()
     }
 
     pub(crate) fn entries(&self) -> RwLockReadGuard<'_, Vec<AbortedTxn>> {
@@ -95,11 +106,13 @@ impl TransactionIndex {
         let kept = self.entries().partition_point(|entry| entry.last_offset < offset);
         let mut bytes = Vec::with_capacity(new.len() * ENTRY_BYTES);
         new.iter().for_each(|entry| entry.write(&mut bytes));
-        let (file, position) = (self.open(fs)?, (kept * ENTRY_BYTES) as u64);
+        let (files, position) = (self.open(fs)?, (kept * ENTRY_BYTES) as u64);
         if !bytes.is_empty() {
-            file.write_all_at(&mut [IoSlice::new(&bytes)], position).at(&self.path)?;
+            files.index.write_all_at(&mut [IoSlice::new(&bytes)], position).at(&self.path)?;
         }
-        file.truncate(position + bytes.len() as u64).at(&self.path)?;
+        files.index.truncate(position + bytes.len() as u64).at(&self.path)?;
+        let count = ((kept + new.len()) as u64).to_be_bytes();
+        files.count.write_all_at(&mut [IoSlice::new(&count)], 0).at(&self.count_path)?;
         self.entries.write().splice(kept.., new.iter().copied());
         Ok(())
     }
@@ -109,15 +122,15 @@ impl TransactionIndex {
     }
 
     pub(crate) fn sync(&self) -> Result<()> {
-        self.file.get().map_or(Ok(()), |file| file.sync_data().at(&self.path))
+        self.files.get().map_or(Ok(()), |files| files.index.sync_data().at(&self.path))
     }
 
-    fn open(&self, fs: &dyn FileSystem) -> Result<&SharedFile> {
-        if let Some(file) = self.file.get() {
-            return Ok(file);
+    fn open(&self, fs: &dyn FileSystem) -> Result<&TransactionIndexFiles> {
+        if let Some(files) = self.files.get() {
+            return Ok(files);
         }
-        fs.open(&self.flag_path, OpenMode::Create).at(&self.flag_path)?;
-        let file = fs.open(&self.path, OpenMode::Create).at(&self.path)?;
-        Ok(self.file.get_or_init(|| file))
+        let count = fs.open(&self.count_path, OpenMode::Create).at(&self.count_path)?;
+        let index = fs.open(&self.path, OpenMode::Create).at(&self.path)?;
+        Ok(self.files.get_or_init(|| TransactionIndexFiles { index, count }))
     }
 }

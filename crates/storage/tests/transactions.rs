@@ -186,6 +186,18 @@ fn transactions_45_deleted_indexes_are_rebuilt() {
 }
 
 #[test]
+fn transactions_45_index_cut_between_entries_is_rebuilt() {
+    let (fs, path) = (disk(), Path::new(INDEX));
+    log_of(&fs, "a a- a a- a a+").close().unwrap();
+    let content = read_file(&*fs, path, 1_000).unwrap();
+    for length in [34, 0] {
+        write_file_atomically(&*fs, path, &content[..length]).unwrap();
+        let log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 6, ..options(compacted()) });
+        assert_eq!(read_committed(&log).0, [4], "{length} bytes");
+    }
+}
+
+#[test]
 fn marker_is_exempt_from_the_limits_of_its_topic() {
     let mut log = log_of(&disk(), "a");
     log.set_config(LogConfig { max_message_bytes: 10, ..compacted() });

@@ -26,7 +26,7 @@ pub(crate) const INDEX_SUFFIX: &str = "index";
 const TIME_INDEX_SUFFIX: &str = "timeindex";
 /// `.txnindex`: aborted transactions.
 pub(crate) const TXN_INDEX_SUFFIX: &str = "txnindex";
-/// `.hasaborts`: an empty file beside each `.txnindex`. Most segments have no such index, so its loss would not show otherwise.
+/// `.hasaborts`: the number of entries of the `.txnindex`. Most segments have no such index, so its loss would not show otherwise.
 pub(crate) const HAS_ABORTS_SUFFIX: &str = "hasaborts";
 /// All files of a segment except the batches.
 pub(crate) const INDEXES: [&str; 4] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, HAS_ABORTS_SUFFIX, TXN_INDEX_SUFFIX];
