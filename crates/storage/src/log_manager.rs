@@ -91,6 +91,8 @@ const PROBE_BYTES: usize = 64 * 1024;
 type Logs = BTreeMap<TopicPartition, Arc<LogHandle>>;
 
 /// The logs of one directory. Nothing else may write to it.
+///
+/// Lock order: `compaction_lock`, `deletion_lock`, `topic_ids`, `deleted_logs`, `checkpoint_lock`, [`LogHandle::change_files`], the log.
 #[derive(Debug)]
 pub struct LogManager {
     /// Reports errors to `failures`.
@@ -102,7 +104,7 @@ pub struct LogManager {
     options: LogManagerOptions,
     meta_properties: MetaProperties,
     logs: RwLock<Logs>,
-    /// Locked while logs are created.
+    /// Locked while logs are created or recovered.
     topic_ids: Mutex<TopicIdJournal>,
     /// Locked while checkpoints are written, so that an older one never replaces a newer one.
     checkpoint_lock: Mutex<()>,
@@ -204,7 +206,13 @@ impl LogManager {
             dir_lock: Arc::from(lock),
         };
         let clean_shutdown = manager.remove_clean_shutdown_file()?;
-        let logs = manager.open_logs(clean_shutdown, &BTreeMap::new(), config_of, now_ms)?;
+        let logs = manager.open_logs(
+            clean_shutdown,
+            &BTreeMap::new(),
+            &manager.topic_ids.lock(),
+            config_of,
+            now_ms,
+        )?;
         *manager.deleted_logs.lock() = manager.stale_checkpoint_entries(&logs);
         manager.topic_ids.lock().retain(|name| logs.contains_key(name));
         *manager.logs.write() = logs;
@@ -223,6 +231,7 @@ impl LogManager {
         &self,
         clean_shutdown: bool,
         known: &BTreeMap<TopicPartition, CheckpointedOffsets>,
+        topic_ids: &TopicIdJournal,
         config_of: impl Fn(&str) -> LogConfig + Sync,
         now_ms: i64,
     ) -> Result<Logs> {
@@ -247,7 +256,7 @@ impl LogManager {
                 first_dirty_offset: offsets.first_dirty_offset,
                 high_watermark: written(&high_watermarks),
                 clean_shutdown,
-                topic_id: self.topic_ids.lock().get(&topic_partition),
+                topic_id: topic_ids.get(&topic_partition),
                 ..self.log_options()
             };
             let log = Log::open(Arc::clone(&self.fs), &self.dir, topic_partition.clone(), options, now_ms)?;
@@ -293,6 +302,7 @@ impl LogManager {
     pub fn recover(&self, config_of: impl Fn(&str) -> LogConfig + Sync, now_ms: i64) -> Result<()> {
         let _compaction_lock = self.compaction_lock.lock();
         let _deletion_lock = self.deletion_lock.lock();
+        let topic_ids = self.topic_ids.lock();
         let _checkpoint_lock = self.checkpoint_lock.lock();
         // The checkpoint may be from before a truncation, because it could not be written since. Use the offsets from memory.
         let mut known = BTreeMap::new();
@@ -303,7 +313,7 @@ impl LogManager {
             known.insert(handle.topic_partition().clone(), log.checkpointed_offsets());
         }
         self.failures.clear();
-        let logs = self.open_logs(false, &known, config_of, now_ms)?;
+        let logs = self.open_logs(false, &known, &topic_ids, config_of, now_ms)?;
         *self.logs.write() = logs;
         Ok(())
     }
