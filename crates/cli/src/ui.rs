@@ -36,12 +36,15 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     let stop = Stop::listen()?;
     let is_secured =
         global.settings.is_secured() || args.properties.properties.iter().any(Property::is_secure_protocol);
+    // The page of a data directory can write and cause faults, usually as the super user.
+    if args.no_token && global.bootstrap().is_none() {
+        return Err(usage_error("--no-token is only for the cluster of -b or -F: leave it out"));
+    }
     let server = UiServer::bind(AccessConfig {
         listen: args.listen,
         base_path: args.base_path.clone().unwrap_or_default(),
         public_hosts: args.public_host.clone(),
-        // The page of a data directory can write and cause faults, usually as the super user.
-        needs_token: args.token || is_secured && args.brokers.is_none() && global.bootstrap().is_none(),
+        needs_token: args.token || is_secured && !args.no_token,
         token: env::var("MILENA_UI_TOKEN").ok().filter(|token| !token.is_empty()),
         allows_writes: args.allow_writes || args.brokers.is_some() || global.bootstrap().is_none(),
     });
@@ -50,7 +53,7 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         _ => error.into(),
     })?;
     if is_secured && !server.link().contains("?token=") {
-        say("each user of this machine can use the page with your login: --token prevents that");
+        say("each user of this machine can use the page with your login, because of --no-token");
     }
     let Some(brokers) = args.brokers else {
         return Cluster::with(global, async |cluster| {

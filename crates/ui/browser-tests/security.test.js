@@ -32,12 +32,16 @@ test('ui_26_loopback_can_need_a_token', async () => {
   await expectStatus(200, ui, '/api/topics', { json: { name: 'writable' }, headers: { authorization: 'Bearer chosen' } });
 });
 
-test('ui_26_secured_directory_needs_a_token', async () => {
+test('ui_26_secured_cluster_needs_a_token', async () => {
   const broker = await startBroker('guarded', '--secured');
-  const ui = await startUi(['--data', 'guarded']);
-  await expectStatus(401, ui, '/api/topics');
-  await expectStatus(200, ui, `/api/topics${new URL(ui.address).search}`);
-  await Promise.all([ui.stop(), broker.stop()]);
+  for (const options of [['--data', 'guarded'], ['-F', 'guarded/client.properties']]) {
+    const ui = await startUi(options);
+    await expectStatus(401, ui, '/api/topics');
+    await expectStatus(200, ui, `/api/topics${new URL(ui.address).search}`);
+    await ui.stop();
+  }
+  await assert.rejects(startUi(['--data', 'guarded', '--no-token']), /only for the cluster of -b or -F/);
+  await broker.stop();
 });
 
 test('ui_27_foreign_host_is_refused', async () => {
@@ -125,14 +129,14 @@ test('ui_31_deleting_and_moving_need_the_name', async () => {
 
 test('ui_31_secrets_stay_out_of_the_log_and_the_page', async () => {
   await startBroker('secured', '--secured');
-  const ui = await startUi(['-F', 'secured/admin.properties', '-X', 'client.id=not-shown', '--allow-writes'], { RUST_LOG: 'trace' });
+  const ui = await startUi(['-F', 'secured/admin.properties', '-X', 'client.id=not-shown', '--allow-writes', '--no-token'], { RUST_LOG: 'trace' });
   await api(ui, 'topics', { name: 'private' });
   await api(ui, 'topics/private/records', { payload: 'confidential' });
   assert.equal((await api(ui, 'topics/private/records?q=confidential')).end.found, 1);
   assert.doesNotMatch(JSON.stringify(await api(ui, 'about')), /not-shown|password/);
   assert.ok((await api(ui, 'brokers/1/settings')).rows.every(({ sensitive, value }) => !sensitive || value === null));
   const log = await ui.stop();
-  assert.ok(log.includes('--token prevents that') && !log.includes('confidential'));
+  assert.ok(log.includes('because of --no-token') && !log.includes('confidential'));
 });
 
 test('paths_reach_no_other_file', async () => {

@@ -36,10 +36,13 @@ pub(crate) struct UiArgs {
     /// With -b: let the page produce, change topics and move offsets
     #[arg(long)]
     pub(crate) allow_writes: bool,
-    /// Demand a token on loopback too, for a machine with other users. A secured data directory always has one. The token is
-    /// random, or the value of MILENA_UI_TOKEN
+    /// Demand a token on loopback too, for a machine with other users. This is the default for a cluster with TLS or a login.
+    /// The token is random, or the value of MILENA_UI_TOKEN
     #[arg(long)]
     pub(crate) token: bool,
+    /// With -b or -F: demand no token on loopback, although the cluster has TLS or a login. For a proxy that checks logins
+    #[arg(long, conflicts_with = "token")]
+    pub(crate) no_token: bool,
     /// A name by which browsers reach the page, such as that of a proxy. May be repeated
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(crate) public_host: Vec<String>,
