@@ -88,6 +88,14 @@ test('ui_29_markup_in_records_and_names_stays_text', async () => {
   );
 });
 
+test('command_for_a_shell_has_no_control_characters', async () => {
+  const name = "it's\x15id\n\x7f\u009b\\";
+  const page = await open(await quakes(), `topics/quakes?partition=${encodeURIComponent(name)}`);
+  const command = await page.locator('.command code', { hasText: 'consume' }).textContent();
+  assert.doesNotMatch(command, /\p{Cc}/u);
+  assert.ok(String(execFileSync('bash', ['-c', `printf %s ${command}`])).includes(name), command);
+});
+
 test('ui_30_remote_cluster_is_read_only', async () => {
   const ui = await readOnly();
   const ofTopic = ['records', 'settings', 'partitions', 'delete'].map((name) => `topics/quakes/${name}`);

@@ -51,7 +51,12 @@ export const clockSeconds = (at) => clock(at).replace(/\.\d+$/, '');
 export const parseTime = (text) => Date.parse(zone.value === 'utc' ? `${text}Z` : text);
 
 /** Quotes a word for a POSIX shell. Names come from the cluster, so they can contain anything. */
-export const quote = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? String(word) : `'${String(word).replaceAll("'", "'\\''")}'`);
+export function quote(word) {
+  if (/^[\w@%+=:,./-]+$/.test(word)) return String(word);
+  // A terminal takes pasted control characters as keys. They could erase the quote, and run the rest as a command.
+  const escape = (character) => `'$'${encodeURIComponent(character).replaceAll('%', '\\x')}''`;
+  return `'${String(word).replaceAll("'", "'\\''").replace(/\p{Cc}/gu, escape)}'`;
+}
 
 /** Returns a command line. `words` can have nested lists, and `false` or `undefined` for words that are left out. */
 export function milena(words, options = about.command_options) {
