@@ -26,6 +26,7 @@ mod output;
 mod produce;
 mod quotas;
 mod reassign;
+mod security_warnings;
 mod settings;
 mod signals;
 mod silence;
@@ -36,11 +37,12 @@ mod users;
 
 use std::{error::Error, io::Write as _, process::ExitCode};
 
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{EnvFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
 use crate::{
     args::{Cli, Command, Global},
     output::PrintableStderr,
+    security_warnings::SecurityWarningsOnce,
 };
 
 /// An invalid command line or setting. The exit code is 2, as for errors of the argument parser.
@@ -156,9 +158,11 @@ fn init_log(cli: &Cli) {
         (_, Global { verbose: true, .. }) => "info,milena=debug,milena_core=debug,milena_broker=debug",
         (Command::Broker(_), _) => "info",
         // The page reports unreachable brokers.
-        (Command::Ui(_), _) => "error,milena_storage=warn",
+        (Command::Ui(_), _) => "error,milena::security=warn,milena_storage=warn",
         // Only the log reports truncated logs of the embedded broker, unreachable brokers and missing topics.
-        _ => "error,milena_storage=warn,milena_core::network=warn,milena_core::consumer=warn",
+        _ => {
+            "error,milena::security=warn,milena_storage=warn,milena_core::network=warn,milena_core::consumer=warn"
+        }
     };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
     let initial = filter.to_string();
@@ -167,7 +171,7 @@ fn init_log(cli: &Cli) {
         tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(|| PrintableStderr);
     let log = log.log_internal_errors(false).with_filter_reloading();
     let handle = log.reload_handle();
-    log.init();
+    log.finish().with(SecurityWarningsOnce::default()).init();
     milena_broker::on_log_levels(move |changed| {
         drop(handle.reload(EnvFilter::new(format!("{initial},{changed}"))));
     });

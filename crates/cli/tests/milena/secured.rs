@@ -57,6 +57,23 @@ fn security_35_secured_directory_survives_a_restart() {
 }
 
 #[test]
+fn security_18_command_warns_once_of_an_unencrypted_login() {
+    let sandbox = Sandbox::new();
+    let listener = "-X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=PLAIN";
+    let users =
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config=PlainLoginModule required user_ada=secret;";
+    let (_broker, bootstrap) =
+        start(&sandbox, &[words("broker"), words(listener), vec!["-X", users]].concat());
+    let login =
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ada\nsasl.password=secret";
+    sandbox.file("login", format!("bootstrap.servers={bootstrap}\n{login}"));
+    sandbox.run_with(&words("-F login produce -t t"), "hello\n").ok();
+    // This command has two clients.
+    let finished = sandbox.run(&words("-F login mirror --to ./copy -t t"));
+    assert_eq!(finished.stderr.matches("login is not encrypted").count(), 1, "{finished:?}");
+}
+
+#[test]
 fn security_42_users_are_added_listed_and_removed() {
     let sandbox = Sandbox::new();
     sandbox.file("password", "secret\n");

@@ -1,0 +1,24 @@
+//! [`SecurityWarningsOnce`]: logs each warning about TLS and SASL only once.
+
+use std::collections::HashSet;
+
+use parking_lot::Mutex;
+use tracing::{Event, Level, Subscriber, callsite::Identifier};
+use tracing_subscriber::{Layer, layer::Context};
+
+/// The module of the client that warns of an unencrypted login, for example.
+const TARGET: &str = "milena::security";
+
+/// Each client warns of its settings when it is built. A command has several clients, and `milena ui` has one for each search.
+#[derive(Default)]
+pub(crate) struct SecurityWarningsOnce {
+    logged: Mutex<HashSet<Identifier>>,
+}
+
+impl<S: Subscriber> Layer<S> for SecurityWarningsOnce {
+    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
+        let metadata = event.metadata();
+        let is_warning = *metadata.level() == Level::WARN && metadata.target().starts_with(TARGET);
+        !is_warning || self.logged.lock().insert(metadata.callsite())
+    }
+}
