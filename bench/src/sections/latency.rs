@@ -15,7 +15,8 @@ use crate::workload::{Contestant, Workload, unique_name};
 pub const FIXED_RATES: Section = Section {
     name: "latency",
     title: "Latency at fixed rates",
-    text: "From the call of `send` to the acknowledgement, with linger 0. A run takes 5 s, and the latencies of the first 2 s do not count.",
+    text: "From the call of `send` to the acknowledgement, with linger 0. A run takes 5 s, and the latencies of the first 2 s do not count.
+Each program sleeps for about a millisecond, and then sends the records that are due.",
     columns: &[
         ("p99_ms", "p99 ms"),
         ("p50_ms", "p50 ms"),

@@ -121,7 +121,7 @@ async fn main() {
         if args.rate > 0 {
             let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
             let e = started_at.elapsed();
-            if due > e + Duration::from_millis(1) {
+            if due > e {
                 tokio::time::sleep(due - e).await;
             }
         }

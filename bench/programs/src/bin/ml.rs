@@ -19,9 +19,6 @@ const SENDS_PER_CHECK: u64 = 64;
 /// The largest latency that the histogram can store, in microseconds. It is longer than any timeout.
 const LATENCY_MAX_MICROS: u64 = 600_000_000;
 
-/// Tokio's timers are no finer.
-const TICK: Duration = Duration::from_millis(1);
-
 /// Makes the keys of consecutive records differ, like in the other clients' programs.
 const KEY_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -118,7 +115,8 @@ async fn send(args: &Args, producer: &Producer, values: &[u8], start: Instant) -
     for number in 0..args.records / args.threads {
         if let Some(due) = (number * 1_000_000_000).checked_div(args.rate) {
             let due = start + Duration::from_nanos(due);
-            if due > Instant::now() + TICK {
+            // Tokio rounds up to the next millisecond. A further margin would make the bursts larger than those of the peers.
+            if due > Instant::now() {
                 observer.observe_until(due).await;
             }
         }
