@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -61,6 +60,16 @@ func (h *histogram) millis(quantile float64) float64 {
 	return 0
 }
 
+// At full speed, the clock is read once for this number of acknowledgements, as in Milena's program.
+const acksPerClockRead = 64
+
+// delivery is reused, so that a record costs no allocation.
+type delivery struct {
+	record  kgo.Record
+	sent    time.Time
+	promise func(*kgo.Record, error)
+}
+
 func main() {
 	boot := flag.String("bootstrap", "", "")
 	topic := flag.String("topic", "", "")
@@ -75,6 +84,7 @@ func main() {
 	threads := flag.Int("threads", 1, "")
 	values := flag.String("values", "", "")
 	warmUp := flag.Int("warm-up", 0, "")
+	timeout := flag.Int("timeout", 0, "milliseconds for requests and connections")
 	flag.Parse()
 	sickSet := map[int32]bool{}
 	for _, x := range strings.Split(*sick, ",") {
@@ -85,6 +95,10 @@ func main() {
 	opts := security.Options()
 	if *parts > 0 {
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	}
+	if *timeout > 0 {
+		limit := time.Duration(*timeout) * time.Millisecond
+		opts = append(opts, kgo.ProduceRequestTimeout(limit/2), kgo.RequestTimeoutOverhead(limit/2), kgo.DialTimeout(limit), kgo.MetadataMinAge(250*time.Millisecond))
 	}
 	opts = append(opts, kgo.SeedBrokers(strings.Split(*boot, ",")...), kgo.DefaultProduceTopic(*topic), kgo.ProducerLinger(time.Duration(*linger)*time.Millisecond),
 		kgo.MaxBufferedRecords(500000), kgo.ProducerBatchCompression(compression(*codec)), kgo.ProducerBatchMaxBytes(1000000))
@@ -98,10 +112,38 @@ func main() {
 			panic(err)
 		}
 	}
-	var ok, bad atomic.Int64
 	// The client calls one promise at a time, so these need no lock.
+	var ok, bad int64
 	var lat, slat histogram
-	start := time.Now()
+	var now, start time.Time
+	observe := func(d *delivery, err error) {
+		if err != nil {
+			bad++
+			return
+		}
+		if *rate > 0 || ok%acksPerClockRead == 0 {
+			now = time.Now()
+		}
+		ok++
+		if *warmUp > 0 && d.sent.Sub(start) < time.Duration(*warmUp)*time.Second {
+			return
+		}
+		latencies := &lat
+		if len(sickSet) > 0 && sickSet[d.record.Partition] {
+			latencies = &slat
+		}
+		latencies.add(max(0, now.Sub(d.sent).Microseconds()))
+	}
+	var deliveries sync.Pool
+	deliveries.New = func() any {
+		d := new(delivery)
+		d.promise = func(_ *kgo.Record, err error) {
+			observe(d, err)
+			deliveries.Put(d)
+		}
+		return d
+	}
+	start = time.Now()
 	c0, _ := cpu()
 	ctx := context.Background()
 	var senders sync.WaitGroup
@@ -117,30 +159,17 @@ func main() {
 					time.Sleep(due - e)
 				}
 			}
-			s := time.Now()
-			r := &kgo.Record{Timestamp: s, Value: payload[at : at+*size]}
+			d := deliveries.Get().(*delivery)
+			d.sent = time.Now()
+			d.record = kgo.Record{Timestamp: d.sent, Value: payload[at : at+*size]}
+			r := &d.record
 			if *parts > 0 {
 				r.Partition = int32(i % *parts)
 			}
 			if *keys > 0 {
 				r.Key = binary.BigEndian.AppendUint64(nil, uint64(i)*0x9e3779b97f4a7c15%*keys)
 			}
-			cl.Produce(ctx, r, func(rr *kgo.Record, err error) {
-				if err != nil {
-					bad.Add(1)
-					return
-				}
-				ok.Add(1)
-				if *warmUp > 0 && s.Sub(start) < time.Duration(*warmUp)*time.Second {
-					return
-				}
-				d := time.Since(s).Microseconds()
-				if sickSet[rr.Partition] {
-					slat.add(d)
-				} else {
-					lat.add(d)
-				}
-			})
+			cl.Produce(ctx, r, d.promise)
 		}
 	}
 	for i := 0; i < *threads; i++ {
@@ -154,5 +183,5 @@ func main() {
 	fmt.Printf("sick: max=%.2f ms\n", slat.millis(1))
 	q := lat.millis
 	fmt.Printf("{\"client\":\"franz-go\",\"records\":%d,\"size\":%d,\"ok\":%d,\"err\":%d,\"wall_s\":%.3f,\"rec_per_s\":%.0f,\"cpu_s\":%.3f,\"cpu_us_per_rec\":%.3f,\"p50_ms\":%.2f,\"p99_ms\":%.2f,\"p999_ms\":%.2f,\"max_ms\":%.2f,\"rss_mb\":%d}\n",
-		*n, *size, ok.Load(), bad.Load(), w, float64(ok.Load())/w, c1-c0, (c1-c0)*1e6/float64(ok.Load()), q(.5), q(.99), q(.999), q(1), rss)
+		*n, *size, ok, bad, w, float64(ok)/w, c1-c0, (c1-c0)*1e6/float64(ok), q(.5), q(.99), q(.999), q(1), rss)
 }
