@@ -147,13 +147,14 @@ pub fn of(section: &str, results: &Results) -> Vec<Target> {
             }
         }
         "idle-partitions" => {
-            let [with, without] =
-                ["1,500", "no"].map(|count| ours(&format!("{count} idle partitions"), "broker_cpu_us"));
+            let [with, without] = ["1,500", "no"]
+                .map(|count| results.values(&format!("{count} idle partitions"), "milena", "broker_cpu_us"));
+            let ratios: Vec<_> = with.iter().zip(without).map(|(with, without)| with / without).collect();
             add(
                 "1,500 idle partitions",
                 "CPU, × without (the same, within 10 %)",
                 AtMost(1.1),
-                with / without,
+                median(&ratios),
             );
         }
         "metadata-cache" => {

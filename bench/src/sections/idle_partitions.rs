@@ -17,7 +17,8 @@ use crate::wire::{self, Placement, Wire};
 pub const SECTION: Section = Section {
     name: "idle-partitions",
     title: "The embedded broker: idle partitions",
-    text: "Single records with acks=all, one after the other, on three brokers. The idle partitions have a replica on each.",
+    text: "Single records with acks=all, one after the other, on three brokers. The idle partitions have a replica on each.
+The two clusters run in turns.",
     columns: &[("broker_cpu_us", "brokers' CPU µs/record"), ("p50_ms", "p50 ms")],
     has_plot: false,
     run,
@@ -29,22 +30,30 @@ const ACKS_ALL: i16 = -1;
 const REST: Duration = Duration::from_secs(2);
 
 fn run(bench: &mut Bench) -> Result<()> {
-    let (cluster, records) = (Broker::on_disk(3)?, bench.scaled(3_000));
-    wire::create_topic(&cluster.bootstrap, "busy", &Placement::Given(vec![vec![1, 2, 3]]))?;
-    let mut leader = Wire::connect(cluster.bootstrap.split(',').next().context("no broker")?)?;
-    for (case, partitions) in [("no idle partitions", 0), ("1,500 idle partitions", 1_500)] {
-        if partitions > 0 {
-            wire::create_topic(&cluster.bootstrap, "idle", &Placement::Any(partitions, 3))?;
-        }
-        std::thread::sleep(REST);
-        for _ in 0..bench.rounds(5) {
+    let records = bench.scaled(1_000);
+    let mut clusters = [("no idle partitions", start(0)?), ("1,500 idle partitions", start(1_500)?)];
+    std::thread::sleep(REST);
+    for _ in 0..bench.rounds(25) {
+        for (case, (cluster, leader)) in &mut clusters {
             let before = cluster.process.cpu()?;
-            let latencies = produce(&mut leader, records)?;
+            let latencies = produce(leader, records)?;
             let cpu_us = (cluster.process.cpu()? - before).as_secs_f64() * 1e6 / records as f64;
             bench.add(case, "milena", SECTION.figures([cpu_us, median(&latencies)]));
         }
+        clusters.reverse();
     }
     Ok(())
+}
+
+/// Returns three brokers, and a connection to the leader of the topic `busy`.
+fn start(idle_partitions: i32) -> Result<(Broker, Wire)> {
+    let cluster = Broker::on_disk(3)?;
+    wire::create_topic(&cluster.bootstrap, "busy", &Placement::Given(vec![vec![1, 2, 3]]))?;
+    if idle_partitions > 0 {
+        wire::create_topic(&cluster.bootstrap, "idle", &Placement::Any(idle_partitions, 3))?;
+    }
+    let leader = Wire::connect(cluster.bootstrap.split(',').next().context("no broker")?)?;
+    Ok((cluster, leader))
 }
 
 /// Sends records one after the other. Returns the milliseconds of each one.
