@@ -16,7 +16,8 @@ pub const PRODUCE: Section = Section {
     title: "Produce",
     text: "The base case: values of 100 B, no compression, one sending loop, one broker, 6 partitions, acks=all, idempotence, linger 5 ms.
 The programs take the latency of each record, which is part of their CPU time. Milena has its defaults. franz-go and librdkafka may buffer
-500,000 records, and Java and krafka get batches of 256 KiB. librdkafka reports by callback, unless the row says `future`.",
+500,000 records, which is most of their memory. Java's memory includes 16 B for each latency. franz-go reuses its records.
+Java and krafka get batches of 256 KiB. librdkafka reports by callback, unless the row says `future`.",
     columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("broker_cpu_us", "broker's CPU µs/record"), ("rss_mb", "peak MiB"), ("records", "records")],
     has_plot: true,
     run: |bench| {
@@ -31,11 +32,15 @@ pub const CONSUME: Section = Section {
     name: "consume",
     title: "Consume",
     text: "All clients read the same topic of the base case from its beginning. A member joins a new classic group with auto-commit, and its time
-includes the join. librdkafka polls, unless the row says `stream`. It has fetch.queue.backoff.ms=10, and by default checks no checksums.",
+includes the join. librdkafka polls, unless the row says `stream`. It has fetch.queue.backoff.ms=10, and by default checks no checksums.
+franz-go has pools for its records. Milena has written the topic at full speed, in batches of up to 1 MB, unless the case says otherwise.
+The programs read only the length of each value.",
     run: |bench| {
         let (cluster, workload) = (kafka(bench, 1)?, Workload::new(bench.scaled(5_000_000)));
         consume(bench, "in a group", &cluster, &workload, with_drop_in("stream", &["--mode", "stream"]))?;
-        consume(bench, "no group", &cluster, &Workload { is_in_group: false, ..workload }, Contestant::all(&Client::FASTEST, 5, 0))
+        consume(bench, "no group", &cluster, &Workload { is_in_group: false, ..workload }, Contestant::all(&Client::FASTEST, 5, 0))?;
+        let small_batches = Workload::new(bench.scaled(1_000_000)).producer(&["-Xmilena.batch.max.records=10", "--partitions", "6"]);
+        consume(bench, "batches of 10 records", &cluster, &small_batches, Contestant::all(&Client::ALL, 3, 1))
     },
     ..PRODUCE
 };
