@@ -25,7 +25,7 @@ pub const ONE_LOOP: Section = Section {
     text: "2,000 records/s go to 6 partitions in turn. After 12 s the host that leads two of them dies: its packets vanish, and its process stands
 still. The other four have no replica there. A probe watches when Kafka moves the leaders. Afterwards all records are read back.
 Milena runs alone, because it also records the latencies before and after the fault. The peers share a second fault.
-All have their default timeouts, except `java, tuned` with 2 s for requests and connections. This is one run: the peers' waits vary.",
+All have their default timeouts, except `tuned` with 2 s for requests and connections. This is one run: the peers' waits vary.",
     columns: &[
         ("worst_s", "longest wait, s"), ("moved_s", "leaders moved after, s"), ("late_s", "difference, s"),
         ("cpu_before_us", "CPU µs/record before"), ("cpu_after_us", "until the leaders moved"), ("err", "failed"), ("lost", "lost"), ("twice", "twice"), ("disordered", "out of order"),
@@ -34,7 +34,8 @@ All have their default timeouts, except `java, tuned` with 2 s for requests and 
     has_plot: true,
     run: |bench| {
         let mut peers = Contestant::all(&Client::ALL[1..], 1, 1);
-        peers.push(Contestant::new(Client::Java, 1).variant("tuned", &["--timeout", "2000"]));
+        let tuned = Contestant::all(&Client::WITHOUT_KRAFKA[1..], 1, 1).into_iter();
+        peers.extend(tuned.map(|peer| peer.variant("tuned", &["--timeout", "2000"])));
         one_loop(bench, &[Contestant::new(Client::Milena, 1)])?;
         one_loop(bench, &peers)
     },

@@ -46,6 +46,9 @@ struct Args {
     warm_up: u64,
     #[arg(long, default_value_t = 1)]
     threads: u64,
+    /// Milliseconds for requests and connections.
+    #[arg(long)]
+    timeout: Option<String>,
 }
 
 struct Deliveries {
@@ -124,6 +127,11 @@ fn main() {
         .set("compression.type", &args.codec)
         .set("queue.buffering.max.messages", "500000")
         .set("queue.buffering.max.kbytes", "65536");
+    if let Some(timeout) = &args.timeout {
+        for key in ["request.timeout.ms", "socket.timeout.ms", "socket.connection.setup.timeout.ms"] {
+            c.set(key, timeout);
+        }
+    }
     let values =
         args.values.as_ref().map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     if args.mode == "callback" {
