@@ -14,7 +14,7 @@ use crate::{
     args::{Global, MetadataArgs},
     client::{self, Scope},
     cluster::Cluster,
-    output::{Align, Sink, table},
+    output::{Align, Sink, node_list, table},
     signals::Stop,
 };
 
@@ -166,9 +166,9 @@ fn tables(cluster: &View, args: &MetadataArgs) -> String {
                 partition.partition.to_string(),
                 partition.leader.map_or("none".to_owned(), |leader| leader.to_string()),
                 partition.leader_epoch.map_or("-".to_owned(), |epoch| epoch.to_string()),
-                ids(&partition.replicas),
-                ids(&partition.isr),
-                ids(&partition.offline_replicas),
+                node_list(&partition.replicas),
+                node_list(&partition.isr),
+                node_list(&partition.offline_replicas),
             ]
         })
         .collect();
@@ -217,9 +217,4 @@ fn as_json(view: &MetadataView, age: Duration, args: &MetadataArgs) -> Value {
         "nodes": nodes.collect::<Vec<_>>(),
         "topics": topics.collect::<Vec<_>>(),
     })
-}
-
-/// Formats ids as `1,2,3`.
-fn ids(nodes: &[i32]) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }

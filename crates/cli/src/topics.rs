@@ -10,7 +10,7 @@ use crate::{
     client,
     cluster::Cluster,
     configs, in_one_line,
-    output::{Align, print, print_lines, table},
+    output::{Align, node_list, print, print_lines, table},
     reassign, say,
 };
 
@@ -160,9 +160,9 @@ fn description(topic: &TopicDescription, configs: &[ConfigEntry]) -> String {
             partition.partition.to_string(),
             partition.leader.map_or("none".to_owned(), |leader| leader.to_string()),
             partition.leader_epoch.to_string(),
-            ids(&partition.replicas),
-            ids(&partition.isr),
-            ids(&partition.offline_replicas),
+            node_list(&partition.replicas),
+            node_list(&partition.isr),
+            node_list(&partition.offline_replicas),
         ]
     });
     let configs = match configs {

@@ -12,4 +12,4 @@ pub(crate) use format::Format;
 pub(crate) use json::write_record as write_json;
 pub(crate) use rows::{print_rows, successes};
 pub(crate) use sink::{Sink, print, print_lines};
-pub(crate) use table::{Align, count, partition_list, size, table};
+pub(crate) use table::{Align, count, node_list, partition_list, size, table};

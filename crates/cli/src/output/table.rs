@@ -41,6 +41,11 @@ pub(crate) fn table<const N: usize>(
     text
 }
 
+/// Formats the ids of brokers as `1,2,3`.
+pub(crate) fn node_list(nodes: &[i32]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
 /// Formats partitions as `orders:0,1 refunds:2`.
 pub(crate) fn partition_list(partitions: &[TopicPartition]) -> String {
     let mut sorted: Vec<_> = partitions.iter().collect();
