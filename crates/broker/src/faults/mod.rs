@@ -1,9 +1,9 @@
 //! The faults of an [`EmbeddedCluster`](crate::EmbeddedCluster).
 //!
 //! - `network`: the faults of the network.
-//! - `stream`, `listener`: sockets with these faults.
+//! - `stream`, `listener`, `listener_socket`, `link`: sockets with these faults.
 //! - `machine`: faults of the disk and the clock.
-//! - `intercept`: faults of single requests.
+//! - `intercept`, `make_response`: faults of single requests.
 //! - `mocked_partitions`: the partitions of rdkafka's `MockCluster`.
 //! - `guard`: [`FaultGuard`], which ends a fault.
 //! - `client_activity`: the effect of faults on the clients.

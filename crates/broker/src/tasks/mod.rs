@@ -7,6 +7,7 @@
 //! - `boxed`: boxed futures and streams.
 //! - `client_memory`: memory limit for requests and responses.
 //! - `disk_reserve`: disk space for deletions and startups on a full disk.
+//! - `volume`: the size of a disk.
 //! - `random_uuid`: ids of topics, clusters and members.
 //! - `open_files`: limits for open files and sockets.
 //! - `world`: replaces the machine in a simulation.

@@ -9,6 +9,8 @@
 //! - `leadership`: requests of partition leaders and administrators.
 //! - `topics`, `reassignment`, `rebalance`: topics, moving replicas, and the automatic leader rebalance.
 //! - `batch`, `commit`: collect the changes of an event, and create the requests.
+//! - `election`, `topic_name`: the choice of a leader, and the rules for names.
+//! - `requests`, `wire`: the controller's operations and requests, and their Kafka messages.
 //! - `fence`: how brokers reject outdated requests.
 //!
 
