@@ -187,6 +187,22 @@ fn is_client_selector(item: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::configs::settings::BrokerSetting;
+    use crate::configs::topic_synonyms::log_key;
+
+    /// DescribeConfigs would list such a setting twice.
+    #[test]
+    fn setting_with_a_field_is_not_stored_too() {
+        let has_field = |setting: &&StoredSetting| match setting.scope {
+            SettingScope::Topic => milena_storage::ConfigKey::find(setting.name).is_some(),
+            SettingScope::Broker => {
+                BrokerSetting::find(setting.name).is_some() || log_key(setting.name).is_some()
+            }
+            _ => false,
+        };
+        let twice: Vec<_> = ALL.iter().filter(has_field).map(|setting| setting.name).collect();
+        assert!(twice.is_empty(), "remove {twice:?} from stored_settings.txt");
+    }
 
     #[test]
     fn each_row_is_read_and_accepts_its_default() {
