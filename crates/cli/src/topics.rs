@@ -197,11 +197,6 @@ fn description_as_json(topic: &TopicDescription, configs: &[ConfigEntry]) -> Val
     })
 }
 
-/// Formats ids as `1,2,3`.
-fn ids(nodes: &[i32]) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
