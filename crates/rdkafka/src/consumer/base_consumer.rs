@@ -248,6 +248,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             self.core.group().complete_rebalance_event(event, true);
             return;
         }
+        self.core.note_membership();
         // A new partition is read when the program has assigned it.
         for name in partitions {
             self.core.group().consumer().pause(name);

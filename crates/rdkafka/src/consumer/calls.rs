@@ -84,7 +84,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Returns the member's identity. None without a group.id.
     fn group_metadata(&self) -> Option<ConsumerGroupMetadata> {
         let core = &self.base_consumer().core;
-        core.has_group.then(|| ConsumerGroupMetadata(core.control.group_metadata()))
+        core.has_group.then(|| ConsumerGroupMetadata(core.group_metadata()))
     }
 
     /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular expression.

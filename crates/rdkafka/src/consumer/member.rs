@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use milena::{ErrorCode, GroupConsumer, GroupControl, MetadataWatch, TopicPartition, engines};
+use milena::{ErrorCode, GroupConsumer, GroupControl, GroupMetadata, MetadataWatch, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
 use parking_lot::Mutex;
 use regex_lite::Regex;
@@ -45,6 +45,8 @@ pub(super) struct ConsumerCore {
     pub(super) commits_automatically: bool,
     /// Whether the program has polled since the last check.
     has_polled: AtomicBool,
+    /// The member's identity at its last assignment.
+    last_membership: Mutex<Option<GroupMetadata>>,
 }
 
 impl ConsumerCore {
@@ -62,6 +64,7 @@ impl ConsumerCore {
             has_group: config.given("group.id").is_some(),
             commits_automatically: config.flag("enable.auto.commit"),
             has_polled: AtomicBool::new(false),
+            last_membership: Mutex::default(),
         });
         _ = client.group.set(consumer.control());
         client.start_events(core.group().consumer().client());
@@ -79,6 +82,25 @@ impl ConsumerCore {
 
     pub(super) fn group(&self) -> &GroupHandle {
         engines::group_core(&self.control)
+    }
+
+    /// Returns the identity for the offsets in a transaction.
+    ///
+    /// The coordinator accepts such offsets without a generation from any consumer. So a former member keeps its old one, and is fenced.
+    pub(super) fn group_metadata(&self) -> GroupMetadata {
+        let current = self.control.group_metadata();
+        if current.generation < 0 && self.is_managed() {
+            return self.last_membership.lock().clone().unwrap_or(current);
+        }
+        current
+    }
+
+    /// Remembers the identity with which the member reads its partitions.
+    pub(super) fn note_membership(&self) {
+        let current = self.control.group_metadata();
+        if current.generation >= 0 {
+            *self.last_membership.lock() = Some(current);
+        }
     }
 
     pub(super) fn check_group(&self) -> Result<(), RDKafkaErrorCode> {

@@ -12,6 +12,7 @@ use rdkafka::{
     ClientContext, Offset,
     consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance},
     error::{KafkaError, RDKafkaErrorCode},
+    producer::Producer as _,
     types::{RDKafkaApiKey, RDKafkaRespErr},
 };
 
@@ -152,6 +153,27 @@ fn rdkafka_26_member_without_polls_gets_poll_exceeded() {
         KafkaError::MessageConsumption(RDKafkaErrorCode::PollExceeded)
     );
     assert_eventually(is_assigned);
+}
+
+/// Another member may have processed the same records by now.
+#[test]
+fn rdkafka_26_former_member_cannot_commit_in_a_transaction() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[("transactional.id", "tx")]);
+    producer.init_transactions(LONG).unwrap();
+    let consumer = member::<Recorder>(&cluster, "t", &[("max.poll.interval.ms", "500")]);
+    assert_eventually(|| {
+        _ = consumer.poll(SHORT);
+        consumer.assignment().unwrap().count() == 1
+    });
+    assert_eventually(|| {
+        let listed = consumer.fetch_group_list(Some("g"), LONG).unwrap();
+        listed.groups().iter().all(|group| group.members().is_empty())
+    });
+    producer.begin_transaction().unwrap();
+    let (offsets, membership) = (list(1, Offset::Offset(1)), consumer.group_metadata().unwrap());
+    let refusal = producer.send_offsets_to_transaction(&offsets, &membership, LONG).unwrap_err();
+    assert!(matches!(&refusal, KafkaError::Transaction(error) if error.txn_requires_abort()), "{refusal}");
 }
 
 /// The test runs itself as the program that exits.
