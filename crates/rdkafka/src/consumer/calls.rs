@@ -306,7 +306,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         self.client().fetch_group_list(group, timeout)
     }
 
-    /// Stops returning the records of assigned partitions.
+    /// Stops returning the records of partitions until they are resumed, also after a rebalance.
     fn pause(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
         partitions
             .partitions()

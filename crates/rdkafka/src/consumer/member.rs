@@ -264,7 +264,7 @@ impl ConsumerCore {
         }
         for (name, start) in added {
             // A partition may be lost while its callback runs. The next callback then revokes it.
-            if !(core.seek(name, start.to_start()) && core.resume(name)) {
+            if !queues.start(name, start) {
                 self.events.push(ClientEvent::Reason(format!(
                     "{name} is not read, because the group has not assigned it to this member"
                 )));

@@ -45,8 +45,6 @@ pub(super) struct ConsumedPartition {
     pub(super) offsets: ConsumedOffsets,
     unread: VecDeque<UnreadItem>,
     pub(super) unread_bytes: usize,
-    /// Whether the program has paused it.
-    pub(super) is_paused: bool,
     /// Whether fetching is paused until the program has read more.
     pub(super) is_throttled: bool,
     /// Whether the program has read a record since the last check.
@@ -65,7 +63,6 @@ impl ConsumedPartition {
             offsets: ConsumedOffsets::default(),
             unread: VecDeque::new(),
             unread_bytes: 0,
-            is_paused: false,
             is_throttled: false,
             was_read: true,
             is_listed: false,

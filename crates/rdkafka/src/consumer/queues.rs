@@ -3,7 +3,7 @@
 //! Without partition queues, a poll takes one fetch at a time from Milena's consumer. With them, a task distributes the fetches.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     task::{Context, Poll, Waker},
 };
@@ -17,6 +17,8 @@ use crate::{Offset, client::NativeClient, notifier::Notifier};
 pub(super) struct FetchQueues {
     core: ConsumerHandle,
     pub(super) partitions: BTreeMap<TopicPartition, ConsumedPartition>,
+    /// The partitions that the program has paused. Like in librdkafka, a pause outlives assignments.
+    paused: BTreeSet<TopicPartition>,
     /// The partitions that may have records for the main queue.
     ready: VecDeque<TopicPartition>,
     /// The partition queues with the number of their handles. They outlive assignments.
@@ -67,6 +69,7 @@ impl FetchQueues {
         Self {
             core: core.clone(),
             partitions: BTreeMap::new(),
+            paused: BTreeSet::new(),
             ready: VecDeque::new(),
             split: BTreeMap::new(),
             main: Arc::clone(&client.events.notifier).into(),
@@ -103,7 +106,7 @@ impl FetchQueues {
     /// Takes the next record of a partition, and whether it has ended a fetch.
     pub(super) fn pop(&mut self, name: &TopicPartition) -> Option<(ReadResult, bool)> {
         let count = self.partitions.len();
-        let partition = self.partitions.get_mut(name).filter(|partition| !partition.is_paused)?;
+        let partition = self.partitions.get_mut(name).filter(|_| !self.paused.contains(name))?;
         let before = partition.unread_bytes;
         let next = partition.pop(self.stores_offsets);
         if partition.is_throttled && partition.unread_bytes <= self.limit / count / 2 {
@@ -201,12 +204,9 @@ impl FetchQueues {
     }
 
     pub(super) fn set_paused(&mut self, name: &TopicPartition, is_paused: bool) {
-        let Some(partition) =
-            self.partitions.get_mut(name).filter(|partition| partition.is_paused != is_paused)
-        else {
-            return;
-        };
-        (partition.is_paused, partition.is_throttled) = (is_paused, false);
+        let is_changed = if is_paused { self.paused.insert(name.clone()) } else { self.paused.remove(name) };
+        let Some(partition) = self.partitions.get_mut(name).filter(|_| is_changed) else { return };
+        partition.is_throttled = false;
         if is_paused {
             self.core.pause(name);
             if self.is_full() {
@@ -216,6 +216,12 @@ impl FetchQueues {
             self.core.resume(name);
             self.wake_reader(name);
         }
+    }
+
+    /// Starts fetching a new partition, unless it is paused. Returns false if Milena's consumer does not have it.
+    pub(super) fn start(&self, name: &TopicPartition, offset: Offset) -> bool {
+        self.core.seek(name, offset.to_start())
+            && if self.paused.contains(name) { self.core.pause(name) } else { self.core.resume(name) }
     }
 
     /// Returns false if the partition is not assigned.

@@ -57,6 +57,20 @@ fn rdkafka_15_seek_and_pause_take_effect_at_once() {
 }
 
 #[test]
+fn rdkafka_15_pause_outlives_an_assignment() {
+    let cluster = TestCluster::new(1, 2);
+    cluster.fill(2, 1, 1);
+    let (consumer, first) = (cluster.consumer(1, &[]), list(1, Offset::Beginning));
+    consumer.pause(&first).unwrap();
+    consumer.unassign().unwrap();
+    consumer.assign(&list(2, Offset::Beginning)).unwrap();
+    assert_eq!(consumer.poll(LONG).unwrap().unwrap().partition(), 1);
+    assert!(consumer.poll(SHORT).is_none());
+    consumer.resume(&first).unwrap();
+    assert_eq!(consumer.poll(LONG).unwrap().unwrap().partition(), 0);
+}
+
+#[test]
 fn rdkafka_16_one_call_returns_all_watermarks() {
     let cluster = TestCluster::new(1, 20);
     cluster.fill(20, 3, 1);
