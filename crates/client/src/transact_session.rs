@@ -144,8 +144,20 @@ pub enum TransactionOutcome {
 impl TransactBatch<'_> {
     /// Returns the consumed records. Those of one partition are in order. There are none if the consumer has only passed transaction
     /// markers or aborted records.
+    ///
+    /// An error is the last item of its partition, as in [`ConsumerRecords::iter`].
     pub fn records(&self) -> impl Iterator<Item = Result<ConsumerRecord>> + Send {
-        self.records.iter().flatten()
+        // The commit has the offset of the error, so later records of that partition would be processed twice.
+        let mut stopped = Vec::new();
+        let all =
+            self.records.iter().flat_map(|of| of.iter().map(|record| ((&of.topic, of.partition), record)));
+        all.filter_map(move |(partition, record)| {
+            if stopped.contains(&partition) {
+                return None;
+            }
+            stopped.extend(record.is_err().then_some(partition));
+            Some(record)
+        })
     }
 
     /// Queues a result, like [`Transaction::send`]. If the transaction has failed for a temporary reason, the record is dropped, and

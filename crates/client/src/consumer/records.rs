@@ -5,7 +5,7 @@ use std::{str, sync::Arc};
 use bytes::Bytes;
 use milena_core::{
     cluster::TopicPartition,
-    consumer::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of},
+    consumer::{BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of},
     record::{Record, RecordBuf},
 };
 use milena_protocol::records::{
@@ -40,6 +40,7 @@ pub struct ConsumerRecords {
     from: i64,
     batches: Vec<AnyRecordBatch>,
     bookmark: Bookmark,
+    origin: BatchOrigin,
 }
 
 /// A record from a partition. Key, value and headers are slices of the fetch response, and keep the whole
@@ -150,12 +151,14 @@ impl ConsumerRecords {
             from: fetched.from,
             batches: fetched.batches,
             bookmark: fetched.bookmark,
+            origin: fetched.origin,
         }
     }
 
-    /// Iterates over the records, and decodes each. After an error, the iterator skips the rest of the batch
-    /// and continues with the next one. The next commit covers the skipped records too: to keep them, drop the consumer or
-    /// seek back.
+    /// Iterates over the records, and decodes each.
+    ///
+    /// An error is the last item. The consumer's position then goes back to [`Error::offset`], so that no commit skips records.
+    /// The partition stops until a seek.
     pub fn iter(&self) -> ConsumerRecordsIter<'_> {
         ConsumerRecordsIter { records: self, cursor: Cursor::default() }
     }
@@ -172,9 +175,15 @@ impl ConsumerRecords {
         Ok(records)
     }
 
-    fn unreadable(&self, batch: &AnyRecordBatch, error: &RecordsError) -> Error {
+    /// Stops the partition at the first record of a batch that cannot be decoded. Returns the error for the application.
+    #[cold]
+    fn stop_in(&self, batch: &AnyRecordBatch, error: &RecordsError) -> Error {
+        let decodable = batch.records(DECOMPRESSED_MAX).into_iter().flatten().map_while(Result::ok);
+        let offset = decodable.last().map_or(batch.base_offset(), |last| last.offset.saturating_add(1));
+        let offset = offset.min(self.next_offset).max(self.from);
         let partition = TopicPartition::new(Arc::clone(&self.topic), self.partition);
-        Error::of_records(&partition, batch.base_offset(), error)
+        self.origin.stop_at(&partition, offset);
+        Error::of_records(&partition, offset, error)
     }
 }
 
@@ -267,7 +276,8 @@ impl Cursor {
                     self.open = None;
                     self.batch += 1;
                     if let Some(Err(error)) = ended {
-                        return Some(Err(records.unreadable(batch, &error)));
+                        self.batch = records.batches.len();
+                        return Some(Err(records.stop_in(batch, &error)));
                     }
                 }
             }
@@ -292,6 +302,7 @@ mod tests {
             from,
             batches,
             bookmark: Bookmark::default(),
+            origin: BatchOrigin::default(),
         }
     }
 
@@ -323,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_batch_is_one_error_between_records() {
+    fn consumer_27_undecodable_batch_ends_the_records() {
         let batch = |base_offset| {
             let mut batch = BatchBuilder::new(Vec::new());
             batch.append(0, None, Some(b"v"), &[]);
@@ -335,6 +346,6 @@ mod tests {
         let all = records(1, [batch(0), damaged, batch(4)].concat());
         let read: Vec<_> =
             all.iter().map(|record| record.map(|r| r.offset).map_err(|e| e.offset())).collect();
-        assert_eq!(read, [Ok(1), Err(Some(2)), Ok(4), Ok(5)]);
+        assert_eq!(read, [Ok(1), Err(Some(2))]);
     }
 }

@@ -6,6 +6,12 @@ use std::{
 };
 
 use milena::OffsetAndMetadata;
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
+use milena_protocol::{
+    ApiKey,
+    messages::FetchRequest,
+    records::{BATCH_HEADER_LEN, RecordBatches},
+};
 
 use super::*;
 
@@ -105,4 +111,37 @@ async fn consumer_04_broker_matches_its_pattern_or_refuses_it() -> TestResult {
     consumer.subscribe_pattern(Pattern::for_broker("t.*"))?;
     assert_eq!(read(&mut consumer, 2).await?, [0, 1]);
     Ok(broker.shutdown().await?)
+}
+
+/// The application only logs the error, and continues.
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_27_commit_does_not_pass_an_undecodable_batch() -> TestResult {
+    let cluster = EmbeddedCluster::builder().memory().brokers(1).start().await?;
+    cluster.create_topic("t", 1, 1).await?;
+    let producer = Producer::builder(cluster.bootstrap()).build()?;
+    for value in ["0", "1", "2"] {
+        producer.send(Record::to("t").value(value)).await?.await?;
+    }
+    let damage_second_batch = InterceptAction::change::<FetchRequest>(|response| {
+        let partitions = response.responses.iter_mut().flat_map(|topic| &mut topic.partitions);
+        for records in partitions.filter_map(|data| data.records.as_mut()) {
+            if RecordBatches::new(records.clone()).count() == 3 {
+                let mut bytes = records.to_vec();
+                bytes[records.len() / 3 + BATCH_HEADER_LEN] = 0xff;
+                *records = bytes.into();
+            }
+        }
+    });
+    let _fault = cluster.intercept(Intercept::on(ApiKey::Fetch), damage_second_batch)?;
+    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let mut consumer = builder.set("check.crcs", "false").build()?;
+    consumer.subscribe(["t"])?;
+    let records = consumer.poll().await?.ok_or("closed")?;
+    let offsets = records.iter().map(|record| record.map(|read| read.offset).map_err(|error| error.offset()));
+    assert_eq!(Vec::from_iter(offsets), [Ok(0), Err(Some(1))]);
+    consumer.commit().await?;
+    assert_eq!(consumer.control().committed([first()]).await?[&first()], 1);
+    consumer.control().seek(&first(), StartAt::Offset(2))?;
+    assert_eq!(read(&mut consumer, 1).await?, [2]);
+    Ok(())
 }

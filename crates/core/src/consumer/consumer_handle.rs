@@ -207,8 +207,9 @@ impl ConsumerHandle {
         of: Option<&TopicPartition>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<FetchOutcome>> {
-        let next = self.buffer.poll_take(of, self.client.signal(), cx);
-        if let Poll::Ready(Some(Ok(fetched))) = &next {
+        let mut next = self.buffer.poll_take(of, self.client.signal(), cx);
+        if let Poll::Ready(Some(Ok(fetched))) = &mut next {
+            fetched.origin.buffer = Arc::downgrade(&self.buffer);
             fetched.record_consumed(&mut self.client.metrics().lock());
         }
         next

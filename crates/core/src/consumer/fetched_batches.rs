@@ -10,7 +10,7 @@ use milena_protocol::{
 };
 use parking_lot::Mutex;
 
-use super::{ConsumerConfig, FetchPosition, PartitionError};
+use super::{BatchOrigin, ConsumerConfig, FetchPosition, PartitionError};
 use crate::cluster::TopicPartition;
 
 /// The maximum size of a decompressed batch in bytes.
@@ -42,6 +42,8 @@ pub struct FetchedBatches {
     epochs: (Option<i32>, Option<i32>),
     /// Shared by all parts of a response.
     pub bookmark: Bookmark,
+    /// The poll that has returned these batches.
+    pub origin: BatchOrigin,
 }
 
 /// Where the decoding of a batch has stopped. A batch that is returned by several polls is therefore decompressed and decoded only once.
@@ -98,6 +100,7 @@ impl FetchedBatches {
             size: 0,
             epochs: (position.offset_epoch, position.offset_epoch),
             bookmark: Bookmark::default(),
+            origin: BatchOrigin::default(),
         }
     }
 
@@ -200,6 +203,7 @@ impl FetchedBatches {
             aborted: Vec::new(),
             epochs: (self.position_at(from).offset_epoch, self.position_at(next_offset).offset_epoch),
             bookmark: self.bookmark.clone(),
+            origin: BatchOrigin::default(),
             ..*self
         }
     }

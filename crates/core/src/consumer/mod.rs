@@ -41,7 +41,7 @@ pub use crate::admin::OffsetAndTimestamp;
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
-pub use fetch_buffer::FetchOutcome;
+pub use fetch_buffer::{BatchOrigin, FetchOutcome};
 pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 

@@ -100,8 +100,16 @@ impl ConsumedPartition {
     pub(super) fn pop(&mut self, stores_offsets: bool) -> Option<ReadResult> {
         self.was_read = true;
         while let UnreadItem::Records(fetch) = self.unread.front_mut()? {
-            let (next, mut leader_epoch) = (fetch.records.next(), None);
-            if let Some(Ok(record)) = &next {
+            let next = match fetch.records.next().transpose() {
+                Ok(next) => next,
+                Err(error) => {
+                    // Milena's consumer has stopped at this record. Later ones would move the stored offset past it.
+                    self.clear();
+                    return Some(Err(ReadStop::Failed(error)));
+                }
+            };
+            let mut leader_epoch = None;
+            if let Some(record) = &next {
                 (fetch.from, leader_epoch) = (record.offset + 1, record.leader_epoch);
                 self.totals = (
                     self.totals.0 + 1,
@@ -120,8 +128,8 @@ impl ConsumedPartition {
             if stores_offsets {
                 self.offsets.stored = Some(OffsetAndMetadata::from(position).leader_epoch(leader_epoch));
             }
-            if let Some(next) = next {
-                return Some(next.map_err(ReadStop::Failed));
+            if let Some(record) = next {
+                return Some(Ok(record));
             }
         }
         let UnreadItem::Stop(stop) = self.unread.pop_front()? else { return None };

@@ -204,7 +204,7 @@ impl BufferState {
         buffered.start = start;
         buffered.health = PartitionHealth::Good;
         buffered.unread = UnreadRecords::default();
-        buffered.progress = PartitionProgress::new(start);
+        (buffered.progress, buffered.progress_since) = (PartitionProgress::new(start), buffered.id);
         true
     }
 }

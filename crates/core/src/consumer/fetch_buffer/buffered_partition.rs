@@ -47,6 +47,8 @@ pub(super) struct BufferedPartition {
     pub(super) health: PartitionHealth,
     pub(super) unread: UnreadRecords,
     pub(super) progress: PartitionProgress,
+    /// The id of the last assignment or seek. Records of earlier polls are not part of `progress`.
+    pub(super) progress_since: FetchId,
     pub(super) reader: ReaderState,
 }
 
@@ -101,6 +103,7 @@ impl BufferedPartition {
             health: PartitionHealth::Good,
             unread: UnreadRecords::default(),
             progress: PartitionProgress::new(FetchStart::At(start)),
+            progress_since: id,
             reader: ReaderState::default(),
         }
     }

@@ -1,17 +1,17 @@
 //! The application's side of the buffer: it takes records.
 
 use std::{
-    sync::atomic::Ordering,
+    sync::{Weak, atomic::Ordering},
     task::{Context, Poll},
 };
 
 use super::{
     BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED,
-    buffered_partition::{BufferedPartition, Ownership, PartitionHealth},
+    buffered_partition::{BufferedPartition, Ownership, PartitionHealth, UnreadRecords},
 };
 use crate::{
     cluster::TopicPartition,
-    consumer::{ConsumerConfig, FetchId, FetchStart, FetchedBatches, PartitionError},
+    consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError},
     signal::Signal,
 };
 
@@ -22,6 +22,24 @@ enum NextRead {
     Unverified(FetchId, FetchedBatches),
     Pending,
     Ended,
+}
+
+/// The way back from polled batches to their consumer. The application decodes records only after the poll has moved the position.
+#[derive(Clone, Debug, Default)]
+pub struct BatchOrigin {
+    pub(in crate::consumer) buffer: Weak<FetchBuffer>,
+    pub(super) id: FetchId,
+}
+
+impl BatchOrigin {
+    /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (consumer_27).
+    ///
+    /// Does nothing if the partition has had a seek or a new assignment since the poll.
+    pub fn stop_at(&self, partition: &TopicPartition, offset: i64) {
+        if let Some(buffer) = self.buffer.upgrade() {
+            buffer.with(|state| state.stop_at(self.id, partition, offset));
+        }
+    }
 }
 
 impl FetchBuffer {
@@ -127,7 +145,8 @@ impl BufferState {
     fn take_next(&mut self, partition: &TopicPartition, config: &ConsumerConfig) -> Option<NextRead> {
         let buffered = self.partitions.get_mut(partition).filter(|known| known.is_readable())?;
         if let Some((current, offset)) = buffered.rest() {
-            let part = current.part(offset, config.max_poll_records);
+            let mut part = current.part(offset, config.max_poll_records);
+            part.origin.id = buffered.id;
             if self.reader.stream.is_open {
                 self.reader.stream.partition = Some(partition.clone());
                 self.reader.stream.next_offset.store(offset, Ordering::Relaxed);
@@ -163,6 +182,23 @@ impl BufferState {
         if let Some(error) = damage {
             buffered.health = PartitionHealth::Failed;
             buffered.unread.queue.push_back(Err(error));
+        }
+    }
+
+    fn stop_at(&mut self, id: FetchId, partition: &TopicPartition, offset: i64) {
+        if self.partitions.get(partition).is_none_or(|buffered| buffered.progress_since > id) {
+            return;
+        }
+        self.end_lease_of(partition);
+        self.drop_queue(partition);
+        self.wakes_driver = true;
+        let Some(buffered) = self.partitions.get_mut(partition) else { return };
+        (buffered.id, buffered.health) = (self.last_id.advance(), PartitionHealth::Failed);
+        buffered.unread = UnreadRecords::default();
+        for position in [&mut buffered.progress.position, &mut buffered.progress.handled] {
+            if position.is_some_and(|position| position.offset > offset) {
+                *position = Some(FetchPosition::new(offset));
+            }
         }
     }
 

@@ -131,6 +131,39 @@ fn error_is_returned_after_the_records_before_it() {
     assert_eq!(take(&buffer), Poll::Pending, "the other one is read");
 }
 
+/// Returns a buffer whose partition 0 has records up to offset 4, and the result of a poll of the first three.
+fn polled_buffer() -> (Arc<FetchBuffer>, BatchOrigin) {
+    let (buffer, [id, _]) = buffer_with(3);
+    let buffer = Arc::new(buffer);
+    (0..5).for_each(|offset| assert!(buffer.push(id, 1, fetched(0, offset))));
+    let Poll::Ready(Some(Ok(polled))) = poll(&buffer, &Signal::default()) else { panic!("no records") };
+    let origin = BatchOrigin { buffer: Arc::downgrade(&buffer), ..polled.origin };
+    (buffer, origin)
+}
+
+#[test]
+fn consumer_27_undecodable_record_is_never_committed() {
+    for is_revoked in [false, true] {
+        let (buffer, origin) = polled_buffer();
+        if is_revoked {
+            buffer.revoke(&[partition(0)].into());
+        }
+        origin.stop_at(&partition(0), 1);
+        buffer.mark_handled(None);
+        assert_eq!((take(&buffer), position(&buffer)), (Poll::Pending, Some(1)));
+        assert_eq!(buffer.handled()[0].1.offset, 1);
+    }
+}
+
+#[test]
+fn consumer_27_undecodable_record_does_not_undo_a_seek() {
+    let (buffer, origin) = polled_buffer();
+    buffer.seek(&partition(0), StartAt::Offset(9));
+    origin.stop_at(&partition(0), 1);
+    buffer.push(buffer.last_id(), 1, fetched(0, 9));
+    assert_eq!(take(&buffer), Poll::Ready(Some((0, 9))));
+}
+
 #[test]
 fn consumer_27_position_stays_on_a_damaged_batch() {
     let (buffer, ids) = buffer();
