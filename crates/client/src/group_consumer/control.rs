@@ -69,6 +69,8 @@ impl GroupControl {
 
     /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next record to handle.
     ///
+    /// An offset without a leader epoch gets it from the last fetch of its partition, if it lies there.
+    ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors

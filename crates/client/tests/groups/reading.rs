@@ -101,6 +101,23 @@ async fn consumer_65_epoch_and_metadata_are_stored() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn consumer_65_plain_offset_gets_the_epoch_of_its_record() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..5).await?;
+    let mut consumer = member(&broker).auto_commit(false).build()?;
+    consumer.subscribe(["t"])?;
+    read(&mut consumer, 5).await?;
+    for (offset, epoch) in [(3, Some(0)), (5, Some(0)), (6, None)] {
+        consumer.control().commit_offsets([(first(), offset)]).await?;
+        assert_eq!(
+            consumer.control().committed_with_metadata([first()]).await?[&first()].leader_epoch,
+            epoch
+        );
+    }
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn consumer_04_broker_matches_its_pattern_or_refuses_it() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..2).await?;

@@ -24,6 +24,17 @@ impl FetchBuffer {
         self.with_progress(partition, |progress| progress.position)?
     }
 
+    /// Returns the leader epoch of the record before `offset`, if that is the position or in the fetch that is being read.
+    pub(in crate::consumer) fn epoch_before(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
+        self.with(|state| {
+            let buffered = state.partitions.get(partition)?;
+            let current = buffered.unread.current.as_ref();
+            let in_current = current.filter(|fetched| fetched.from < offset && offset <= fetched.next_offset);
+            let position = buffered.progress.position.filter(|position| position.offset == offset);
+            position.or(in_current.map(|fetched| fetched.position_at(offset)))?.offset_epoch
+        })
+    }
+
     /// Returns the distance from the application's position to the high watermark of a partition, if known.
     pub(in crate::consumer) fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         let (end, position) =

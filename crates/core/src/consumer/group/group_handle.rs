@@ -362,7 +362,10 @@ impl GroupHandle {
                 offset.map(|offset| (partition, offset)).into_iter().collect()
             }
         };
-        let mark = |(partition, offset): (TopicPartition, OffsetAndMetadata)| {
+        let mark = |(partition, mut offset): (TopicPartition, OffsetAndMetadata)| {
+            // Without an epoch, the next member cannot notice a truncated log (field_32).
+            offset.leader_epoch =
+                offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
             let topic_id = buffer.mark_committed(&partition, offset.position()).unwrap_or_default();
             (partition, (offset, topic_id))
         };
