@@ -20,7 +20,7 @@ use super::{
     fetch_metrics::FetchTotals,
     fetch_session_handler::{FetchSessionHandler, PartitionFetch},
     missing_topics::{MissingTopics, refused_topics},
-    offset_query::is_retriable_failure,
+    offset_query::{is_retriable_failure, is_retriable_read_error},
 };
 use crate::{
     backoff::ExponentialBackoff,
@@ -406,7 +406,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         };
         let may_pass = match &error {
             LeaderRequestError::Request(failure) => is_retriable_failure(failure),
-            LeaderRequestError::Refused(code) => code.is_retriable(),
+            LeaderRequestError::Refused(code) => is_retriable_read_error(*code),
             LeaderRequestError::Incomplete(_) | LeaderRequestError::NotAuthorized(_) => false,
         };
         if may_pass {

@@ -199,7 +199,7 @@ impl OffsetQuery {
                     denied.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
                     error.to_string()
                 }
-                Err(LeaderRequestError::Refused(code)) if code.is_retriable() => {
+                Err(LeaderRequestError::Refused(code)) if is_retriable_read_error(*code) => {
                     if code.is_invalid_metadata() {
                         client.metadata.add_topic(&partition.topic, now);
                     }
@@ -268,6 +268,11 @@ fn leader_of(partition: &TopicPartition) -> Target {
 /// Whether a retry may help after this error.
 pub(super) fn is_retriable_failure(failure: &RequestFailure) -> bool {
     matches!(failure, RequestFailure::Disconnected { .. } | RequestFailure::TimedOut { .. })
+}
+
+/// Whether a read may succeed after this error. Like in Java, that includes an unexpected exception in the broker (consumer_26).
+pub(super) fn is_retriable_read_error(code: ErrorCode) -> bool {
+    code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR
 }
 
 /// Creates a request for partitions of one leader. All of them have the same kind of question.

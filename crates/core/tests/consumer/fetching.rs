@@ -47,6 +47,37 @@ fn is_refreshed_after(code: ErrorCode) -> bool {
 }
 
 #[test]
+fn consumer_26_server_error_of_a_whole_fetch_is_retried() {
+    let mut consumer = Consumer::reading(&[]);
+    let (logs, mut errors) = (Arc::clone(&consumer.logs), vec![ErrorCode::UNKNOWN_SERVER_ERROR]);
+    consumer.harness.peer.script(ApiKey::Fetch, move |request, cluster| match errors.pop() {
+        Some(error_code) => request.answer(&FetchResponse { error_code, ..Default::default() }),
+        None => logs.lock().expect("no panic").fetch(request, cluster),
+    });
+    consumer.append(0, 5);
+    consumer.run(secs(2));
+    assert_eq!((&consumer.read[&0], consumer.errors.len()), (&all(0..10), 0));
+}
+
+#[test]
+fn consumer_26_server_error_of_a_validation_is_retried() {
+    let mut consumer = Consumer::reading(&[]);
+    let (logs, mut errors) = (Arc::clone(&consumer.logs), vec![ErrorCode::UNKNOWN_SERVER_ERROR]);
+    consumer.harness.peer.script(ApiKey::OffsetForLeaderEpoch, move |request, cluster| {
+        let Some(error_code) = errors.pop() else {
+            return logs.lock().expect("no panic").epoch_ends(request, cluster);
+        };
+        let partitions = vec![EpochEndOffset { error_code, ..Default::default() }];
+        let topics = vec![OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions }];
+        request.answer(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
+    });
+    consumer.cluster().move_leader("t", 0, 2);
+    consumer.append(0, 5);
+    consumer.run(secs(2));
+    assert_eq!((&consumer.read[&0], consumer.errors.len()), (&all(0..10), 0));
+}
+
+#[test]
 fn consumer_26_leader_hint_is_followed_without_a_refresh() {
     let mut consumer = Consumer::reading(&[]);
     consumer.harness.peer.script(ApiKey::Metadata, |_, _| Reply::Nothing);
