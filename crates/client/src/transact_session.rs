@@ -43,8 +43,8 @@ use crate::{
 /// After a rebalance or a timeout, the session aborts the transaction, and this or another member gets its records again. So effects
 /// outside of Kafka can happen more than once. A larger max.poll.records gives larger transactions, and more records per second.
 ///
-/// Without `transaction.version=2` (Kafka 4.0), the coordinator fences a producer that exceeds transaction.timeout.ms. That error is
-/// fatal: build a new session.
+/// Without `transaction.version=2` (Kafka 4.0), the coordinator fences a producer that cannot reach it when transaction.timeout.ms
+/// ends. That error is fatal: build a new session.
 #[derive(Debug)]
 pub struct TransactSession {
     consumer: GroupConsumer,

@@ -40,6 +40,12 @@ impl ProducerState {
         started_at.map_or(Instant::FAR_FUTURE, |at| at + self.settings.timeout)
     }
 
+    /// Whether the open transaction is older than transaction.timeout.ms, also if its end has begun.
+    pub(crate) fn is_transaction_overdue(&self, now: Instant) -> bool {
+        !self.settings.has_two_phases
+            && self.transaction.started_at.is_some_and(|at| now >= at + self.settings.timeout)
+    }
+
     /// The current producer id and epoch. `None` if a broker must assign new ones.
     pub(crate) fn identity(&self) -> Option<ProducerIdentity> {
         self.identity

@@ -152,6 +152,21 @@ fn transactions_25_records_fail_at_the_transaction_timeout() {
 }
 
 #[test]
+fn transactions_25_client_aborts_before_the_coordinator() {
+    for version in [1, 2] {
+        let mut test =
+            TransactionTest::new(version, &[("transaction.timeout.ms", "5000")]).initialized().with_record(0);
+        test.inject(EndTxn, Refuse(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+        test.harness.advance(secs(6));
+        assert!(!last::<EndTxnRequest>(&test).committed);
+        assert_fails(test.commit(), "timed out after `transaction.timeout.ms`");
+        test.abort().unwrap();
+        assert_eq!(test.harness.peer.count(EndTxn), 2, "the refused one and its retry");
+        assert_eq!(test.transact(0), (4, 1, 0));
+    }
+}
+
+#[test]
 fn transaction_errors_06_offsets_end_at_max_block() {
     let mut test = TransactionTest::new(2, &[("max.block.ms", "5000")]).initialized().with_record(0);
     test.coordinator.borrow_mut().node = 2;

@@ -160,6 +160,10 @@ impl TransactionManager {
                 return Some(TxnRequest::End { commits: *phase == Phase::Committing });
             }
             Phase::Committing | Phase::Aborting => self.end_transaction(false, turn),
+            // The application may be busy for a long time. Below TV2, the coordinator's own abort would fence this producer.
+            Phase::AbortableError(_) if turn.state.is_transaction_overdue(turn.now) => {
+                return Some(TxnRequest::End { commits: false });
+            }
             Phase::Preparing => {
                 // The epoch identifies the prepared transaction, so no later one may have it.
                 turn.state.transaction.needs_new_epoch = true;
@@ -263,7 +267,12 @@ impl TransactionManager {
         self.check_epoch(turn);
         // An abort also waits for the new epoch, so that it reports a fenced producer.
         if is_committed || turn.state.identity().is_some() {
-            self.handle.update(|calls| calls.finish(Phase::Ready));
+            self.handle.update(|calls| {
+                // After an abort at the timeout, the error stays until the application has aborted too.
+                if is_committed || !matches!(calls.phase, Phase::AbortableError(_)) {
+                    calls.finish(Phase::Ready);
+                }
+            });
         }
     }
 
