@@ -171,9 +171,23 @@ fn metadata_05_lower_epoch_is_accepted_with_a_new_topic_id() {
     let id = pure.cluster.create("t", &[2]).id;
     pure.metadata.request_update(RefreshReason::Requested);
     pure.refresh();
+    pure.refresh();
     assert_eq!(pure.leader("t", 0), (Some(2), Some(0)));
     assert_eq!(pure.metadata.cluster().topic_id("t"), Some(id));
     assert_eq!(pure.metadata.cluster().topic_name(id).map(|name| &**name), Some("t"));
+}
+
+/// The broker lags behind: it has a topic of this name that was deleted before the client started.
+#[test]
+fn metadata_05_unknown_topic_id_needs_a_second_response() {
+    let mut pure = Pure::with_topic(3, "t", &[1]);
+    let (current, stale) = (pure.cluster.topic("t").id, pure.cluster.create("t", &[1]).id);
+    for id in [stale, current, stale, current] {
+        pure.cluster.topic("t").id = id;
+        pure.metadata.request_update(RefreshReason::Requested);
+        pure.refresh();
+        assert_eq!(pure.metadata.cluster().topic_id("t"), Some(current));
+    }
 }
 
 #[test]
@@ -190,6 +204,7 @@ fn metadata_05_former_topic_id_is_rejected_until_it_is_repeated() {
             next_id(&mut pure);
         }
         let new = pure.cluster.create("t", &[2]).id;
+        next_id(&mut pure);
         for id in [new, old, old, new, old, old, old, old] {
             pure.cluster.topic("t").id = id;
             assert_eq!(next_id(&mut pure), Some(new));

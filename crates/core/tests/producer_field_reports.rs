@@ -97,6 +97,11 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     // The topic is created again, with epochs starting at 0. The client notices it between the request to the old leader and the response.
     test.harness.peer.cluster.create("t", &[1]);
     test.shared.metadata().request_update(RefreshReason::Requested);
+    // The second response confirms the new id (metadata_05).
+    let confirmation = test.harness.peer.count(ApiKey::Metadata) + 2;
+    while test.harness.peer.count(ApiKey::Metadata) < confirmation {
+        test.harness.advance(ms(1));
+    }
     test.harness.advance(ms(2));
     let delivery = test.send_now(0, "a");
     test.outcome(delivery).expect("written to the new topic");

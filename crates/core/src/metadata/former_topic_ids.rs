@@ -13,12 +13,15 @@ const IDS_MAX: usize = 4;
 /// may have been the outdated one.
 const RESPONSES_MAX: u32 = 5;
 
+/// An unknown id needs this many consecutive responses. It may be from before the client has first seen the topic.
+const UNKNOWN_ID_RESPONSES: u32 = 2;
+
 /// The ids that topics had before. Each change of an id resets the positions of a consumer, which skips or repeats records.
 #[derive(Debug, Default)]
 pub(super) struct FormerTopicIds {
     /// The newest id is the first one.
     ids: BTreeMap<Arc<str>, Vec<Uuid>>,
-    /// The number of consecutive responses with a former id.
+    /// The number of consecutive responses with another id than the known one.
     responses: BTreeMap<Arc<str>, u32>,
 }
 
@@ -32,15 +35,16 @@ impl FormerTopicIds {
         ids.truncate(IDS_MAX);
     }
 
-    /// Counts a response with this id for a known topic. Returns whether to ignore it.
-    pub(super) fn doubt_id(&mut self, known: &TopicInfo, id: Uuid) -> bool {
-        if id.is_zero() || id == known.id || !self.ids.get(&known.name).is_some_and(|ids| ids.contains(&id)) {
+    /// Counts a response with this id for a known topic. Returns whether to ignore it. A single broker cannot lag behind others.
+    pub(super) fn doubt_id(&mut self, known: &TopicInfo, id: Uuid, brokers: usize) -> bool {
+        let is_former = self.ids.get(&known.name).is_some_and(|ids| ids.contains(&id));
+        if id.is_zero() || id == known.id || !is_former && (known.id.is_zero() || brokers < 2) {
             self.responses.remove(&known.name);
             return false;
         }
         let responses = self.responses.entry(Arc::clone(&known.name)).or_default();
         *responses += 1;
-        *responses < RESPONSES_MAX
+        *responses < if is_former { RESPONSES_MAX } else { UNKNOWN_ID_RESPONSES }
     }
 
     /// Whether the last response for some topic was ignored.

@@ -205,8 +205,9 @@ impl Merge<'_> {
         merged.progress |= merged.topic_errors.remove(&name).is_some();
         self.doubts.unknown_topics.remove(&name);
         let cached = self.old.topic(&name);
-        if cached.is_some_and(|known| self.doubts.former_ids.doubt_id(known, answer.topic_id)) {
-            return merged.ask_again.push((name, RefreshReason::FormerTopicId));
+        let brokers = self.old.nodes().len();
+        if cached.is_some_and(|known| self.doubts.former_ids.doubt_id(known, answer.topic_id, brokers)) {
+            return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
         if let Some(known) = cached.filter(|known| self.is_known(known, answer, &merged.cluster)) {
             // Insert it also if it is unchanged: this clears an earlier authorization or name error.

@@ -35,8 +35,8 @@ pub enum RefreshReason {
     AnswerError(ErrorCode),
     /// The last metadata response had an older leader epoch than the cache.
     OlderEpoch,
-    /// The last metadata response had the id of a deleted topic.
-    FormerTopicId,
+    /// The last response had another id for a known topic, and the client has not accepted it yet.
+    OtherTopicId,
     /// Another response had a newer leader epoch than the cache.
     NewerEpoch,
     /// A caller has requested the refresh.
@@ -59,7 +59,7 @@ impl fmt::Display for RefreshReason {
             Self::Stale(code) => write!(f, "answered {}", code.name()),
             Self::AnswerError(code) => write!(f, "last answer had {}", code.name()),
             Self::OlderEpoch => f.write_str("last answer had an older leader epoch"),
-            Self::FormerTopicId => f.write_str("last answer had a former topic id"),
+            Self::OtherTopicId => f.write_str("last answer had another topic id"),
             Self::NewerEpoch => f.write_str("newer leader epoch seen"),
             Self::Requested => f.write_str("requested"),
         }
