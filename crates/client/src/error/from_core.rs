@@ -68,12 +68,21 @@ impl Error {
             ProduceError::TimedOut { .. }
             | ProduceError::Disconnected { .. }
             | ProduceError::Authentication { .. }
+            | ProduceError::Fatal { .. }
             | ProduceError::DriverLost
             | ProduceError::Closed => attempts > 0,
-            // The leader has written the batch, and its followers may still replicate it.
-            ProduceError::Refused { code, .. } => {
-                [ErrorCode::REQUEST_TIMED_OUT, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND].contains(code)
-            }
+            ProduceError::Refused { code, .. } => match *code {
+                // A leader can return these after the append, and its followers may have the batch.
+                ErrorCode::REQUEST_TIMED_OUT
+                | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+                | ErrorCode::NOT_LEADER_OR_FOLLOWER
+                | ErrorCode::KAFKA_STORAGE_ERROR
+                | ErrorCode::UNKNOWN_SERVER_ERROR => true,
+                // Earlier attempts were at least as large.
+                ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => false,
+                // The refusal says nothing about an earlier attempt without a response.
+                _ => attempts > 1,
+            },
             _ => false,
         };
         Details { maybe_written: is_unknown, ..of_produce(error) }.into()
@@ -409,4 +418,22 @@ fn of_leader(error: LeaderRequestError, view: Option<&MetadataView>) -> Details 
 /// If the client knows only bootstrap addresses, no broker has answered yet.
 fn timeout_kind(view: &MetadataView) -> ErrorKind {
     if view.cluster.is_bootstrap() { ErrorKind::Unreachable } else { ErrorKind::Timeout }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusal_of_a_retry_does_not_deny_the_write() {
+        for (code, attempts, maybe_written) in [
+            (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 1, false),
+            (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 2, true),
+            (ErrorCode::NOT_LEADER_OR_FOLLOWER, 1, true),
+            (ErrorCode::MESSAGE_TOO_LARGE, 2, false),
+        ] {
+            let error = ProduceError::Refused { topic: "t".into(), partition: 0, code, message: None };
+            assert_eq!(Error::of_delivery(&error, attempts).maybe_written(), maybe_written, "{code}");
+        }
+    }
 }
