@@ -77,6 +77,7 @@ pub(super) struct ItemCall<K, I, V, R: Request> {
     options: CallOptions,
     keys_max: usize,
     first_version: i16,
+    last_version: i16,
 }
 
 impl<K, I, V, R> ItemCall<K, I, V, R>
@@ -103,6 +104,7 @@ where
             options: CallOptions::default(),
             keys_max: usize::MAX,
             first_version: 0,
+            last_version: i16::MAX,
         }
     }
 
@@ -112,6 +114,10 @@ where
 
     pub(super) fn at_least(self, first_version: i16) -> Self {
         Self { first_version, ..self }
+    }
+
+    pub(super) fn at_most(self, last_version: i16) -> Self {
+        Self { last_version, ..self }
     }
 
     pub(super) fn send(
@@ -157,7 +163,8 @@ where
 
     fn build_request(&self, keys: &[K], _: RequestForm) -> SharedRequest {
         let items = keys.iter().filter_map(|key| Some((key.clone(), self.inputs.get(key)?.clone())));
-        Versioned::new((self.build)(items.collect(), self.options)).at_least(self.first_version).into()
+        let request = Versioned::new((self.build)(items.collect(), self.options));
+        request.at_least(self.first_version).at_most(self.last_version).into()
     }
 
     fn parse_response(

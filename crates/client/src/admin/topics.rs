@@ -17,7 +17,7 @@ use milena_protocol::{
 use super::{
     Admin, AdminRequest, AlterOptions, Call, CreateTopicsOptions, CreatedTopic, NewPartitions, NewTopic,
     PerItem, TopicDescription,
-    item_call::{ItemCall, ItemRoute, without_input},
+    item_call::{ItemCall, ItemRoute, keys_of, without_input},
     known, names,
     request::check_unique,
     topic::described_partition,
@@ -109,15 +109,10 @@ impl Admin {
         ItemCall::new(
             ItemRoute::to(Target::Controller, Subject::Topic),
             without_input(names(topics)),
-            |names, options| {
-                let topics = names
-                    .into_iter()
-                    .map(|(name, ())| DeleteTopicState { name: Some(name), topic_id: Uuid::ZERO });
-                DeleteTopicsRequest {
-                    topics: topics.collect(),
-                    timeout_ms: options.timeout_ms,
-                    ..Default::default()
-                }
+            |names, options| DeleteTopicsRequest {
+                topic_names: keys_of(names),
+                timeout_ms: options.timeout_ms,
+                ..Default::default()
             },
             |_, response| {
                 let results = response.responses.into_iter().map(|topic| {
@@ -126,7 +121,8 @@ impl Admin {
                 Ok(results.collect())
             },
         )
-        .at_least(DELETE_WITH_IDS)
+        // The later form needs Kafka 2.8, and adds nothing for names.
+        .at_most(DELETE_WITH_IDS - 1)
         .into_request(self)
     }
 

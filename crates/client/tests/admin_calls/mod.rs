@@ -140,6 +140,8 @@ async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
         .map(|api| api as i16);
     let hide = InterceptAction::change::<ApiVersionsRequest>(move |response| {
         response.api_keys.retain(|api| !missing.contains(&api.api_key));
+        let deletion = response.api_keys.iter_mut().filter(|api| api.api_key == ApiKey::DeleteTopics as i16);
+        deletion.for_each(|api| api.max_version = 3);
     });
     let _guard = cluster.intercept(Intercept::on(ApiKey::ApiVersions), hide)?;
     let admin = Admin::new(cluster.bootstrap())?;
@@ -147,6 +149,7 @@ async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
         (admin.describe_topics(["t"]).await?.one()?, admin.describe_cluster().await?.brokers),
         expected
     );
+    admin.delete_topics(["t"]).await?.one()?;
     let altered =
         admin.incremental_alter_configs([ConfigAlteration::new(ConfigResource::topic("t"))]).await?.one();
     assert!(
