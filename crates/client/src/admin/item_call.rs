@@ -64,7 +64,8 @@ pub(super) fn group_subject(id: impl fmt::Display) -> Subject {
 
 type BuildRequest<K, I, R> = Box<dyn Fn(Vec<(K, I)>, CallOptions) -> R + Send>;
 /// An error is that of all items of the request.
-type ParseResponse<K, V, R> = fn(&[K], <R as Request>::Response) -> Result<ItemResults<K, V>, ItemError>;
+type ParseResponse<K, V, R> =
+    Box<dyn Fn(&[K], <R as Request>::Response) -> Result<ItemResults<K, V>, ItemError> + Send>;
 
 /// A call whose items have the key `K`, the input `I` and the result `V`, with requests of type `R`.
 pub(super) struct ItemCall<K, I, V, R: Request> {
@@ -92,7 +93,7 @@ where
         route: ItemRoute<K>,
         items: impl IntoIterator<Item = (K, I)>,
         build: impl Fn(Vec<(K, I)>, CallOptions) -> R + Send + 'static,
-        parse: ParseResponse<K, V, R>,
+        parse: impl Fn(&[K], R::Response) -> Result<ItemResults<K, V>, ItemError> + Send + 'static,
     ) -> Self {
         let (keys, inputs) = items.into_iter().map(|item| (item.0.clone(), item)).unzip();
         Self {
@@ -100,7 +101,7 @@ where
             keys,
             inputs,
             build: Box::new(build),
-            parse,
+            parse: Box::new(parse),
             options: CallOptions::default(),
             keys_max: usize::MAX,
             first_version: 0,

@@ -231,17 +231,21 @@ fn creatable(topic: NewTopic) -> CreatableTopic {
 
 async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -> Result<()> {
     let brokers = call.brokers().await?;
-    let created = topics.iter().filter(|(_, created)| created.is_ok());
+    let created = topics.iter().filter_map(|(name, created)| Some((name.clone(), created.as_ref().ok()?.id)));
+    let ids: BTreeMap<String, Uuid> = created.collect();
     let request = metadata_of(
-        created.map(|(name, _)| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
+        ids.keys().map(|name| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
     );
     let checks = ItemCall::new(
         ItemRoute::brokers(),
         without_input(brokers),
         move |_, _| request.clone(),
-        |broker, response| {
+        move |broker, response| {
             let is_pending = |topic: &MetadataResponseTopic| {
+                // A broker that lags behind may still have a deleted topic of this name.
+                let new_id = topic.name.as_ref().and_then(|name| ids.get(name)).filter(|id| !id.is_zero());
                 topic.error_code.is_retriable()
+                    || new_id.is_some_and(|id| !topic.topic_id.is_zero() && topic.topic_id != *id)
                     || topic.partitions.iter().any(|partition| partition.leader_id < 0)
             };
             let Some(topic) = response.topics.into_iter().find(is_pending) else {

@@ -290,3 +290,22 @@ async fn admin_36_dead_broker_hides_no_other_result() -> TestResult {
     assert_eq!(admin.list_groups().await?.iter().filter(|(_, groups)| groups.is_ok()).count(), 2);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_for_leaders_outlasts_a_former_topic() -> TestResult {
+    let (cluster, admin) = start().await?;
+    let stale_responses = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&stale_responses);
+    let lag = InterceptAction::change::<MetadataRequest>(move |response| {
+        let topics = response.topics.iter_mut().filter(|topic| topic.name.as_deref() == Some("new"));
+        for topic in topics.filter(|topic| topic.error_code.is_ok()) {
+            if count.fetch_add(1, Ordering::Relaxed) < 2 {
+                topic.topic_id = Uuid([7; 16]);
+            }
+        }
+    });
+    let _guard = cluster.intercept(Intercept::on(ApiKey::Metadata).broker(3), lag)?;
+    admin.create_topic(NewTopic::new("new")).wait_for_leaders().await?;
+    assert!(stale_responses.load(Ordering::Relaxed) > 2);
+    Ok(())
+}
