@@ -73,6 +73,15 @@ fn field_02_missing_topic_is_requested_only_a_few_times() {
 }
 
 #[test]
+fn metadata_03_topic_that_was_just_created_is_found_early() {
+    let mut client = Client::connected(peer(1), &config(1));
+    assert!(client.wait("t", None, ms(5)).0.is_err());
+    client.harness.peer.cluster.create("t", &[1]);
+    let (outcome, took) = client.wait("t", None, secs(1));
+    assert!(outcome.is_ok() && took <= ms(15), "{outcome:?} after {took:?}");
+}
+
+#[test]
 fn field_03_repeated_not_leader_errors_follow_the_backoff() {
     let mut peer = peer(3);
     peer.cluster.create("t", &[1]);

@@ -226,7 +226,9 @@ impl Metadata {
     /// Renews a topic's expiry. Requests the topic immediately if it is new, and after the backoff if it is still unknown.
     pub fn add_topic(&mut self, topic: &Arc<str>, now: Instant) {
         let version = self.refresh.next_version();
-        if !self.wanted.add(topic, version, now) {
+        if self.wanted.add(topic, version, now) {
+            self.refresh.note_new_topic();
+        } else {
             self.wanted.ask_again(topic, version, RefreshReason::Missing);
         }
     }
@@ -348,8 +350,8 @@ impl Metadata {
                 MetadataTopics::All => drop(self.request_update(*reason)),
             }
         }
-        self.refresh.note_progress(merged.progress);
-        self.refresh.start_backoff(now);
+        let lacks_topic = merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
+        self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
         self.publish();
         self.report(planned, None, now);
         UpdateOutcome::Updated

@@ -7,6 +7,15 @@ use rand::{SeedableRng, rngs::SmallRng};
 use super::{PlannedRequest, RefreshReason, WantedTopics};
 use crate::{backoff::ExponentialBackoff, config::ClientConfig, time::Instant};
 
+/// The first pauses for a topic that the client has just begun to use. Kafka's brokers learn of a topic some milliseconds after its
+/// creation.
+const NEW_TOPIC_BACKOFFS: [Duration; 4] = [
+    Duration::from_millis(4),
+    Duration::from_millis(8),
+    Duration::from_millis(16),
+    Duration::from_millis(32),
+];
+
 /// The times of metadata requests (Kafka: `Metadata.timeToNextUpdate`).
 #[derive(Debug)]
 pub(super) struct RefreshSchedule {
@@ -17,6 +26,8 @@ pub(super) struct RefreshSchedule {
     failures: u32,
     /// Consecutive responses without a change.
     equivalent: u32,
+    /// The unused rest of [`NEW_TOPIC_BACKOFFS`].
+    new_topic_backoffs: &'static [Duration],
     /// Earliest time of the next request. Does not apply to new topics.
     not_before: Instant,
     last_full_success: Option<Instant>,
@@ -37,6 +48,7 @@ impl RefreshSchedule {
             max_age: config.metadata_max_age,
             failures: 0,
             equivalent: 0,
+            new_topic_backoffs: &[],
             not_before: now,
             last_full_success: None,
             request_version: 1,
@@ -142,9 +154,20 @@ impl RefreshSchedule {
         self.failures = self.failures.saturating_add(1);
     }
 
-    /// Records whether a response had any changes.
-    pub(super) fn note_progress(&mut self, progress: bool) {
-        self.equivalent = if progress { 0 } else { self.equivalent.saturating_add(1) };
+    /// Records that the client has begun to use a topic.
+    pub(super) fn note_new_topic(&mut self) {
+        self.new_topic_backoffs = &NEW_TOPIC_BACKOFFS;
+    }
+
+    /// Starts the backoff after a response. `progress` means that it had changes, `lacks_topic` that a wanted topic is still unknown.
+    pub(super) fn start_backoff_after_response(&mut self, progress: bool, lacks_topic: bool, now: Instant) {
+        let early = if lacks_topic { self.new_topic_backoffs.split_off_first() } else { None };
+        // Early requests do not count, or the later ones would wait longer than without them.
+        self.equivalent = if progress { 0 } else { self.equivalent.saturating_add(early.is_none().into()) };
+        self.start_backoff(now);
+        if let Some(early) = early {
+            self.not_before = self.not_before.min(now + *early);
+        }
     }
 
     /// Starts the backoff before the next request.
