@@ -432,6 +432,43 @@ fn accumulator_26_too_large_record_fails_alone() {
     test.settle();
 }
 
+/// Sends ten large records. The first requests have these faults. Returns the number of errors and of records in the log.
+fn send_large_batch(faults: &[Fault]) -> (usize, usize) {
+    let mut test = Test::warm(lingering(), 1, &[1]);
+    faults.iter().for_each(|fault| test.fault(fault.clone()));
+    let sent: Vec<Delivery> = (0..10).map(|_| test.send(0, &large(5_000))).collect();
+    let errors = test.outcomes(sent).iter().filter(|outcome| outcome.is_err()).count();
+    let next = test.send(0, "next");
+    test.outcome(next).expect("the producer continues");
+    (errors, test.values(0).len() - 1)
+}
+
+#[test]
+fn accumulator_26_batch_above_segment_bytes_is_split() {
+    assert_eq!(send_large_batch(&[Fault::Refuse(ErrorCode::RECORD_LIST_TOO_LARGE)]), (0, 10));
+}
+
+#[test]
+fn accumulator_26_invalid_record_fails_only_its_piece() {
+    let (errors, written) = send_large_batch(&vec![Fault::Refuse(ErrorCode::INVALID_RECORD); 2]);
+    assert!((1..5).contains(&errors) && errors + written == 10, "{errors} errors, {written} written");
+}
+
+#[test]
+fn accumulator_26_batch_is_split_after_an_unknown_result() {
+    for fault in [Fault::Lose, Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER)] {
+        assert_eq!(send_large_batch(&[fault, Fault::Refuse(ErrorCode::MESSAGE_TOO_LARGE)]), (0, 10));
+    }
+}
+
+/// The topic's max.message.bytes was lowered between the attempts.
+#[test]
+fn accumulator_26_pieces_of_a_written_batch_are_no_duplicates() {
+    let (errors, written) =
+        send_large_batch(&[Fault::WriteAndLose, Fault::Refuse(ErrorCode::MESSAGE_TOO_LARGE)]);
+    assert!(errors > 0 && written == 10, "{errors} errors, {written} written");
+}
+
 /// The topic's max.message.bytes may have been increased.
 #[test]
 fn accumulator_26_batches_grow_again_after_a_while() {

@@ -219,7 +219,7 @@ impl PartitionSequence {
         }
         for batch in &mut *waiting {
             batch.sequence = None;
-            batch.may_be_written = false;
+            (batch.may_be_written, batch.is_piece_in_doubt) = (false, false);
         }
         if leaving.is_some() {
             self.take_up_again(topic_id, waiting);

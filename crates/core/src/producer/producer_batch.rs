@@ -61,8 +61,10 @@ pub(crate) struct ProducerBatch {
     pub(crate) retry_at: Instant,
     /// The leader epoch of the last attempt.
     pub(crate) attempted_epoch: Option<i32>,
-    /// Whether a broker may have written the batch. If so, a retry must send it unchanged.
+    /// Whether a broker may have written the batch. If so, a retry must keep its sequence numbers.
     pub(crate) may_be_written: bool,
+    /// Whether this is a piece of such a batch. A broker that has the whole batch reports a gap, not a duplicate.
+    pub(crate) is_piece_in_doubt: bool,
     /// The states for former topics, at most one for each topic that the partition remembers.
     pub(crate) left_behind: Vec<LeftBehind>,
     /// The last error.
@@ -109,6 +111,7 @@ impl ProducerBatch {
             retry_at: Instant::ORIGIN,
             attempted_epoch: None,
             may_be_written: false,
+            is_piece_in_doubt: false,
             left_behind: Vec::new(),
             last_error: None,
         }
@@ -178,6 +181,7 @@ impl ProducerBatch {
                 let mut batch = Self::unsealed(completer, piece, memory, self.created_at, order);
                 batch.sequence = self.sequence.map(|sequence| sequence.after(first));
                 batch.last_error.clone_from(&self.last_error);
+                (batch.may_be_written, batch.is_piece_in_doubt) = (self.may_be_written, self.may_be_written);
                 first += batch.records;
                 batch
             })

@@ -315,6 +315,8 @@ impl Sender {
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => {
                     let Some(partition) = self.partitions.get(id) else { return Verdict::Retry };
                     return match partition.is_first(batch) {
+                        // With new sequence numbers, the records could be written twice.
+                        true if batch.is_piece_in_doubt => Verdict::Fail(refusal(batch, answer)),
                         true => Verdict::Renumber,
                         false => Verdict::RetryInTurn,
                     };
@@ -332,9 +334,13 @@ impl Sender {
             }
         }
         match code {
-            // If an earlier attempt may be written, do not split: the broker would not recognise the smaller batches as duplicates.
-            ErrorCode::MESSAGE_TOO_LARGE
-                if batch.records > 1 && !(self.settings.idempotent && batch.may_be_written) =>
+            // A batch grows beyond batch.size, so it may also exceed the topic's segment.bytes.
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if batch.records > 1 => {
+                Verdict::Split
+            }
+            // One invalid record fails its whole batch. That must not be more than batch.size of other records.
+            ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP
+                if batch.records > 1 && batch.size() > self.settings.batch_size =>
             {
                 Verdict::Split
             }
@@ -416,7 +422,7 @@ impl Sender {
         }
     }
 
-    /// After MESSAGE_TOO_LARGE: splits the batch, and limits the size of later batches.
+    /// Splits a refused batch, and limits the size of later batches.
     fn split(&mut self, id: QueueId, mut batch: ProducerBatch, now: Instant) {
         let Some(partition) = self.partitions.get_mut(id) else { return };
         let size = batch.size();
@@ -464,10 +470,10 @@ fn note_error(batch: &mut ProducerBatch, answer: &Answer) {
         Answer::Error(answer) => {
             let code = answer.error_code;
             batch.may_be_written = match code {
-                // The broker has checked that it does not have the batch, not even from an earlier attempt.
+                // The broker has checked that it does not have the batch, not even from an earlier attempt. It does not look for pieces.
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
                 | ErrorCode::UNKNOWN_PRODUCER_ID
-                | ErrorCode::INVALID_PRODUCER_EPOCH => false,
+                | ErrorCode::INVALID_PRODUCER_EPOCH => batch.is_piece_in_doubt,
                 _ => batch.may_be_written || may_be_written(code),
             };
             let text = match &answer.error_message {
@@ -487,7 +493,10 @@ fn may_be_written(code: ErrorCode) -> bool {
         ErrorCode::UNKNOWN_TOPIC_ID,
         ErrorCode::INCONSISTENT_TOPIC_ID,
         ErrorCode::CORRUPT_MESSAGE,
+        ErrorCode::INVALID_RECORD,
+        ErrorCode::INVALID_TIMESTAMP,
         ErrorCode::MESSAGE_TOO_LARGE,
+        ErrorCode::RECORD_LIST_TOO_LARGE,
         ErrorCode::TOPIC_AUTHORIZATION_FAILED,
     ];
     !refused_first.contains(&code)
