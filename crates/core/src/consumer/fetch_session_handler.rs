@@ -171,9 +171,14 @@ impl FetchSessionHandler {
         Ok(())
     }
 
-    /// Handles a request without a usable response. The next request closes the session and creates a new one.
-    pub(super) fn handle_failure(&mut self) {
+    /// Makes the next request close the session and create a new one, for example after a request without a usable response.
+    pub(super) fn restart(&mut self) {
         self.epoch = INITIAL_EPOCH;
+    }
+
+    /// Whether the next request has only changes, and so has its response.
+    pub(super) fn is_incremental(&self) -> bool {
+        self.epoch != INITIAL_EPOCH
     }
 
     /// Whether the broker has a session for this client.
@@ -306,7 +311,7 @@ mod tests {
     fn consumer_24_lost_request_starts_a_new_session() {
         let mut session = established();
         next(&mut session);
-        session.handle_failure();
+        session.restart();
         assert_eq!(next(&mut session), ((5, 0), vec![(0, 10), (1, 10), (2, 10)], vec![]));
     }
 
@@ -331,7 +336,7 @@ mod tests {
     fn consumer_23_partition_with_data_goes_to_the_end() {
         let mut session = established();
         session.insert(&partition(0), at(20));
-        session.handle_failure();
+        session.restart();
         assert_eq!(next(&mut session).1, [(1, 10), (2, 10), (0, 20)]);
     }
 

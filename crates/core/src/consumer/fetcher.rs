@@ -1,7 +1,11 @@
 //! [`Fetcher`]: keeps one Fetch request in flight to each leader of an assigned partition. Kafka:
 //! `FetchRequestManager`.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use milena_protocol::{
     ErrorCode, Uuid, VersionRange,
@@ -69,6 +73,10 @@ struct NodeFetch {
     retry_at: Instant,
     /// When a partition last left the session because its reader was behind.
     reader_behind_at: Option<Instant>,
+    /// The partitions of the next fetch that were in no response since their assignment or seek.
+    unreported: BTreeSet<TopicPartition>,
+    /// The same for the fetch in flight, if that is incremental.
+    unreported_in_flight: BTreeSet<TopicPartition>,
 }
 
 impl Fetcher {
@@ -106,10 +114,15 @@ impl Fetcher {
             && let Some(node) = self.nodes.get_mut(&before)
         {
             node.session.remove(&partition);
+            node.unreported.remove(&partition);
         }
         match target {
             Some((node, fetch)) => {
-                self.nodes.entry(node).or_default().session.insert(&partition, fetch);
+                let NodeFetch { session, unreported, .. } = self.nodes.entry(node).or_default();
+                session.insert(&partition, fetch);
+                if turn.state.subscription.get(&partition).is_some_and(|known| !known.is_reported) {
+                    unreported.insert(partition.clone());
+                }
                 self.placed.insert(partition, node);
             }
             None => drop(self.placed.remove(&partition)),
@@ -168,6 +181,12 @@ impl Fetcher {
             request.rack_id.clone_from(&config.rack);
         }
         let newest = node.session.next_request(config.max_partition_fetch_bytes, &mut request);
+        node.unreported_in_flight = std::mem::take(&mut node.unreported);
+        if !node.session.is_incremental() {
+            for partition in std::mem::take(&mut node.unreported_in_flight) {
+                turn.state.subscription.mark_reported(&partition);
+            }
+        }
         let request = ClientRequest {
             versions: VersionRange::new(0, newest),
             may_wait: config.fetch_max_wait,
@@ -246,6 +265,7 @@ impl Fetcher {
                     })
                 };
                 if let Some((partition, _)) = requested.filter(|(partition, at)| is_current(partition, *at)) {
+                    turn.state.subscription.mark_reported(&partition);
                     if data.error_code.is_ok() && data.preferred_read_replica >= 0 {
                         self.read_from_follower(&partition, data.preferred_read_replica, turn);
                         continue;
@@ -253,6 +273,14 @@ impl Fetcher {
                     handle_partition(id, &partition, topic.topic_id, data, &endpoints, &mut totals, turn);
                 }
             }
+        }
+        // A session omits a partition without changes, also after a new assignment. Its high watermark needs a full fetch.
+        if let Some(node) = self.nodes.get_mut(&id)
+            && std::mem::take(&mut node.unreported_in_flight).iter().any(|partition| {
+                turn.state.subscription.get(partition).is_some_and(|known| !known.is_reported)
+            })
+        {
+            node.session.restart();
         }
         turn.client.network.metrics().observe(id, Traffic::Throttle(response.throttle_time_ms));
         totals.record(response.throttle_time_ms, &mut turn.client.network.metrics().lock());
@@ -400,7 +428,7 @@ impl RequestManager<ConsumerState> for Fetcher {
                 Err(code) => LeaderRequestError::Refused(code),
             },
             Err(failure) => {
-                node.session.handle_failure();
+                node.session.restart();
                 LeaderRequestError::Request(failure)
             }
         };

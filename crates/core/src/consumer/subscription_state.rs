@@ -121,6 +121,8 @@ pub(super) struct AssignedPartition {
     retry_at: Instant,
     /// Whether the application has paused the partition.
     is_paused: bool,
+    /// Whether the partition was in a full fetch, or in any response, since the assignment or seek.
+    pub(super) is_reported: bool,
 }
 
 impl AssignedPartition {
@@ -189,6 +191,7 @@ impl SubscriptionState {
             failures: 0,
             retry_at: Instant::ORIGIN,
             is_paused,
+            is_reported: false,
         };
         match start {
             FetchStart::At(StartAt::Committed) => {
@@ -235,6 +238,12 @@ impl SubscriptionState {
         let first = TopicPartition::new(Arc::clone(topic), i32::MIN);
         let partitions = self.partitions.range(first..).map(|(partition, _)| partition);
         partitions.take_while(|partition| partition.topic == *topic).cloned().collect()
+    }
+
+    pub(super) fn mark_reported(&mut self, partition: &TopicPartition) {
+        if let Some(known) = self.partitions.get_mut(partition) {
+            known.is_reported = true;
+        }
     }
 
     /// Moves the position after fetched batches.

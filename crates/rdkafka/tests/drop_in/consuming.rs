@@ -5,10 +5,22 @@ use std::sync::Arc;
 use rdkafka::{
     Message, Offset,
     consumer::{CommitMode, Consumer, StreamConsumer},
+    error::KafkaError,
     types::{RDKafkaApiKey, RDKafkaRespErr},
 };
 
 use crate::support::*;
+
+/// The broker's fetch session still has the partition, and nothing in it has changed.
+#[test]
+fn rdkafka_10_end_is_reported_after_a_new_assignment() {
+    let cluster = TestCluster::new(1, 1);
+    let consumer = cluster.consumer(0, &[("enable.partition.eof", "true")]);
+    for _ in 0..3 {
+        consumer.assign(&list(1, Offset::Offset(0))).unwrap();
+        assert_eq!(consumer.poll(LONG).unwrap().unwrap_err(), KafkaError::PartitionEOF(0));
+    }
+}
 
 #[test]
 fn rdkafka_13_only_store_offset_adds_one() {
