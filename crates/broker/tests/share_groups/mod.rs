@@ -5,9 +5,10 @@ mod queue;
 
 use std::time::{Duration, Instant};
 
-use milena_protocol::ErrorCode;
+use milena_broker::{Intercept, InterceptAction};
 use milena_protocol::messages::*;
 use milena_protocol::records::Seal;
+use milena_protocol::{ApiKey, ErrorCode};
 
 use self::queue::{OFFSETS, Queue, STATE, acquired};
 use crate::support::{eventually, produce_request, sealed};
@@ -225,6 +226,29 @@ async fn share_28_failed_records_go_to_the_dead_letter_topic() {
             (value.map(Into::into), format!("t 0 {offset} g {end}"))
         );
     }
+}
+
+/// One round of tries has fewer than 20 of them.
+#[tokio::test]
+async fn share_28_dead_letter_outlasts_an_unavailable_topic() {
+    let queue = Queue::start(2, &[]).await;
+    let mut member = queue.member("a").await;
+    member.fetch().await;
+    // Only a write to another broker is a request.
+    let mut topics = (0..).map(|number| format!("dlq.{number}"));
+    let topic = loop {
+        let (topic, settings) = (topics.next().unwrap(), [("errors.deadletterqueue.group.enable", "true")]);
+        queue.cluster.create_topic_with(&topic, 1, 1, &settings).await.unwrap();
+        if queue.leader(&topic).await != queue.leader("t").await {
+            break topic;
+        }
+    };
+    queue.configure(&[("errors.deadletterqueue.topic.name", &topic)]).await;
+    let refusal = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
+    let _fault = queue.cluster.intercept(Intercept::on(ApiKey::Produce).times(20), refusal).unwrap();
+    member.acknowledge(0, &[REJECT]).await;
+    queue.wait_for_start_offset(1).await;
+    assert_eq!(queue.cluster.records(&topic).await.unwrap().len(), 1);
 }
 
 #[tokio::test]

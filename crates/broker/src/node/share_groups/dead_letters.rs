@@ -116,12 +116,24 @@ impl DeadLetterQueue<'_> {
         }
     }
 
+    /// Repeats the write while the topic is unavailable, because the group never delivers these records again.
     async fn send(&self, batch: BatchBuilder) -> Result<(), String> {
-        let (records, retries) = (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
+        let Self { node, share, topic } = *self;
+        let (records, mut retries) = (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
         while let Err(error) = self.produce(records.clone()).await {
-            if !error.is_retriable() || !retries.wait().await {
+            if !error.is_retriable() {
                 return Err(error.to_string());
             }
+            if retries.wait().await {
+                continue;
+            }
+            share.check().map_err(|code| format!("{code}: the next leader of the partition copies them"))?;
+            if node.shares.settings(&share.key.group_id).dead_letter_topic.as_deref() != Some(topic) {
+                return Err(format!("{error}, and the group no longer uses this topic"));
+            }
+            self.check_topic().await?;
+            tracing::warn!(share_partition = %share.key, %error, "the dead-letter topic {topic} is unavailable: trying again");
+            retries = RetrySchedule::new();
         }
         Ok(())
     }
