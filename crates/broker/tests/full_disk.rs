@@ -96,6 +96,18 @@ async fn broker_starts_without_its_address_file_when_no_space_is_left() {
 }
 
 #[tokio::test]
+async fn metrics_07_failed_disk_makes_partitions_offline() {
+    let faults = DiskFaults::default();
+    let (broker, mut client) = start(&faults.wrap(MemoryFileSystem::shared())).await;
+    client.create_topic("t", 2, &[]).await;
+    assert_eq!(broker.metrics().await.get("OfflinePartitionsCount"), Some(0.0));
+    faults.set_full(true);
+    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    let counted = async { while broker.metrics().await.get("OfflinePartitionsCount") != Some(2.0) {} };
+    tokio::time::timeout(SOON, counted).await.expect("the partitions are not counted");
+}
+
+#[tokio::test]
 async fn retention_frees_space_on_a_full_disk() {
     let faults = DiskFaults::default();
     let disk = faults.wrap(MemoryFileSystem::shared());

@@ -97,17 +97,21 @@ impl BrokerContext {
 
     /// Only the controller reports the cluster, so that the sum over all brokers is right.
     fn write_controller(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
-        let controller = self.registry.watch().borrow().controller.map(|controller| controller.id);
-        let is_controller = controller == Some(self.config.node_id);
+        let view = self.registry.watch().borrow().clone();
+        let is_controller = view.controller.is_some_and(|controller| controller.id == self.config.node_id);
         let mut out = out.group("kafka.controller:type=KafkaController");
         out.gauge("ActiveControllerCount", is_controller, "1 on the controller, 0 on the other brokers.");
         if is_controller {
             let moved = count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
-            let offline = count(metadata, |partition| partition.leader == NO_LEADER);
+            // The metadata keeps such a leader if the controller cannot save a change, or if the broker is alone.
+            let has_failed_disk = |id| view.brokers.get(&id).is_some_and(|broker| broker.log_dir_failed);
+            let offline = count(metadata, |partition| {
+                partition.leader == NO_LEADER || has_failed_disk(partition.leader)
+            });
             out.gauge("ActiveBrokerCount", metadata.brokers().count(), "Live brokers.")
                 .gauge("GlobalTopicCount", metadata.topics().count(), "Topics of the cluster.")
                 .gauge("GlobalPartitionCount", count(metadata, |_| true), "Partitions of the cluster.")
-                .gauge("OfflinePartitionsCount", offline, "Partitions without a leader.")
+                .gauge("OfflinePartitionsCount", offline, "Partitions without a working leader.")
                 .gauge(
                     "PreferredReplicaImbalanceCount",
                     moved,
