@@ -13,7 +13,7 @@ const DOCUMENT: &str = "docs/behaviours.md";
 /// Prints the behaviours and their tests.
 ///
 /// # Errors
-/// If a behaviour has neither a test nor a mark, if a test has an unknown behaviour id, or if such a test cannot fail.
+/// If a behaviour has neither a test nor a mark, if a test has an unknown behaviour id, or if such a test has no assertion.
 pub(crate) fn run() -> Result<()> {
     let root = source::root();
     let text =
@@ -49,7 +49,7 @@ struct Line {
 struct Test {
     name: String,
     place: String,
-    can_fail: bool,
+    has_assertion: bool,
     ignored: bool,
 }
 
@@ -118,7 +118,7 @@ fn tests_in(file: &str, text: &str) -> Result<Vec<Test>> {
     Ok(tests
         .map(|function| Test {
             place: format!("{file}:{}", function.line),
-            can_fail: function.can_fail(),
+            has_assertion: function.has_assertion(),
             ignored: function.is_ignored(),
             name: function.name,
         })
@@ -133,7 +133,7 @@ fn browser_tests_in(file: &str, text: &str) -> Vec<Test> {
         Some(Test {
             name: name.to_owned(),
             place: format!("{file}:{}", index + 1),
-            can_fail: body.any(|line| line.contains("assert") || line.contains("expect")),
+            has_assertion: body.any(|line| line.contains("assert") || line.contains("expect")),
             ignored: options.contains("skip"),
         })
     };
@@ -180,9 +180,9 @@ impl Report {
     }
 
     fn check_test(&mut self, id: &str, test: &Test) {
-        if !test.can_fail {
+        if !test.has_assertion {
             self.faults.push(format!(
-                "  {} ({}) has the id {id} but no assertion: no assert…!, no `?`, no call of a helper named assert_…, check_…, \
+                "  {} ({}) has the id {id} but no assertion: no assert…!, no ensure!, no call of a helper named assert_…, check_…, \
                  expect_…, must_… or verify_…",
                 test.name, test.place
             ));
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn behaviours_with_a_test_or_a_mark_are_accepted() {
         let report = report(
-            "#[test] fn metadata_01_x() { assert!(a); } #[tokio::test] async fn bad_input_33() { b().await? } \
+            "#[test] fn metadata_01_x() { assert!(a); } #[tokio::test] async fn bad_input_33() { ensure!(b().await?) } \
              #[test] fn batch_2_is_whole() { assert!(a); } #[test] fn one_hundred_records() {}",
         );
         assert_eq!(report.faults, Vec::<String>::new());

@@ -61,29 +61,19 @@ impl Function {
         self.attributes.iter().any(|attribute| attribute_name(attribute).as_deref() == Some("ignore"))
     }
 
-    /// Whether the body can fail. It then has an `assert…!`, `prop_assert…!`, `panic!` or `unreachable!`, a `?`, or calls a function whose
-    /// name starts with `assert`, `check`, `expect_`, `must_` or `verify`.
-    pub(crate) fn can_fail(&self) -> bool {
-        let checks = ["assert", "check", "expect_", "must_", "verify", "prop_assert"];
+    /// Whether the body checks a result. A `?` does not count: it shows only that a call succeeds.
+    pub(crate) fn has_assertion(&self) -> bool {
+        let prefixes = ["assert_", "check_", "expect_", "must_", "verify_", "prop_assert"];
+        let names = ["assert", "check", "verify", "ensure", "panic", "unreachable"];
         let mut found = false;
-        walk(&self.body, &mut |before, tokens| {
-            let fails = match tokens.first() {
-                Some(TokenTree::Ident(ident)) => {
-                    let name = ident.to_string();
-                    let called = is_punct(tokens.get(1), '!') || is_call(tokens);
-                    called
-                        && (checks.iter().any(|check| name.starts_with(check))
-                            || matches!(name.as_str(), "panic" | "unreachable"))
-                }
-                // `?Sized` is a bound and cannot fail.
-                Some(token) => {
-                    is_punct(Some(token), '?')
-                        && before.is_some()
-                        && !matches!(tokens.get(1), Some(TokenTree::Ident(next)) if *next == "Sized")
-                }
-                None => false,
-            };
-            found |= fails;
+        walk(&self.body, &mut |_, tokens| {
+            if let Some(TokenTree::Ident(ident)) = tokens.first()
+                && (is_punct(tokens.get(1), '!') || is_call(tokens))
+            {
+                let name = ident.to_string();
+                found |=
+                    names.contains(&name.as_str()) || prefixes.iter().any(|prefix| name.starts_with(prefix));
+            }
         });
         found
     }
@@ -205,10 +195,10 @@ mod tests {
             // #[test] fn h() {}
             const TEXT: &str = \"#[test] fn i() {}\";");
         let seen: Vec<_> =
-            found.iter().map(|f| (f.name.as_str(), f.is_test(), f.is_ignored(), f.can_fail())).collect();
+            found.iter().map(|f| (f.name.as_str(), f.is_test(), f.is_ignored(), f.has_assertion())).collect();
         let wanted = [
             ("a", true, false, true),
-            ("b", true, false, true),
+            ("b", true, false, false),
             ("c", false, false, true),
             ("d", false, false, false),
             ("e", true, true, false),
@@ -221,7 +211,7 @@ mod tests {
     #[test]
     fn tests_in_macros_are_found() {
         let found = of("proptest! { #[test] fn a(x in any::<u8>()) { prop_assert!(x > 0); } }");
-        assert!(found.len() == 1 && found[0].is_test() && found[0].can_fail());
+        assert!(found.len() == 1 && found[0].is_test() && found[0].has_assertion());
     }
 
     #[test]
@@ -231,14 +221,15 @@ mod tests {
             ("assert_eq!(1, 1);", true),
             ("check_order(&log);", true),
             ("log.expect_ordered::<u8>(1);", true),
-            ("fn f<T: ?Sized>() {}", false),
+            ("log.checkpoint();", false),
+            ("ensure!(a);", true),
             ("if a { panic!(\"no\") }", true),
             ("let assert = 1;", false),
             ("println!(\"assert!(x)\");", false),
-            ("send().await?;", true),
+            ("send().await?;", false),
         ] {
             let found = of(&format!("#[test] fn t() {{ {body} }}"));
-            assert_eq!(found[0].can_fail(), fails, "{body}");
+            assert_eq!(found[0].has_assertion(), fails, "{body}");
         }
     }
 }

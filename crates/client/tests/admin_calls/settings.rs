@@ -204,9 +204,11 @@ async fn admin_30_topics_follow_the_retention_of_the_cluster() -> TestResult {
     cluster.create_topic("t", 1, 1).await?;
     produce(&cluster, 1).await?;
     let admin = Admin::new(cluster.bootstrap())?;
+    let earliest = async || admin.list_offsets([(t0(), OffsetSpec::Earliest)]).await?.one();
+    assert_eq!(earliest().await?, Some(0));
     set(&admin, BrokerDefaults, "log.retention.ms", "1").await?;
     let deleted = async {
-        while admin.list_offsets([(t0(), OffsetSpec::Earliest)]).await?.one()? != Some(1) {}
+        while earliest().await? != Some(1) {}
         Ok(())
     };
     tokio::time::timeout(LIMIT, deleted).await?
@@ -221,7 +223,9 @@ async fn admin_30_unclean_default_elects_a_missing_leader() -> TestResult {
     cluster.restart(2).await?;
     cluster.wait("no leader", |cluster| cluster.leader("t", 0).is_none()).await?;
     set(&admin, BrokerDefaults, "unclean.leader.election.enable", "true").await?;
-    Ok(cluster.wait("the election", |cluster| cluster.leader("t", 0) == Some(2)).await?)
+    cluster.wait("the election", |cluster| cluster.leader("t", 0) == Some(2)).await?;
+    assert_eq!(cluster.isr("t", 0), [2]);
+    Ok(())
 }
 
 async fn check_throttle(role: &str, broker: i32) -> TestResult {

@@ -175,10 +175,11 @@ async fn unhealthy_38_keyless_records_avoid_a_permanently_dead_host() -> TestRes
 async fn unhealthy_39_dead_bootstrap_address_does_not_block() -> TestResult {
     let cluster = cluster(AN_HOUR).await?;
     let _gone = cluster.black_hole(3)?;
-    for _ in 0..100 {
+    for offset in 0..100 {
         // The client tries the addresses in random order.
         let producer = patient(&cluster).build()?;
-        acknowledged(send(&producer, led_by(&cluster, 1), 0).await?).await?;
+        let written = acknowledged(send(&producer, led_by(&cluster, 1), 0).await?).await?;
+        assert_eq!(written.offset, Some(offset));
         producer.close(Duration::ZERO).await?;
     }
     Ok(())
