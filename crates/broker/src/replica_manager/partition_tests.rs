@@ -139,6 +139,55 @@ fn replication_24_follower_with_an_old_leader_epoch_is_fenced() {
 }
 
 #[test]
+fn replication_24_replaced_append_is_not_acknowledged() {
+    let manager = manager(&MemoryFileSystem::shared());
+    manager.become_leader_or_follower(&[role(TOPIC, OWN, 0, &[OWN, OTHER])]);
+    let partition = manager.partition("t", 0).unwrap();
+    let appended = partition.append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+    manager.become_leader_or_follower(&[role(TOPIC, OTHER, 1, &[OWN, OTHER])]);
+    let mut logs = LocalLogs(&manager);
+    logs.truncate_to(&followed(1), 0).unwrap();
+    logs.append(&followed(1), records_at(0, 3)).unwrap();
+    manager.become_leader_or_follower(&[role(TOPIC, OWN, 2, &[OWN, OTHER])]);
+    assert_eq!(partition.check_enough_replicas(&appended), Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
+}
+
+#[test]
+fn replication_24_append_waits_for_its_last_record() {
+    let manager = manager(&MemoryFileSystem::shared());
+    manager.become_leader_or_follower(&[role(TOPIC, OWN, 0, &[OWN, OTHER])]);
+    let partition = manager.partition("t", 0).unwrap();
+    let appended = partition.append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+    for (offset, outcome) in [(2, None), (3, Some(Ok(())))] {
+        partition.update_follower_fetch_state(fetch_from(offset), 0, Duration::ZERO).unwrap();
+        assert_eq!(partition.check_enough_replicas(&appended), outcome);
+    }
+}
+
+#[test]
+fn replication_28_response_of_a_former_leader_is_ignored() {
+    let manager = manager(&MemoryFileSystem::shared());
+    manager.become_leader_or_follower(&[role(TOPIC, OTHER, 2, &[OWN, OTHER])]);
+    let mut logs = LocalLogs(&manager);
+    logs.append(&followed(2), records_at(0, 0)).unwrap();
+    assert_eq!(logs.append(&followed(1), records_at(3, 0)), Err(ErrorCode::FENCED_LEADER_EPOCH));
+    assert_eq!(logs.truncate_to(&followed(1), 0), Err(ErrorCode::FENCED_LEADER_EPOCH));
+}
+
+/// Before that, ListOffsets could return a lower end offset than the previous leader (KIP-207).
+#[test]
+fn new_leader_knows_its_high_watermark_after_a_fetch() {
+    let manager = manager(&MemoryFileSystem::shared());
+    manager.become_leader_or_follower(&[role(TOPIC, OTHER, 0, &[OWN, OTHER])]);
+    LocalLogs(&manager).append(&followed(0), records_at(0, 0)).unwrap();
+    manager.become_leader_or_follower(&[role(TOPIC, OWN, 1, &[OWN, OTHER])]);
+    let partition = manager.partition("t", 0).unwrap();
+    assert!(!partition.knows_high_watermark());
+    partition.update_follower_fetch_state(fetch_from(3), 1, Duration::ZERO).unwrap();
+    assert!(partition.knows_high_watermark());
+}
+
+#[test]
 fn append_decided_before_a_leader_change_is_rejected() {
     let manager = manager(&MemoryFileSystem::shared());
     let leads =
