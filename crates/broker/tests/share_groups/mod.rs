@@ -1,6 +1,7 @@
 //! Share groups on an embedded cluster, request by request.
 #![allow(clippy::unwrap_used)]
 
+mod limits;
 mod queue;
 
 use std::time::{Duration, Instant};
