@@ -39,6 +39,36 @@ fn share_08_explicit_poll_fails_until_all_are_acknowledged() {
 }
 
 #[test]
+fn share_06_unreadable_record_is_not_accepted_implicitly() {
+    let (mut worker, records) = Worker::holding(2, &[]);
+    worker.handle.release_by_default(&records[0]);
+    worker.commit(ms(5));
+    assert_eq!(worker.script().acknowledged, [(0, 0, Release), (1, 1, Accept)]);
+}
+
+#[test]
+fn consecutive_offsets_of_two_partitions_stay_apart() {
+    let mut worker = Worker::new(&[1, 1], &[]);
+    worker.offer(1, locked(0, 0..1));
+    assert_eq!(offsets(&worker.receive(1, locked(1, 1..2))), [0, 1]);
+    assert_eq!(worker.commit(ms(5)), [Ok(()), Ok(())]);
+    assert_eq!(worker.script().acknowledged, [(0, 0, Accept), (1, 1, Accept)]);
+}
+
+#[test]
+fn acknowledgement_is_not_added_to_one_in_flight() {
+    let (mut worker, records) = Worker::holding(2, &[]);
+    assert!(records.iter().all(|record| worker.handle.detach(record)));
+    worker.harness.peer.broker(1).delay = ms(100);
+    for record in &records {
+        worker.handle.acknowledge(record, Accept);
+        worker.harness.advance(ms(10));
+    }
+    assert_eq!(worker.commit(secs(1)), [Ok(())]);
+    assert_eq!(worker.script().acknowledged, [(0, 0, Accept), (1, 1, Accept)]);
+}
+
+#[test]
 fn share_09_detached_record_is_independent_of_polls() {
     for mode in ["implicit", "explicit"] {
         let (mut worker, records) = Worker::holding(1, &[(EXPLICIT.0, mode)]);

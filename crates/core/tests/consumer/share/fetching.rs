@@ -66,6 +66,30 @@ fn share_05_poll_returns_all_that_the_broker_has_locked() {
     assert_eq!(Worker::holding(5, &[("max.poll.records", "2")]).1.len(), 5);
 }
 
+/// A worker whose poll was cancelled just before it would have returned a record.
+fn with_an_unread_record() -> Worker {
+    let mut worker = Worker::new(&[1], &[]);
+    worker.offer(1, locked(0, 0..1));
+    worker.handle.begin_poll(worker.harness.now).expect("subscribed");
+    let polled = worker.handle.poll_records(&mut Context::from_waker(Waker::noop()), worker.harness.now);
+    assert!(polled.is_pending());
+    worker.harness.advance(secs(1));
+    worker.handle.end_poll(worker.harness.now);
+    assert!(worker.script().offers[&1].is_empty());
+    worker
+}
+
+#[test]
+fn unread_record_is_returned_only_while_it_is_locked() {
+    let [mut in_time, mut late, mut disconnected] = [(); 3].map(|()| with_an_unread_record());
+    assert_eq!(offsets(&in_time.poll().unwrap()), [0]);
+    late.harness.advance(secs(30));
+    late.poll_nothing();
+    disconnected.harness.disconnect(1, "reset");
+    disconnected.harness.advance(ms(1));
+    disconnected.poll_nothing();
+}
+
 #[test]
 fn idle_brokers_hardly_delay_a_busy_one() {
     let mut worker = Worker::new(&[1, 2, 3], &[("share.acquire.mode", "record_limit")]);

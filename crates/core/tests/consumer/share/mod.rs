@@ -48,7 +48,7 @@ const EXPLICIT: (&str, &str) = ("share.acknowledgement.mode", "explicit");
 struct Script {
     topic_id: Uuid,
     assigned: Vec<i32>,
-    /// Each fetch from a broker gets one of these.
+    /// Each fetch from a broker gets the next of these, at most one for each partition.
     offers: BTreeMap<i32, VecDeque<PartitionData>>,
     /// Errors for whole requests.
     refusals: VecDeque<(ApiKey, ErrorCode)>,
@@ -112,10 +112,14 @@ impl Script {
             }
             _ => {
                 let request: ShareFetchRequest = asked.decode();
-                let offer =
-                    self.offers.get_mut(&asked.broker).filter(|_| !is_refused).and_then(VecDeque::pop_front);
-                let wait = if offer.is_some() { 0 } else { request.max_wait_ms.unsigned_abs() };
-                let mut partitions = BTreeMap::from_iter(offer.map(|offer| (offer.partition_index, offer)));
+                let (offers, mut partitions) =
+                    (self.offers.entry(asked.broker).or_default(), BTreeMap::<i32, PartitionData>::new());
+                while let Some(offer) = offers
+                    .pop_front_if(|offer| !is_refused && !partitions.contains_key(&offer.partition_index))
+                {
+                    partitions.insert(offer.partition_index, offer);
+                }
+                let wait = if partitions.is_empty() { request.max_wait_ms.unsigned_abs() } else { 0 };
                 for one in request.topics.into_iter().flat_map(|topic| topic.partitions) {
                     let batches = one
                         .acknowledgement_batches
