@@ -39,6 +39,16 @@ fn rdkafka_13_only_store_offset_adds_one() {
 }
 
 #[test]
+fn stored_offset_is_committed_after_a_lower_commit() {
+    let cluster = TestCluster::new(1, 1);
+    let consumer = cluster.consumer(1, &[("enable.auto.commit", "false")]);
+    consumer.store_offset("t", 0, 9).unwrap();
+    consumer.commit(&list(1, Offset::Offset(5)), CommitMode::Sync).unwrap();
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
+    assert_eq!(cluster.committed(), Offset::Offset(10));
+}
+
+#[test]
 fn rdkafka_14_commits_are_retried_in_order() {
     let cluster = TestCluster::new(1, 1);
     let consumer = cluster.consumer(1, &[]);

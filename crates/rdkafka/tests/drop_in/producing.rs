@@ -11,7 +11,7 @@ use rdkafka::{
     consumer::Consumer,
     error::{KafkaError, RDKafkaErrorCode as Code},
     message::{Header, Headers, OwnedHeaders},
-    producer::{FutureProducer, FutureRecord, Producer, PurgeConfig},
+    producer::{BaseRecord, FutureProducer, FutureRecord, Producer, PurgeConfig},
     types::{RDKafkaApiKey, RDKafkaRespErr},
 };
 
@@ -116,6 +116,25 @@ fn rdkafka_09_record_without_a_broker_times_out() {
     producer.send(record("v")).unwrap();
     producer.flush(LONG).unwrap();
     assert_eq!(producer.context().errors(), [Some(Code::MessageTimedOut)]);
+}
+
+#[test]
+fn record_without_metadata_prevents_the_commit() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[
+        ("transactional.id", "tx"),
+        ("allow.auto.create.topics", "false"),
+        ("topic.metadata.propagation.max.ms", "1"),
+    ]);
+    producer.init_transactions(LONG).unwrap();
+    producer.begin_transaction().unwrap();
+    producer.send(record("written")).unwrap();
+    producer.send(BaseRecord::<str, str>::to("missing")).unwrap();
+    let result = producer.commit_transaction(LONG);
+    assert!(
+        matches!(&result, Err(KafkaError::Transaction(error)) if error.txn_requires_abort()),
+        "{result:?}"
+    );
 }
 
 #[test]
