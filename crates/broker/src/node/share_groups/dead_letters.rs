@@ -16,7 +16,7 @@ use super::persister::RetrySchedule;
 use crate::network::BROKER_CLIENT_ID;
 use crate::node::auto_create;
 use crate::node::context::BrokerContext;
-use crate::replica_manager::{LeaderAppend, Partition, Waiter};
+use crate::replica_manager::{LeaderAppend, Partition};
 use crate::share_partition::{DeadLetters, SharePartition};
 use crate::tasks::blocking;
 
@@ -172,20 +172,13 @@ impl DeadLetterQueue<'_> {
     }
 
     async fn append_here(&self, index: i32, records: Bytes) -> Result<(), ErrorCode> {
-        let (log, waiter) =
-            (self.node.replica_manager.partition(self.topic, index)?, Arc::new(Waiter::default()));
+        let log = self.node.replica_manager.partition(self.topic, index)?;
         let (origin, now_ms, now) =
             (AppendOrigin::Client, self.node.clock.now_ms(), self.node.replica_manager.now());
         let append =
             LeaderAppend { records, origin, check: None, led_since: None, acks_all: true, now_ms, now };
         let appended = log.append(append).await.map_err(|rejection| rejection.code)?;
-        let _registration = log.register(&waiter, 0);
-        loop {
-            if let Some(outcome) = log.check_enough_replicas(&appended) {
-                return outcome;
-            }
-            waiter.wait_for_changes().await;
-        }
+        log.wait_for_replication(&appended).await
     }
 }
 
