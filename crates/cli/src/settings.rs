@@ -14,6 +14,15 @@ const SECURITY_PREFIXES: [&str; 3] = ["security.", "ssl.", "sasl."];
 /// The plugins of a Java program. A command can use the rest of its file without them.
 const PLUGINS: [&str; 2] = ["interceptor.classes", "metric.reporters"];
 
+/// The settings that `milena broker --secured` writes for a login.
+const LOGIN_SETTINGS: [&str; 5] = [
+    "security.protocol",
+    "sasl.mechanism",
+    "sasl.jaas.config",
+    "ssl.truststore.type",
+    "ssl.truststore.certificates",
+];
+
 /// The properties file of a Java client. It may have settings of several kinds of clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingsFile {
@@ -30,6 +39,25 @@ impl SettingsFile {
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let warn = |warning: String| say(&format!("{}: {warning}", path.display()));
         Self::new(properties::read(path)?, warn).with_context(|| path.display().to_string())
+    }
+
+    /// Reads only the login from a file that the user has not named.
+    ///
+    /// A data directory can be a part of a cloned repository. With a token endpoint and a reference such as `${file:PATH}`, its file
+    /// could send any secret of the user to another host.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub(crate) fn read_login(path: &Path) -> anyhow::Result<Self> {
+        let mut settings = Vec::new();
+        for (key, value) in properties::read(path)? {
+            let setting = Property { key, value };
+            if LOGIN_SETTINGS.contains(&setting.key.as_str()) {
+                let clients = properties::clients_of(&setting.key)?;
+                settings.push((setting, clients));
+            }
+        }
+        Ok(Self { bootstrap: None, settings })
     }
 
     fn new(pairs: Vec<(String, String)>, mut warn: impl FnMut(String)) -> anyhow::Result<Self> {
@@ -134,6 +162,16 @@ mod tests {
         let (file, warnings) = parse("client.id=MARKER\nMIIEvMARKER==");
         assert_eq!(warnings.len(), 1);
         assert!(!format!("{file:?}{warnings:?}").contains("MARKER"));
+    }
+
+    #[test]
+    fn login_file_has_no_endpoint_and_no_references() {
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("admin.properties");
+        fs::write(&path, "sasl.oauthbearer.token.endpoint.url=http://a\nsasl.jaas.config=${env:PATH}")
+            .unwrap();
+        let file = SettingsFile::read_login(&path).unwrap();
+        assert!(file.of(ClientKind::Admin).eq([&Property::new("sasl.jaas.config", "${env:PATH}")]));
     }
 
     #[test]

@@ -148,16 +148,15 @@ impl Global {
     /// # Errors
     /// Like [`SettingsFile::read`].
     pub(crate) fn read_settings(&mut self) -> anyhow::Result<()> {
-        let read = |path| SettingsFile::read(path).map_err(|error| usage_error(in_one_line(&error)));
+        let invalid = |error| usage_error(in_one_line(&error));
         let of_admin = self.data.join("admin.properties");
         if let Some(path) = &self.config_file {
-            self.settings = read(path)?;
+            self.settings = SettingsFile::read(path).map_err(invalid)?;
         } else if self.bootstrap().is_none()
             && of_admin.exists()
             && milena_broker::running(&self.data).is_some()
         {
-            self.settings = read(&of_admin)?;
-            self.settings.bootstrap = None;
+            self.settings = SettingsFile::read_login(&of_admin).map_err(invalid)?;
         }
         Ok(())
     }
