@@ -80,7 +80,6 @@ fn side(
         settings: SettingsFile::default(),
         ..global.clone()
     };
-    side.read_settings()?;
     let has_port = |place: &str| place.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     match place {
         Some(list) if has_port(list) => side.bootstrap = Some(list.to_owned()),
@@ -93,12 +92,14 @@ fn side(
             )));
         }
         None if file.is_none() => return Ok(None),
-        None if side.bootstrap().is_none() => {
-            return Err(usage_error(format!(
-                "the file of {option}-config has no bootstrap.servers: add {option} HOST:PORT"
-            )));
-        }
         None => {}
+    }
+    // Only now, or this side would get the login of the directory of --data.
+    side.read_settings()?;
+    if place.is_none() && side.bootstrap().is_none() {
+        return Err(usage_error(format!(
+            "the file of {option}-config has no bootstrap.servers: add {option} HOST:PORT"
+        )));
     }
     Ok(Some(side))
 }

@@ -74,6 +74,16 @@ fn security_18_command_warns_once_of_an_unencrypted_login() {
 }
 
 #[test]
+fn mirror_uses_a_login_only_for_its_own_directory() {
+    let sandbox = Sandbox::new();
+    let (_broker, _) = start(&sandbox, &words("broker --secured --port 0"));
+    sandbox.run_with(&words("produce -t t"), "hello\n").ok();
+    sandbox.ok(&words("mirror --to ./first -t t"));
+    sandbox.ok(&words("--data second mirror --from ./data -t t"));
+    assert_eq!(sandbox.ok(&words("--data second consume -t t -e")), "hello\n");
+}
+
+#[test]
 fn security_42_users_are_added_listed_and_removed() {
     let sandbox = Sandbox::new();
     sandbox.file("password", "secret\n");
