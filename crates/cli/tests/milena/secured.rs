@@ -227,6 +227,7 @@ fn link_in_the_default_directory_is_not_followed() {
     for name in ["milena-command", "logs/t-0/00000000000000000000.log"] {
         let sandbox = Sandbox::with_data(".milena");
         fs::create_dir_all(sandbox.data().join("logs/t-0")).unwrap();
+        fs::write(sandbox.data().join(".lock"), "").unwrap();
         std::os::unix::fs::symlink(sandbox.file("victim", "kept"), sandbox.data().join(name)).unwrap();
         for command in ["topics list", "broker --brokers 1 --port 0"] {
             let error = sandbox.run(&words(&format!("{command} --data ./.milena"))).error(1);
