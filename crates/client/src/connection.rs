@@ -12,6 +12,7 @@ use std::{
 
 use bytes::{Buf, Bytes};
 use milena_core::{engine::Event, network::ConnectionId};
+use milena_protocol::frame::FrameError;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite},
     sync::mpsc,
@@ -24,12 +25,16 @@ use crate::{
 
 /// The maximum number of slices in one vectored write.
 const MAX_SLICES: usize = 64;
+/// The maximum size of a response in the first handshake, when the broker is not authenticated yet. The largest real one lists the
+/// brokers of the cluster.
+const MAX_HANDSHAKE_FRAME: usize = 1 << 20;
 
 /// A frame to write, as the driver queues it.
 pub(crate) struct Outgoing {
     pub(crate) chunks: Vec<Bytes>,
     /// Whether to report when the frame is written completely.
     pub(crate) notify: bool,
+    pub(crate) is_handshake: bool,
 }
 
 /// Connects, then writes and reads frames until either side closes the connection. Reports everything to `events`.
@@ -119,12 +124,24 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                     }
                 }
                 Progress::Received => {
-                    while let Some(frame) = self.inbox.next_frame(max_frame).map_err(io::Error::other)? {
+                    while let Some(frame) = self.next_frame(max_frame)? {
                         report(self.events, Event::Received { connection: self.id, frame }).await?;
                     }
                 }
             }
         }
+    }
+
+    fn next_frame(&mut self, max_frame: usize) -> io::Result<Option<Bytes>> {
+        if self.outbox.is_handshake_done || max_frame <= MAX_HANDSHAKE_FRAME {
+            return self.inbox.next_frame(max_frame).map_err(io::Error::other);
+        }
+        self.inbox.next_frame(MAX_HANDSHAKE_FRAME).map_err(|error| match error {
+            FrameError::TooLong { len, max } => {
+                io::Error::other(format!("response of {len} bytes in the handshake, but the limit is {max}"))
+            }
+            error => io::Error::other(error),
+        })
     }
 
     /// Writes before it reads the queue again, so that all queued frames are written together.
@@ -193,6 +210,8 @@ async fn report(events: &mpsc::Sender<Event>, event: Event) -> io::Result<()> {
 #[derive(Default)]
 struct Outbox {
     chunks: VecDeque<Chunk>,
+    /// Whether a request after the first handshake was queued.
+    is_handshake_done: bool,
 }
 
 struct Chunk {
@@ -214,6 +233,7 @@ impl Outbox {
     }
 
     fn push(&mut self, outgoing: Outgoing) {
+        self.is_handshake_done |= !outgoing.is_handshake;
         self.chunks.extend(outgoing.chunks.into_iter().map(|bytes| Chunk { bytes, notify: false }));
         if let Some(last) = self.chunks.back_mut() {
             last.notify = outgoing.notify;
@@ -247,7 +267,28 @@ impl Outbox {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt;
+
     use super::*;
+
+    /// Sends a request, and returns the error of the connection if the broker answers with a large frame and hangs up.
+    async fn end_after_large_response(is_handshake: bool) -> String {
+        let (stream, mut broker) = tokio::io::duplex(2 * MAX_HANDSHAKE_FRAME);
+        let ((events, _received), (requests, mut frames)) = (mpsc::channel(1), mpsc::unbounded_channel());
+        let request = Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
+        assert!(requests.send(request).is_ok());
+        broker.write_u32(MAX_HANDSHAKE_FRAME as u32 + 1).await.expect("writes");
+        broker.write_all(&vec![0; MAX_HANDSHAKE_FRAME + 1]).await.expect("writes");
+        broker.shutdown().await.expect("shuts down");
+        let connection = Connection::new(ConnectionId(1), stream, &events);
+        connection.run(&mut frames, usize::MAX).await.expect_err("ends").to_string()
+    }
+
+    #[tokio::test]
+    async fn large_response_is_refused_only_in_the_handshake() {
+        assert!(end_after_large_response(true).await.contains("in the handshake"));
+        assert_eq!(end_after_large_response(false).await, "the broker closed the connection");
+    }
 
     #[test]
     fn written_chunks_are_dropped() {
@@ -263,7 +304,7 @@ mod tests {
         let first = frames[0].len();
         let mut outbox = Outbox::default();
         for frame in frames {
-            outbox.push(Outgoing { chunks: frame.into_chunks(), notify: true });
+            outbox.push(Outgoing { chunks: frame.into_chunks(), notify: true, is_handshake: true });
         }
         assert_eq!(outbox.advance(first - 1), 0, "one byte is missing");
         assert_eq!(outbox.advance(1), 1);

@@ -255,8 +255,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 });
                 self.connections.insert(connection, Handle { frames, _task, host, login: None });
             }
-            Command::Transmit { connection, frame, notify } => {
-                self.transmit(connection, Outgoing { chunks: frame.into_chunks(), notify });
+            Command::Transmit { connection, frame, notify, is_handshake } => {
+                self.transmit(connection, Outgoing { chunks: frame.into_chunks(), notify, is_handshake });
             }
             Command::Sasl { connection, command } => self.continue_login(connection, command),
             Command::Close { connection } => drop(self.connections.remove(&connection)),
@@ -307,10 +307,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 }
             }
             SaslCommand::Transmit(parts) => {
-                self.transmit(
-                    connection,
-                    Outgoing { chunks: parts.map(|part| part.0).into(), notify: false },
-                );
+                let chunks = parts.map(|part| part.0).into();
+                self.transmit(connection, Outgoing { chunks, notify: false, is_handshake: true });
             }
         }
     }
@@ -366,8 +364,12 @@ mod tests {
         fn handle_event(&mut self, event: Event, _: Instant) {
             match event {
                 Event::Connected { connection } => {
-                    let transmit =
-                        || Command::Transmit { connection, frame: self.frame.clone(), notify: false };
+                    let transmit = || Command::Transmit {
+                        connection,
+                        frame: self.frame.clone(),
+                        notify: false,
+                        is_handshake: false,
+                    };
                     self.commands.extend(std::iter::repeat_with(transmit).take(Self::FRAMES));
                 }
                 Event::Disconnected { .. } => self.closed = true,
@@ -409,7 +411,12 @@ mod tests {
             match event {
                 Event::Connected { connection } => {
                     let frame = self.frame.clone();
-                    self.commands.push_back(Command::Transmit { connection, frame, notify: true });
+                    self.commands.push_back(Command::Transmit {
+                        connection,
+                        frame,
+                        notify: true,
+                        is_handshake: false,
+                    });
                 }
                 Event::Transmitted { .. } => self.asked = true,
                 Event::Received { .. } => self.received = true,

@@ -55,6 +55,8 @@ pub enum Command {
         frame: Frame,
         /// Report [`Event::Transmitted`] when the frame is written. This is for requests without a response (acks=0).
         notify: bool,
+        /// Whether the request is a part of the handshake. Until another request is sent, the driver accepts only small responses.
+        is_handshake: bool,
     },
     /// Continue the login of a connection. Only for clients with SASL.
     Sasl {

@@ -26,8 +26,8 @@ impl Channel {
 
     /// Adds a request to those in flight. Returns the command that writes it to the socket.
     pub(super) fn transmit(&mut self, request: InFlightRequest, frame: Frame) -> Command {
-        let notify = !request.expects_response;
+        let (notify, is_handshake) = (!request.expects_response, request.is_handshake());
         self.in_flight.push(request);
-        Command::Transmit { connection: self.id, frame, notify }
+        Command::Transmit { connection: self.id, frame, notify, is_handshake }
     }
 }

@@ -191,7 +191,7 @@ impl<E: Engine> Harness<E> {
                 }
             }
             Command::Connect { connection, address, .. } => self.connect(connection, address),
-            Command::Transmit { connection, frame, notify } => {
+            Command::Transmit { connection, frame, notify, .. } => {
                 if notify && self.peer.is_open(connection) {
                     self.schedule(Duration::ZERO, Event::Transmitted { connection });
                 }

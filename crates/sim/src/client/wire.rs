@@ -78,7 +78,7 @@ impl Wire {
                 });
                 self.connections.insert(connection, Line { frames, task: task.abort_handle() });
             }
-            Command::Transmit { connection, frame, notify } => {
+            Command::Transmit { connection, frame, notify, .. } => {
                 if let Some(line) = self.connections.get(&connection) {
                     let frame = frame.to_bytes();
                     self.witness.send(connection, &frame);
