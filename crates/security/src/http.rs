@@ -3,7 +3,7 @@
 //! General HTTP clients log the bytes of requests at TRACE and do not zero their buffers. These requests contain secrets.
 
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -96,6 +96,13 @@ impl HttpClient {
     /// Returns the host and the port of the URL.
     pub fn authority(&self) -> &str {
         &self.authority
+    }
+
+    /// Whether others in the network can read and change the requests: the URL has `http:`, and the host is not on loopback.
+    pub fn is_exposed(&self) -> bool {
+        let is_loopback = self.host.eq_ignore_ascii_case("localhost")
+            || self.host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        self.tls.is_none() && !is_loopback
     }
 
     /// Sends a GET request. Blocks.

@@ -96,7 +96,14 @@ fn http_client(url: &str, values: &SettingValues, options: &mut JaasOptions) -> 
     }
     let connect_timeout = values.millis("sasl.login.connect.timeout.ms", 10_000)?;
     let read_timeout = values.millis("sasl.login.read.timeout.ms", 30_000)?;
-    HttpClient::new(url, &ssl, connect_timeout, read_timeout).map_err(|error| error.context(ENDPOINT_URL))
+    let http = HttpClient::new(url, &ssl, connect_timeout, read_timeout)
+        .map_err(|error| error.context(ENDPOINT_URL))?;
+    if http.is_exposed() {
+        tracing::warn!(
+            "the requests to {ENDPOINT_URL} are not encrypted: use https to protect the credentials"
+        );
+    }
+    Ok(http)
 }
 
 fn endpoint(

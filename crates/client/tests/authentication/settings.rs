@@ -42,6 +42,21 @@ fn security_18_password_without_tls_causes_one_warning() {
 }
 
 #[test]
+fn token_endpoint_without_tls_causes_one_warning() {
+    for (name, host, count) in [("remote-endpoint", "0.0.0.0:1", 1), ("local-endpoint", "127.0.0.1:1", 0)] {
+        let settings = [
+            ("security.protocol", "SASL_SSL"),
+            ("sasl.mechanism", "OAUTHBEARER"),
+            ("sasl.oauthbearer.token.endpoint.url", &format!("http://{host}/token")),
+            ("sasl.oauthbearer.client.credentials.client.id", "ada"),
+            ("sasl.oauthbearer.client.credentials.client.secret", MARKER),
+        ];
+        let warnings = warnings_of(name, with(nowhere().tls(trust()), &settings));
+        assert_eq!(warnings.len(), count, "{warnings:?}");
+    }
+}
+
+#[test]
 fn security_12_address_that_names_more_protection_is_refused() {
     let at = |scheme| nowhere().set("bootstrap.servers", &format!("127.0.0.1:1, {scheme}://127.0.0.1:2"));
     assert_invalid(&at("ssl"), "set security.protocol=SSL");
