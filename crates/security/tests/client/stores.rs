@@ -64,6 +64,16 @@ fn security_08_each_key_problem_has_its_own_error() {
 }
 
 #[test]
+fn key_with_a_huge_scrypt_cost_is_refused() {
+    // N is 2^34.
+    let key = "-----BEGIN ENCRYPTED PRIVATE KEY-----
+        MHYwUgYJKoZIhvcNAQUNMEUwJAYJKwYBBAHaRwQLMBcECHNhbHRzYWx0AgUEAAAAAAIBCAIBATAdBglghkgBZQMEASoEEAAAAAAAAAAA
+        AAAAAAAAAAAEIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
+        -----END ENCRYPTED PRIVATE KEY-----";
+    assert_error(load_key(key, Some("password")), "would take too long");
+}
+
+#[test]
 fn security_09_content_decides_between_jks_and_pkcs12() {
     for (extension, other_type) in [("jks", "PKCS12"), ("p12", "JKS")] {
         let with = |password| {
