@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::records::{BatchHeader, RecordBatch, TimestampType};
+use milena_protocol::records::{BatchHeader, Record, RecordBatch, TimestampType};
 
 use super::SharedLog;
-use super::validate::MAX_INFLATED_BYTES;
+use super::validate::read_inflated;
 use crate::error::{Result, StorageError};
 use crate::leader_epoch::LeaderEpochFileCache;
 use crate::segment::LogSegment;
@@ -230,15 +230,13 @@ fn find_record(batch: &RecordBatch, wanted: impl Fn(i64, i64) -> bool) -> Result
     if attributes.timestamp_type() == TimestampType::LogAppendTime && wanted(max_timestamp, base_offset) {
         return Ok(Some(TimestampAndOffset { timestamp: max_timestamp, offset: base_offset, leader_epoch }));
     }
-    for record in batch.records(MAX_INFLATED_BYTES)? {
-        let record = record?;
-        if wanted(record.timestamp, record.offset) {
-            return Ok(Some(TimestampAndOffset {
-                timestamp: record.timestamp,
-                offset: record.offset,
-                leader_epoch,
-            }));
+    Ok(read_inflated(|limit| {
+        for record in batch.records(limit)? {
+            let Record { timestamp, offset, .. } = record?;
+            if wanted(timestamp, offset) {
+                return Ok(Some(TimestampAndOffset { timestamp, offset, leader_epoch }));
+            }
         }
-    }
-    Ok(None)
+        Ok(None)
+    })?)
 }

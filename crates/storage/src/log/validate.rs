@@ -16,7 +16,7 @@ pub(super) const MAX_INFLATED_BYTES: usize = 256 * 1024 * 1024;
 /// Size limit of a decompressed batch while others are decompressed at the same time.
 const CONCURRENT_INFLATED_BYTES: usize = 8 * 1024 * 1024;
 
-/// Locked during the validation of a batch that needs more than [`CONCURRENT_INFLATED_BYTES`].
+/// Locked while a request reads a batch that needs more than [`CONCURRENT_INFLATED_BYTES`].
 static LARGE_BATCH: Mutex<()> = Mutex::new(());
 
 /// Validating this amount of uncompressed records takes well under a millisecond.
@@ -181,17 +181,23 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
     Ok(())
 }
 
-/// Reads all records. Batches of up to a few megabytes are decompressed concurrently, larger ones only one at a time in this process. So
-/// many small requests cannot use up all memory.
+/// Reads all records.
 fn validate_records(batch: &RecordBatch) -> Result<RecordsInfo> {
-    let info = match batch.validate_records(CONCURRENT_INFLATED_BYTES) {
+    read_inflated(|limit| batch.validate_records(limit)).or_else(|error| invalid(error.to_string()))
+}
+
+/// Calls `read` with the size limit for a decompressed batch. Batches of up to a few megabytes are decompressed concurrently, larger ones
+/// only one at a time in this process. So many small requests cannot use up all memory.
+pub(super) fn read_inflated<T>(
+    read: impl Fn(usize) -> std::result::Result<T, RecordsError>,
+) -> std::result::Result<T, RecordsError> {
+    match read(CONCURRENT_INFLATED_BYTES) {
         Err(RecordsError::InflatesPast { .. }) => {
             let _alone = LARGE_BATCH.lock();
-            batch.validate_records(MAX_INFLATED_BYTES)
+            read(MAX_INFLATED_BYTES)
         }
         other => other,
-    };
-    info.or_else(|error| invalid(error.to_string()))
+    }
 }
 
 fn validate_keys_and_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> Result<()> {
