@@ -10,7 +10,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use milena_protocol::messages::fetch_request::FetchPartition;
-use milena_protocol::messages::{ApiVersionsRequest, FetchResponse, InitProducerIdRequest};
+use milena_protocol::messages::{
+    ApiVersionsRequest, FetchResponse, InitProducerIdRequest, ListOffsetsPartition, ListOffsetsRequest,
+    ListOffsetsTopic,
+};
 use milena_protocol::records::{BatchBuilder, Compression, RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode};
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem};
@@ -356,6 +359,17 @@ async fn list_offsets_finds_offsets_by_position_and_timestamp() {
     assert_eq!(client.list_offset("t", 0, -5).await.0, ErrorCode::UNSUPPORTED_VERSION);
     assert_eq!(client.list_offset("t", 5, -1).await.0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(client.list_offset("t", 1, -3).await, (ok, -1, -1), "an empty partition");
+}
+
+#[tokio::test]
+async fn list_offsets_refuses_a_repeated_partition() {
+    let (_dir, _broker, mut client) = broker_with_topic(&[]).await;
+    let partitions =
+        [0, 1, 0].map(|partition_index| ListOffsetsPartition { partition_index, ..Default::default() });
+    let topics = vec![ListOffsetsTopic { name: "t".to_owned(), partitions: partitions.into() }];
+    let response = client.call(8, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }).await;
+    let codes: Vec<_> = response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
+    assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
 }
 
 #[tokio::test]

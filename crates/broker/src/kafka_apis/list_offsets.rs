@@ -12,7 +12,7 @@ use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::TimestampAndOffset;
 
-use super::{RequestContext, each};
+use super::{RequestContext, each, repeated};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::replica_manager::error_code;
 
@@ -45,11 +45,20 @@ pub(super) fn handle(
         READ_COMMITTED => Reader::Committed,
         _ => Reader::Uncommitted,
     };
-    let topics = request.topics.into_iter().map(|topic| {
+    // As in Kafka. Otherwise one request could decompress the same batch 100,000 times.
+    let repeated = repeated(request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|requested| (requested.partition_index, topic.name.as_str()))
+    }));
+    let topics = request.topics.iter().map(|topic| {
         let name =
             rights.authorize(AclOperation::Describe, Resource::Topic(&topic.name)).map_err(ErrorCode::from);
-        let answer = |requested: ListOffsetsPartition| {
-            let found = name.and_then(|name| partition_offset(context, name, &requested, reader));
+        let answer = |requested: &ListOffsetsPartition| {
+            let found = name.and_then(|name| {
+                if repeated.contains(&(requested.partition_index, name.name())) {
+                    return Err(ErrorCode::INVALID_REQUEST);
+                }
+                partition_offset(context, name, requested, reader)
+            });
             let (error_code, found) = match found {
                 Ok(found) => (ErrorCode::NONE, found),
                 Err(code) => (code, NOTHING),
@@ -63,7 +72,7 @@ pub(super) fn handle(
                 leader_epoch: if context.version() >= 4 { found.leader_epoch } else { -1 },
             }
         };
-        let partitions = topic.partitions.into_iter().map(answer).collect();
+        let partitions = each(&topic.partitions, answer);
         ListOffsetsTopicResponse { name: topic.name.clone(), partitions }
     });
     ListOffsetsResponse { topics: topics.collect(), ..Default::default() }
