@@ -3,7 +3,7 @@
 //! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
 //! With `require_stable`, a partition with an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use milena_protocol::messages::offset_fetch_response::{
@@ -181,12 +181,12 @@ fn committed(
     offsets: &FetchedOffsets,
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(snapshot, rights, version, offsets));
-    let mut answered = BTreeSet::new();
+    // By topic, because a copy of a long name for each partition could take gigabytes.
+    let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
+        let answered = answered.entry(requested.topic.clone().ok()).or_default();
         let found = |partition| match &requested.topic {
-            Ok(topic) => {
-                answered.insert((topic.clone(), partition)).then(|| offset_of(offsets, topic, partition))
-            }
+            Ok(topic) => answered.insert(partition).then(|| offset_of(offsets, topic, partition)),
             Err(code) => Some(OffsetFetchResponsePartitions { error_code: *code, ..none(partition) }),
         };
         let partitions = requested.partitions.into_iter().filter_map(found).collect();
