@@ -7,16 +7,21 @@ use std::collections::BTreeSet;
 use milena_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
+use tokio::sync::Semaphore;
 
 use super::RequestContext;
 use crate::authorizer::{Resource, Rights};
 use crate::configs::compile_pattern;
 use crate::coordinator::transaction::TransactionStatus;
+use crate::tasks::blocking;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
 
 /// States of Kafka that are valid filters, but that no id has here.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
+
+/// Matching one long id can take seconds. So it has a thread of its own, and other large requests do not wait for it.
+static MATCHING: Semaphore = Semaphore::const_new(1);
 
 pub(super) async fn handle(
     context: &RequestContext,
@@ -52,7 +57,15 @@ async fn list(
     let mut transaction_states = listed.await?;
     transaction_states.retain(|state| {
         rights.allows(AclOperation::Describe, Resource::TransactionalId(&state.transactional_id))
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(&state.transactional_id))
     });
+    if let Some(pattern) = pattern {
+        let permit = MATCHING.acquire().await;
+        let matching = blocking(move || {
+            let _permit = permit;
+            transaction_states.retain(|state| pattern.is_match(&state.transactional_id));
+            transaction_states
+        });
+        transaction_states = matching.await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+    }
     Ok(ListTransactionsResponse { transaction_states, unknown_state_filters, ..Default::default() })
 }
