@@ -14,6 +14,9 @@ use super::state::{GroupOffsets, GroupState, MAX_STATE_BYTES, new_offset_bytes};
 use super::{classic_membership, consumer_membership};
 use crate::coordinator::runtime::{Responder, TransactionalWrite, TxnMarker, warn_of_full_memory};
 
+/// The metadata of an existing offset can grow to this size although the memory is full.
+const SMALL_METADATA_BYTES: usize = 64;
+
 /// Partitions by topic.
 pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 
@@ -34,8 +37,10 @@ pub(super) fn commit(
     transaction: Option<TransactionalWrite>,
 ) {
     let group = &committer.group_id;
-    let is_new = |(topic, partition, _): &&(String, i32, OffsetCommitValue)| {
-        context.state.offset(group, topic, *partition).is_none()
+    // An offset with larger metadata counts as new, or replacing offsets could take 20 times the limit.
+    let is_new = |(topic, partition, offset): &&(String, i32, OffsetCommitValue)| {
+        let before = context.state.offset(group, topic, *partition);
+        before.is_none_or(|before| offset.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES))
     };
     // A transaction needs memory also to replace offsets. It gets a reserve, so that new groups cannot stop a running application.
     let reserve = if offsets.iter().any(|offset| is_new(&offset)) { 0 } else { MAX_STATE_BYTES / 4 };

@@ -111,6 +111,14 @@ fn commits_over_the_memory_limit_are_refused() {
 }
 
 #[test]
+fn metadata_cannot_grow_over_the_memory_limit() {
+    let mut groups = Groups::new();
+    assert_eq!(groups.commit_as("", -1), Ok(()));
+    let large = OffsetCommitValue { metadata: "x".repeat(MAX_STATE_BYTES), ..offset(1, 8, 0) };
+    assert_eq!(answer(groups.commit(member("", -1), "t", large)), Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
+}
+
+#[test]
 fn coordinator_36_offsets_expire_after_the_last_member() {
     let mut groups = Groups::pair();
     let offset = |groups: &Groups, topic_id| offset(topic_id, 7, groups.shard.now_ms);
