@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::GroupMetadataValue;
 use tokio::time::Instant;
 
-use super::group_memory::{GroupMemory, HeldBytes};
+use super::group_memory::{GroupMemory, HeldBytes, MAX_PROTOCOL_TYPE_BYTES};
 use super::member::Member;
 use super::requests::{
     JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup,
@@ -535,7 +535,7 @@ impl ClassicGroup {
 
     fn check_protocols(&self, join: &JoinGroup) -> Result<(), ErrorCode> {
         let inconsistent = Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-        if join.protocol_type.is_empty() || join.protocols.is_empty() {
+        if !(1..=MAX_PROTOCOL_TYPE_BYTES).contains(&join.protocol_type.len()) || join.protocols.is_empty() {
             return inconsistent;
         }
         let others =

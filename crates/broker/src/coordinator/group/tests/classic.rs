@@ -35,6 +35,12 @@ fn coordinator_01_joins_that_do_not_match_the_group_are_refused() {
 }
 
 #[test]
+fn long_protocol_type_is_refused() {
+    let join = Groups::new().join_as("", |join| join.protocol_type = "x".repeat(1_000));
+    assert_eq!(refused(join), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+}
+
+#[test]
 fn coordinator_02_new_member_gets_its_id_first() {
     let mut groups = Groups::new();
     let answer_to_first = answer(groups.join_as("", known));
