@@ -10,8 +10,10 @@ use super::metadata::{LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TransactionSt
 use super::shard::{TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state};
 use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, TxnMarker, warn_of_full_memory};
 
-/// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids and partitions are refused.
-const MAX_STATE_BYTES: usize = 256 << 20;
+/// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids are refused. It is lower in tests.
+const MAX_STATE_BYTES: usize = if cfg!(test) { 1 << 20 } else { 256 << 20 };
+/// Further memory for the partitions of transactions, so that new ids cannot stop a running application.
+const PARTITION_RESERVE_BYTES: usize = MAX_STATE_BYTES / 4;
 
 /// An InitProducerId with a transactional id.
 #[derive(Debug, Clone, Copy)]
@@ -74,7 +76,7 @@ pub(super) fn init_producer(
         None => NO_TIMEOUT,
     };
     let Some(current) = context.state.ids.get(id) else {
-        check_memory(context, id)?;
+        check_memory(context, id, MAX_STATE_BYTES)?;
         let producer = ProducerInstance::new(init.new_id, config.first_producer_epoch.clamp(0, LAST_EPOCH));
         write_state(context, id, Some(TransactionMetadata::new(producer, timeout_ms)), init.sender);
         return Ok(InitializedProducer { producer, ongoing: None });
@@ -125,7 +127,7 @@ pub(super) fn add_partitions(
     let mut missing = add.partitions;
     missing.retain(|partition| !current.partitions.contains(partition));
     if add.mode != AddPartitionsMode::VerifyOnly && !missing.is_empty() {
-        check_memory(context, id)?;
+        check_memory(context, id, MAX_STATE_BYTES + PARTITION_RESERVE_BYTES)?;
         let mut next =
             TransactionMetadata { is_v2: add.mode == AddPartitionsMode::ByLeader, ..current.clone() };
         if next.status != TransactionStatus::Ongoing {
@@ -137,13 +139,13 @@ pub(super) fn add_partitions(
     Ok(missing)
 }
 
-fn check_memory(context: &TransactionContext<'_>, id: &str) -> Result<(), ErrorCode> {
-    if context.state.bytes <= MAX_STATE_BYTES {
+fn check_memory(context: &TransactionContext<'_>, id: &str, limit: usize) -> Result<(), ErrorCode> {
+    if context.state.bytes <= limit {
         return Ok(());
     }
     warn_of_full_memory(
         id,
-        MAX_STATE_BYTES,
+        limit,
         "the memory for transactions is full: reuse transactional ids, or lower transactional.id.expiration.ms",
     );
     Err(ErrorCode::POLICY_VIOLATION)

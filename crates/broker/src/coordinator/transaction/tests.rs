@@ -315,3 +315,15 @@ fn two_phase_transaction_waits_for_the_next_instance() {
     assert_eq!(x.write_markers().unwrap().0.producer, epoch(2));
     assert_eq!(x.add(epoch(4), 0), Ok(epoch(4)));
 }
+
+#[test]
+fn full_shard_lets_a_known_id_begin_a_transaction() {
+    let mut transactions = Transactions::new(2, 0);
+    let refusal = (0..100).find_map(|number| {
+        let id = format!("{number:30000}");
+        let mut answer = transactions.submit(move |context| operations::init_producer(context, &id, INIT));
+        answer.try_receive().unwrap().err()
+    });
+    assert_eq!(refusal, Some(ErrorCode::POLICY_VIOLATION));
+    assert_eq!(transactions.add(epoch(0), 0), Ok(epoch(0)));
+}
