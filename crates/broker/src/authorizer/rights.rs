@@ -49,6 +49,8 @@ impl Authorizer {
     ) {
         if let Some(suppressed) = self.denials.admit(Instant::now()) {
             let suppressed = Some(suppressed).filter(|count| *count > 0);
+            // A name from a token or a certificate can have line breaks.
+            let principal = principal.as_str().escape_debug();
             tracing::warn!(%principal, %host, %operation, %resource, %rule, suppressed, "access denied");
         }
     }
