@@ -33,15 +33,24 @@ pub(crate) struct LineHeader<'a> {
 /// The reason why a line is not a valid record.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LineError {
-    #[error("not a JSON object ({}): fix the line, or produce without --json-key", reason(.0))]
+    #[error("the line is empty, but each line must be a JSON object: `jq -c .` removes empty lines")]
+    Empty,
+    #[error("the line begins with a byte order mark: save the file as UTF-8 without it")]
+    ByteOrderMark,
+    #[error(
+        "not a JSON object ({}): fix the line, put each object on one line with `jq -c .`, or produce without --json-key",
+        reason(.0)
+    )]
     NotObject(serde_json::Error),
-    #[error("no field `{0}`: fix the line, or remove such lines with `jq -c 'select(has(\"{0}\"))'`")]
+    #[error(
+        "no field `{0}` at the top level: fix the line, or remove such lines with `jq -c 'select(has(\"{0}\"))'`"
+    )]
     KeyMissing(String),
     #[error(
         "the field `{0}` is an object or array, which cannot be a key: use a field with a string, number or boolean"
     )]
     KeyNotScalar(String),
-    #[error("not a record in the format of `milena consume --json` ({})", reason(.0))]
+    #[error("not a record in the format of `milena consume --json` ({}); to send JSON as values, leave --json out", reason(.0))]
     NotRecord(serde_json::Error),
     #[error("{what} is not valid base64: {error}")]
     NotBase64 { what: &'static str, error: base64::DecodeError },
@@ -54,14 +63,24 @@ fn reason(error: &serde_json::Error) -> String {
     error.to_string().replace(" at line 1 column ", " at column ")
 }
 
+/// Returns why a line is not JSON, if an editor does not show the cause.
+fn invisible_cause(line: &[u8]) -> Option<LineError> {
+    match line.trim_ascii() {
+        [] => Some(LineError::Empty),
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(LineError::ByteOrderMark),
+        _ => None,
+    }
+}
+
 impl LineFormat {
     /// Parses a line. Text lines are not copied, except for a JSON key with escapes.
     ///
     /// # Errors
     /// The line does not have the right format.
     pub(crate) fn parse<'a>(&self, line: &'a [u8]) -> Result<LineRecord<'a>, LineError> {
-        let Self::Text { key, null } = self else { return json::parse(line) };
-        let (key, value) = key.split(line)?;
+        let explain = |error| invisible_cause(line).unwrap_or(error);
+        let Self::Text { key, null } = self else { return json::parse(line).map_err(explain) };
+        let (key, value) = key.split(line).map_err(explain)?;
         let is_null = |bytes: &Cow<'_, [u8]>| null.as_deref().is_some_and(|null| **bytes == *null);
         Ok(LineRecord {
             key: key.filter(|key| !is_null(key)),
@@ -74,6 +93,15 @@ impl LineFormat {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn json_error_names_an_empty_line_and_a_byte_order_mark() {
+        let keyed = LineFormat::Text { key: KeyRule::JsonField("k".to_owned()), null: None };
+        for format in [keyed, LineFormat::Json] {
+            assert!(matches!(format.parse(b"\r"), Err(LineError::Empty)));
+            assert!(matches!(format.parse("\u{feff}{}".as_bytes()), Err(LineError::ByteOrderMark)));
+        }
+    }
 
     #[test]
     fn null_text_stands_for_null_keys_and_values() {
