@@ -12,6 +12,7 @@ mod mirror;
 mod produce;
 mod property;
 pub(crate) mod quotas;
+mod tips;
 mod topics;
 mod ui;
 mod users;
@@ -65,7 +66,8 @@ pub(crate) struct Cli {
 impl Cli {
     /// Parses the command line. Ends the process after printing help or an error.
     pub(crate) fn from_command_line() -> Self {
-        Self::from_matches(&Self::command().get_matches()).unwrap_or_else(|error| error.exit())
+        let matches = Self::command().try_get_matches().map_err(tips::add_tip);
+        matches.and_then(|matches| Self::from_matches(&matches)).unwrap_or_else(|error| error.exit())
     }
 
     /// # Errors
@@ -116,7 +118,14 @@ impl Cli {
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct Global {
     /// The bootstrap list: some brokers of an existing cluster
-    #[arg(short, long, global = true, env = "MILENA_BOOTSTRAP", value_name = "HOST:PORT,…")]
+    #[arg(
+        short,
+        long,
+        alias = "bootstrap-server",
+        global = true,
+        env = "MILENA_BOOTSTRAP",
+        value_name = "HOST:PORT,…"
+    )]
     bootstrap: Option<String>,
     /// Whether `bootstrap` is from the command line. Only then it overrides bootstrap.servers of the file.
     #[arg(skip)]
@@ -223,7 +232,11 @@ mod tests {
 
     #[test]
     fn global_options_work_before_and_after_the_command() {
-        for line in ["milena -b a:1 topics list", "milena topics list -b a:1"] {
+        for line in [
+            "milena -b a:1 topics list",
+            "milena topics list -b a:1",
+            "milena topics --bootstrap-server a:1 list",
+        ] {
             let cli = Cli::try_parse_from(line.split(' ')).unwrap();
             assert_eq!(cli.global.bootstrap(), Some("a:1"), "{line}");
         }
