@@ -94,12 +94,12 @@ async fn alter(admin: &Admin, args: &AlterConfigsArgs) -> anyhow::Result<Outcome
 }
 
 pub(crate) async fn alter_topic(admin: &Admin, args: &AlterTopicArgs) -> anyhow::Result<Outcome> {
-    let resource = ConfigResource::topic(&args.topic);
+    let resource = ConfigResource::topic(args.topic.as_str());
     let deleted =
         args.delete_config.iter().fold(ConfigAlteration::new(resource.clone()), ConfigAlteration::delete);
     let settings = args.config.iter().fold(deleted, |all, one| all.set(&one.key, &one.value));
     let settings = Some(settings).filter(|_| !args.config.is_empty() || !args.delete_config.is_empty());
-    let partitions = args.partitions.map(|total| NewPartitions::new(&args.topic, total));
+    let partitions = args.partitions.map(|total| NewPartitions::new(args.topic.as_str(), total));
     // Check the settings first, so that a mistake in them adds no partitions.
     admin.incremental_alter_configs(settings.clone()).validate_only(true).await?.all()?;
     admin.create_partitions(partitions).validate_only(args.dry_run).await?.all()?;

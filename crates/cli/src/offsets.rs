@@ -8,7 +8,7 @@ use std::{
 use anyhow::ensure;
 use milena::{Admin, OffsetSpec, TopicDescription, TopicPartition};
 
-use crate::args::groups::TopicSelector;
+use crate::{args::groups::TopicSelector, client::topic_error};
 
 /// An offset for each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
@@ -58,8 +58,10 @@ pub(crate) async fn select_partitions(
     selectors: &[TopicSelector],
 ) -> anyhow::Result<Vec<TopicPartition>> {
     let names: BTreeSet<_> = selectors.iter().map(|selector| &selector.topic).collect();
-    let described = admin.describe_topics(&names).await?.all()?;
-    let topics: BTreeMap<_, _> = names.into_iter().zip(described).collect();
+    let mut topics = BTreeMap::new();
+    for (name, described) in admin.describe_topics(&names).await? {
+        topics.insert(name.clone(), described.map_err(|error| topic_error(&name, error))?);
+    }
     let mut selected = BTreeSet::new();
     for TopicSelector { topic, partitions } in selectors {
         let Some(ids) = partitions else {

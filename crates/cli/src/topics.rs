@@ -1,13 +1,13 @@
 //! `milena topics`: lists, creates, describes and deletes topics.
 
-use anyhow::Context as _;
-use milena::{Admin, ConfigEntry, ErrorCode, NewTopic, PartitionDescription, TopicDescription};
+use anyhow::{Context as _, bail};
+use milena::{Admin, ConfigEntry, ErrorCode, ErrorKind, NewTopic, PartitionDescription, TopicDescription};
 use serde_json::{Value, json};
 
 use crate::{
     Outcome,
     args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand},
-    client,
+    client::{self, topic_error},
     cluster::Cluster,
     configs, in_one_line,
     output::{Align, node_list, print, print_lines, table},
@@ -15,7 +15,10 @@ use crate::{
 };
 
 pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Result<Outcome> {
-    if let (TopicsCommand::List(_), Some(reason)) = (command, Cluster::without_data(global)) {
+    if let Some(reason) =
+        Cluster::without_data(global).filter(|_| !matches!(command, TopicsCommand::Create(_)))
+    {
+        let TopicsCommand::List(_) = command else { bail!("there are no topics: {reason}") };
         say(&format!("there are no topics: {reason}"));
         return Ok(Outcome::Done);
     }
@@ -68,16 +71,20 @@ async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
 }
 
 async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
-    let topic = NewTopic::new(args.topic())
+    let topic = NewTopic::new(args.topic.as_str())
         .partitions(args.partitions.unwrap_or(-1))
         .replication_factor(args.replication_factor.unwrap_or(-1))
         .configs(args.configs.iter().map(|config| (&config.key, &config.value)));
     let created = match admin.create_topic(topic).await {
         Err(error) if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
-            return print(&format!("{} exists already\n", args.topic()));
+            return print(&format!("{} exists already\n", args.topic.as_str()));
         }
         created => created.context("cannot create the topic")?,
     };
+    // Kafka's brokers learn of the topic after the controller, so the next command of a script could miss it. An error only ends the wait.
+    // `wait_for_leaders` would fail the command if one broker is behind a firewall.
+    let describe = async || Ok(admin.describe_topics([args.topic.as_str()]).await?.one()?);
+    let _ = client::retry_while_topic_unknown(describe).await;
     let plural = |count: i32| if count == 1 { "" } else { "s" };
     let size = match (created.partitions, created.replication_factor) {
         (Some(partitions), Some(replicas)) => {
@@ -86,7 +93,7 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
         }
         _ => String::new(),
     };
-    print(&format!("created {}{size}\n", args.topic()))
+    print(&format!("created {}{size}\n", args.topic.as_str()))
 }
 
 async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome> {
@@ -107,14 +114,21 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
                 continue;
             }
         };
-        let failed = || format!("cannot describe the settings of topic {}", topic.name);
-        let mut configs = admin.describe_topic_configs(&topic.name).await.with_context(failed)?;
-        configs.retain(|config| !config.is_default);
+        // A producer or a consumer may see the partitions, but usually not the settings.
+        let configs = match admin.describe_topic_configs(&topic.name).await {
+            Ok(configs) => Some(configs.into_iter().filter(|config| !config.is_default).collect::<Vec<_>>()),
+            Err(error) if error.kind() == ErrorKind::NotAuthorized => {
+                say(&format!("cannot describe the settings: {error}"));
+                outcome = Outcome::Failed;
+                None
+            }
+            Err(error) => return Err(error).context("cannot describe the settings"),
+        };
         if args.json {
-            print_lines([description_as_json(&topic, &configs)])?;
+            print_lines([description_as_json(&topic, configs.as_deref())])?;
         } else {
             let gap = if index > 0 { "\n" } else { "" };
-            print(&format!("{gap}{}", description(&topic, &configs)))?;
+            print(&format!("{gap}{}", description(&topic, configs.as_deref())))?;
         }
     }
     Ok(outcome)
@@ -138,15 +152,14 @@ async fn delete(admin: &Admin, args: &DeleteArgs) -> anyhow::Result<Outcome> {
 
 async fn described(admin: &Admin, names: &[&str]) -> anyhow::Result<Vec<anyhow::Result<TopicDescription>>> {
     let topics = admin.describe_topics(names).await.context("cannot describe topics")?;
-    let named = topics.into_iter().map(|(name, topic)| topic.with_context(|| format!("topic {name}")));
-    Ok(named.collect())
+    Ok(topics.into_iter().map(|(name, topic)| topic.map_err(|error| topic_error(&name, error))).collect())
 }
 
 fn replicas_of(topic: &TopicDescription) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
 }
 
-fn description(topic: &TopicDescription, configs: &[ConfigEntry]) -> String {
+fn description(topic: &TopicDescription, configs: Option<&[ConfigEntry]>) -> String {
     let columns = [
         ("PARTITION", Align::Right),
         ("LEADER", Align::Right),
@@ -166,8 +179,9 @@ fn description(topic: &TopicDescription, configs: &[ConfigEntry]) -> String {
         ]
     });
     let configs = match configs {
-        [] => "all settings are the defaults".to_owned(),
-        configs => configs.iter().map(config).collect::<Vec<_>>().join("\n"),
+        None => "the settings are unknown".to_owned(),
+        Some([]) => "all settings are the defaults".to_owned(),
+        Some(configs) => configs.iter().map(config).collect::<Vec<_>>().join("\n"),
     };
     format!("topic {}, id {}\n{}{configs}\n", topic.name, topic.id, table(columns, rows))
 }
@@ -176,7 +190,7 @@ fn config(config: &ConfigEntry) -> String {
     format!("{}={}", config.name, config.value.as_deref().unwrap_or("(hidden)"))
 }
 
-fn description_as_json(topic: &TopicDescription, configs: &[ConfigEntry]) -> Value {
+fn description_as_json(topic: &TopicDescription, configs: Option<&[ConfigEntry]>) -> Value {
     let partition = |partition: &PartitionDescription| {
         json!({
             "partition": partition.partition,
@@ -187,13 +201,13 @@ fn description_as_json(topic: &TopicDescription, configs: &[ConfigEntry]) -> Val
             "offline_replicas": partition.offline_replicas,
         })
     };
-    let configs = configs.iter().map(|config| (config.name.clone(), json!(config.value)));
+    let entry = |config: &ConfigEntry| (config.name.clone(), json!(config.value));
     json!({
         "topic": topic.name,
         "id": topic.id.to_string(),
         "internal": topic.is_internal,
         "partitions": topic.partitions.iter().map(partition).collect::<Vec<_>>(),
-        "configs": configs.collect::<serde_json::Map<_, _>>(),
+        "configs": configs.map(|configs| configs.iter().map(entry).collect::<serde_json::Map<_, _>>()),
     })
 }
 
@@ -213,13 +227,13 @@ mod tests {
         let mut config = ConfigEntry::default();
         (config.name, config.value) = ("retention.ms".to_owned(), Some("1000".to_owned()));
         assert_eq!(
-            description(&topic, &[config]),
+            description(&topic, Some(&[config])),
             "topic quakes, id AAAAAAAAAAAAAAAAAAAAAA\n\
              PARTITION  LEADER  EPOCH  REPLICAS  IN SYNC  OFFLINE\n        0       1      4  1,2,3     1,3\n        \
              1    none      4  1,2,3     1,3      2\nretention.ms=1000\n"
         );
-        assert!(description(&topic, &[]).ends_with("all settings are the defaults\n"));
-        let json = description_as_json(&topic, &[]);
+        assert!(description(&topic, Some(&[])).ends_with("all settings are the defaults\n"));
+        let json = description_as_json(&topic, Some(&[]));
         assert_eq!(
             (&json["partitions"][1]["leader"], &json["partitions"][0]["isr"]),
             (&Value::Null, &json!([1, 3]))

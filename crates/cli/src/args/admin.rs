@@ -113,11 +113,26 @@ pub(crate) struct AlterConfigsArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct TopicName {
+    /// The name of the topic
+    #[arg(value_name = "TOPIC", required_unless_present = "topic", conflicts_with = "topic")]
+    name: Option<String>,
+    /// Same as TOPIC without -t
+    #[arg(short, long, value_name = "TOPIC")]
+    topic: Option<String>,
+}
+
+impl TopicName {
+    pub(crate) fn as_str(&self) -> &str {
+        self.name.as_deref().or(self.topic.as_deref()).unwrap_or_default()
+    }
+}
+
+#[derive(Debug, Args)]
 #[command(group = required("change", &["partitions", "config", "delete_config"]))]
 pub(crate) struct AlterTopicArgs {
-    /// The name of the topic
-    #[arg(short, long)]
-    pub(crate) topic: String,
+    #[command(flatten)]
+    pub(crate) topic: TopicName,
     /// The new number of partitions. It can only grow, and keys go to other partitions afterwards
     #[arg(short, long, value_name = "N")]
     pub(crate) partitions: Option<i32>,

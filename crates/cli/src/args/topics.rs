@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 
 use super::{
     Properties, Property,
-    admin::{AlterTopicArgs, ReassignArgs},
+    admin::{AlterTopicArgs, ReassignArgs, TopicName},
 };
 
 /// List, create, describe, change, move and delete topics
@@ -39,12 +39,8 @@ pub(crate) struct ListArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  milena topics create -t quakes -p 6 -c retention.ms=86400000")]
 pub(crate) struct CreateArgs {
-    /// The name of the topic
-    #[arg(value_name = "TOPIC", required_unless_present = "topic", conflicts_with = "topic")]
-    name: Option<String>,
-    /// Same as TOPIC without -t
-    #[arg(short, long, value_name = "TOPIC")]
-    topic: Option<String>,
+    #[command(flatten)]
+    pub(crate) topic: TopicName,
     /// Succeed if the topic exists. Its partitions and settings stay as they are
     #[arg(long)]
     pub(crate) if_not_exists: bool,
@@ -88,12 +84,6 @@ pub(crate) struct DeleteArgs {
     pub(crate) properties: Properties,
 }
 
-impl CreateArgs {
-    pub(crate) fn topic(&self) -> &str {
-        self.name.as_deref().or(self.topic.as_deref()).unwrap_or_default()
-    }
-}
-
 impl DescribeArgs {
     pub(crate) fn topics(&self) -> Vec<&str> {
         distinct(&self.topics, &self.topic)
@@ -131,6 +121,8 @@ mod tests {
         assert_eq!(args.topics(), ["a", "b"]);
         let Ok(TopicsCommand::Describe(args)) = parse("describe") else { panic!("describe") };
         assert_eq!(args.topics(), [""; 0]);
+        let Ok(TopicsCommand::Alter(args)) = parse("alter a -p 3") else { panic!("alter") };
+        assert_eq!(args.topic.as_str(), "a");
         assert!(parse("delete").is_err(), "nothing is deleted by default");
     }
 

@@ -17,11 +17,11 @@ use milena::{
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::{Printer, setting, topic_error};
+use super::{Printer, setting};
 use crate::{
     Outcome,
     args::{ConsumeArgs, Global, Property},
-    client::{self, Scope},
+    client::{self, Scope, topic_error},
     cluster::Cluster,
     output::partition_list,
     say,

@@ -5,8 +5,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use anyhow::bail;
 use milena::{Consumer, ErrorKind, StartAt, TopicPartition};
 
-use super::{Printer, topic_error};
-use crate::{Outcome, args::ConsumeArgs, client, cluster::Cluster, say};
+use super::Printer;
+use crate::{
+    Outcome,
+    args::ConsumeArgs,
+    client::{self, topic_error},
+    cluster::Cluster,
+    say,
+};
 
 pub(super) async fn consume(
     cluster: &Cluster,

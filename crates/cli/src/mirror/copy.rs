@@ -14,12 +14,10 @@ use milena::{
     properties::ClientKind,
 };
 
-use super::{
-    Side, checkpoint::MirrorCheckpoint, range_reader::RangeReader, target_topics::retry_while_topic_unknown,
-};
+use super::{Side, checkpoint::MirrorCheckpoint, range_reader::RangeReader};
 use crate::{
     args::Property,
-    client,
+    client::{self, retry_while_topic_unknown},
     offsets::{list_offsets, log_ranges, partitions_of},
     say,
 };

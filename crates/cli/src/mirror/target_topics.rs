@@ -1,11 +1,9 @@
 //! Creates and checks the topics in the target.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Context as _, ensure};
 use milena::{Admin, ErrorKind, NewTopic, TopicDescription, Uuid};
 
-use crate::say;
+use crate::{client::retry_while_topic_unknown, say};
 
 /// The settings that describe a topic's data. Others, such as min.insync.replicas, depend on the cluster.
 const COPIED_SETTINGS: [&str; 8] = [
@@ -19,9 +17,6 @@ const COPIED_SETTINGS: [&str; 8] = [
     "retention.ms",
 ];
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-/// How long brokers may take to learn of a new topic.
-const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
-const PROPAGATION_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Creates the missing topics. Returns the largest max.message.bytes in the target.
 pub(super) async fn prepare(
@@ -90,22 +85,4 @@ async fn create(source: &Admin, target: &Admin, topic: &TopicDescription) -> any
         .config(TIMESTAMP_TYPE, "CreateTime");
     target.create_topic(new).await?;
     Ok(())
-}
-
-/// Repeats a call while a broker does not know a new topic yet.
-pub(super) async fn retry_while_topic_unknown<T>(
-    call: impl AsyncFn() -> anyhow::Result<T>,
-) -> anyhow::Result<T> {
-    let started_at = Instant::now();
-    let is_unknown = |error: &anyhow::Error| {
-        error.downcast_ref().map(milena::Error::kind) == Some(ErrorKind::UnknownTopic)
-    };
-    loop {
-        match call().await {
-            Err(error) if is_unknown(&error) && started_at.elapsed() < PROPAGATION_TIMEOUT => {
-                tokio::time::sleep(PROPAGATION_BACKOFF).await;
-            }
-            result => return result,
-        }
-    }
 }

@@ -44,6 +44,16 @@ fn acls_from_addition_to_removal() {
 }
 
 #[test]
+fn topic_is_described_without_the_right_to_its_settings() {
+    let (sandbox, _broker) = broker_with_authorizer();
+    sandbox.ok(&words("topics create -t t"));
+    sandbox.ok(&words("acls add --allow-principal User:* --operation read -t t"));
+    let finished = sandbox.run(&words("topics describe t"));
+    assert!(String::from_utf8_lossy(&finished.stdout).contains("LEADER"), "{finished:?}");
+    assert!(finished.error(1).contains("DESCRIBE_CONFIGS"));
+}
+
+#[test]
 fn security_51_commands_print_the_missing_right() {
     let (sandbox, _broker) = broker_with_authorizer();
     sandbox.ok(&words("topics create -t t"));
