@@ -26,11 +26,26 @@ impl Stop {
     /// # Errors
     /// The system rejects a handler.
     pub(crate) fn listen() -> io::Result<Self> {
+        Self::listen_with(pending())
+    }
+
+    /// Like [`listen`](Self::listen). The end of `event` has the effect of a first signal, but does not add to the signals: Ctrl-C also
+    /// ends the reader of a pipe.
+    ///
+    /// # Errors
+    /// The system rejects a handler.
+    pub(crate) fn listen_with(event: impl Future<Output = ()> + Send + 'static) -> io::Result<Self> {
         let (ask, asked) = watch::channel(0);
         let mut terminate = Terminate::new()?;
+        let ask_once = ask.clone();
+        tokio::spawn(async move {
+            event.await;
+            ask_once.send_modify(|times| *times = 1.max(*times));
+        });
         // Ignore later errors of a handler.
         tokio::spawn(async move {
             let mut counted_at: Option<Instant> = None;
+            let mut signals = 0;
             loop {
                 tokio::select! {
                     Ok(()) = tokio::signal::ctrl_c() => {}
@@ -41,8 +56,9 @@ impl Stop {
                     continue;
                 }
                 counted_at = Some(Instant::now());
-                ask.send_modify(|times| *times += 1);
-                if *ask.borrow() > 2 {
+                signals += 1;
+                ask.send_replace(signals);
+                if signals > 2 {
                     process::exit(130);
                 }
             }

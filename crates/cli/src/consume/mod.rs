@@ -12,23 +12,34 @@ mod printer;
 mod share_member;
 mod standalone;
 
-use anyhow::{anyhow, bail};
-use milena::{ErrorKind, StartAt, properties::ClientKind};
+use anyhow::bail;
+use milena::{
+    StartAt,
+    properties::{ClientKind, clients_of},
+};
 
 use self::printer::Printer;
 use crate::{
     Outcome,
     args::{ConsumeArgs, Global},
     cluster::Cluster,
+    os,
     signals::Stop,
     usage_error,
 };
 
 pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<Outcome> {
-    let printer = Printer::new(args.format().map_err(usage_error)?, args.count);
+    let format = args.format().map_err(usage_error)?;
     let group =
         args.group.as_deref().or_else(|| setting(global, args, "group.id")).filter(|group| !group.is_empty());
     match group {
+        _ if args.share_group.is_some() => {
+            if !matches!(args.offset, None | Some(StartAt::Beginning | StartAt::End)) {
+                return Err(usage_error(
+                    "a share group takes only -o beginning or -o end: use `milena groups reset`",
+                ));
+            }
+        }
         Some(group) if args.partition.is_some() => {
             return Err(usage_error(format!(
                 "group {group} assigns the partitions: leave -p out, or join no group with -g ''"
@@ -42,14 +53,14 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
             );
         }
         None if args.pattern.is_some() => return Err(usage_error("--pattern needs a group: add -g GROUP")),
-        _ if args.share_group.is_some()
-            && !matches!(args.offset, None | Some(StartAt::Beginning | StartAt::End)) =>
-        {
-            return Err(usage_error(
-                "a share group takes only -o beginning or -o end: use `milena groups reset`",
-            ));
+        None => {
+            if let Some(key) =
+                args.properties.properties.iter().map(|setting| &setting.key).find(|key| needs_group(key))
+            {
+                return Err(usage_error(format!("`{key}` needs a group: add -g GROUP")));
+            }
         }
-        _ => {}
+        Some(_) => {}
     }
     if let Some(reason) = Cluster::without_data(global) {
         bail!(
@@ -57,19 +68,20 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
             args.pattern.clone().unwrap_or_else(|| args.topics.join(", "))
         );
     }
-    let stop = Stop::listen()?;
+    let stop = Stop::listen_with(os::stdout_closed())?;
+    let printer = || Printer::new(format.clone(), args.count, stop.clone());
     Cluster::with(global, async |cluster| match (&args.share_group, group) {
         (Some(group), _) => tokio::select! {
-            outcome = Box::pin(share_member::consume(cluster, group, args, printer, &stop)) => outcome,
+            outcome = Box::pin(share_member::consume(cluster, group, args, printer(), &stop)) => outcome,
             () = stop.asked(2) => Ok(Outcome::Interrupted),
         },
         (None, Some(group)) => tokio::select! {
-            outcome = member::consume(global, cluster, group, args, printer, &stop) => outcome,
+            outcome = member::consume(global, cluster, group, args, printer(), &stop) => outcome,
             // After the first signal, the member commits and leaves its group.
             () = stop.asked(2) => Ok(Outcome::Interrupted),
         },
         (None, None) => tokio::select! {
-            outcome = standalone::consume(cluster, args, printer) => outcome,
+            outcome = standalone::consume(cluster, args, printer()) => outcome,
             // A consumer that follows a topic usually ends with Ctrl-C.
             () = stop.asked(1) => Ok(Outcome::Done),
         },
@@ -83,11 +95,8 @@ fn setting<'a>(global: &'a Global, args: &'a ConsumeArgs, key: &str) -> Option<&
     all.filter(|setting| setting.key == key).last().map(|setting| setting.value.as_str())
 }
 
-fn topic_error(topic: &str, error: milena::Error) -> anyhow::Error {
-    match error.kind() {
-        ErrorKind::UnknownTopic => {
-            anyhow!("there is no topic {topic}; list the topics with `milena topics list`")
-        }
-        _ => error.into(),
-    }
+fn needs_group(key: &str) -> bool {
+    clients_of(key).is_ok_and(|kinds| {
+        kinds.contains(&ClientKind::GroupConsumer) && !kinds.contains(&ClientKind::Consumer)
+    })
 }

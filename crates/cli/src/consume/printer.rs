@@ -1,8 +1,17 @@
 //! Writes records to standard output.
 
-use milena::{ConsumerRecord, ConsumerRecords, ShareRecord};
+use std::{process, time::Duration};
 
-use crate::output::{Format, Sink, write_json};
+use milena::{ConsumerRecord, ConsumerRecords, ShareRecord};
+use tokio::{task::JoinHandle, time::sleep};
+
+use crate::{
+    output::{Format, Sink, write_json},
+    signals::Stop,
+};
+
+/// How long a write may block the command after a signal.
+const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Printer {
     /// The format. None for JSON.
@@ -10,11 +19,19 @@ pub(super) struct Printer {
     sink: Sink,
     /// The number of records that may still be printed. 0 if the output was closed.
     remaining: u64,
+    /// Ends the process if the printer outlives a signal. A write then blocks, because a program such as `less` does not read.
+    watchdog: JoinHandle<()>,
 }
 
 impl Printer {
-    pub(super) fn new(format: Option<Format>, count: Option<u64>) -> Self {
-        Self { format, sink: Sink::stdout(), remaining: count.unwrap_or(u64::MAX) }
+    pub(super) fn new(format: Option<Format>, count: Option<u64>, stop: Stop) -> Self {
+        let watchdog = tokio::spawn(async move {
+            stop.asked(1).await;
+            sleep(BLOCKED_WRITE_TIMEOUT).await;
+            // No message: standard error may be the same pipe.
+            process::exit(130);
+        });
+        Self { format, sink: Sink::stdout(), remaining: count.unwrap_or(u64::MAX), watchdog }
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -64,5 +81,11 @@ impl Printer {
             self.remaining = 0;
         }
         Ok(is_open)
+    }
+}
+
+impl Drop for Printer {
+    fn drop(&mut self) {
+        self.watchdog.abort();
     }
 }

@@ -15,6 +15,11 @@ impl Terminate {
     }
 }
 
+/// Never returns: only a write notices a closed pipe.
+pub(crate) async fn stdout_closed() {
+    pending().await
+}
+
 /// The directory inherits the rights of its parent.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir(dir)

@@ -4,13 +4,20 @@ use std::{
     fs::DirBuilder,
     future::pending,
     io,
-    os::unix::{fs::DirBuilderExt as _, net::UnixStream, process::CommandExt as _},
+    os::{
+        fd::AsFd as _,
+        unix::{fs::DirBuilderExt as _, net::UnixStream, process::CommandExt as _},
+    },
     path::Path,
     process::Command,
 };
 
 use rustix::process::{Pid, kill_process_group};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::{
+    io::Interest,
+    net::unix::pipe::Receiver,
+    signal::unix::{Signal, SignalKind, signal},
+};
 
 /// The signals other than Ctrl-C that stop a command.
 pub(crate) struct Terminate {
@@ -49,6 +56,17 @@ fn ignores_hang_up() -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     // SIGHUP is signal 1, which is the lowest bit.
     mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
+}
+
+/// Returns when the reader of standard output has closed its pipe. Never returns for a file, or if the system does not report it.
+pub(crate) async fn stdout_closed() {
+    // A `Receiver` registers for errors without waking up for each write. Its checks would refuse this end, and make it nonblocking.
+    if let Ok(stdout) = io::stdout().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd_unchecked)
+        && stdout.ready(Interest::ERROR).await.is_ok()
+    {
+        return;
+    }
+    pending::<()>().await;
 }
 
 /// Creates a directory that only this user can access.

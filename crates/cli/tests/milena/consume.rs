@@ -71,6 +71,30 @@ fn closed_output_is_no_error() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn closed_output_ends_a_consumer_without_new_records() {
+    let sandbox = Sandbox::new();
+    numbers(&sandbox, 0..1);
+    for member in [&[][..], &["-g", "g"], &["--share-group", "q", "-o", "beginning"]] {
+        let mut consumer = sandbox.start(&[&["consume", "-t", "t"], member].concat());
+        assert_eq!(consumer.read_and_close(2), b"0\n");
+        consumer.finish().ok();
+    }
+    assert_eq!(sandbox.ok(&["consume", "-t", "t", "-g", "g", "-e"]), "", "the record is committed");
+}
+
+#[test]
+fn one_signal_ends_a_consumer_whose_output_is_not_read() {
+    let sandbox = Sandbox::new();
+    sandbox.run_with(&["produce", "-t", "t"], "x".repeat(500_000)).ok();
+    let mut consumer = sandbox.start(&["consume", "-t", "t"]);
+    let mut stdout = consumer.stdout();
+    stdout.read_exact(&mut [0; 1]).unwrap();
+    consumer.signal(Signal::TERM);
+    assert_eq!(consumer.finish().status.code(), Some(130));
+}
+
+#[test]
 fn json_output_has_one_object_per_line() {
     let sandbox = Sandbox::new();
     sandbox.run_with(&["produce", "-t", "t", "-K", ":"], "k:\"v\"\nnull key\n").ok();
