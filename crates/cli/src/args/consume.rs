@@ -1,7 +1,7 @@
 use clap::Args;
 use milena::StartAt;
 
-use super::Properties;
+use super::{Properties, groups::datetime};
 use crate::output::Format;
 
 const EXAMPLES: &str = r"Examples:
@@ -28,11 +28,11 @@ Format tokens, the same as in kcat:
 /// Consume records
 ///
 /// Prints the records of topics unchanged, in order within each partition. It ends after -c or -e, with Ctrl-C, or when its output is
-/// closed. The exit code is then 0.
+/// closed. The exit code is then 0. If the output is not read for 3 s after Ctrl-C, it ends with 130, and a group gets records again.
 ///
 /// Without a group, every run starts at the position given by -o. In a group, the command shares the partitions with the other members and
 /// continues at the group's offsets. It commits the records that it has written out, and no others; with enable.auto.commit=false it
-/// commits nothing. -v prints its assignments to standard error.
+/// commits nothing. -v prints its assignments to standard error. A pipe to `head` takes more records than it shows, so use -c in a group.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
@@ -49,8 +49,9 @@ pub(crate) struct ConsumeArgs {
     /// changes its share.auto.offset.reset
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "pattern", "partition"])]
     pub(crate) share_group: Option<String>,
-    /// Where to start: beginning, end, an offset, -N for the last N records of each partition, or @MILLISECONDS for a time. In a group,
-    /// only for partitions without a committed offset; the next run continues where this one ends
+    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition (the end of a transaction takes one), or a time:
+    /// @MILLISECONDS or @2026-03-01T08:00, in UTC unless it ends with an offset. In a group, only for partitions without a committed offset,
+    /// and an offset outside of the log counts as the default; the next run continues where this one ends
     /// [default: beginning; in a group auto.offset.reset, if it is set]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     #[arg(default_value_if("from_beginning", "true", "beginning"))]
@@ -62,7 +63,7 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub(crate) partition: Option<i32>,
     /// Exit after this many records
-    #[arg(short, long, value_name = "N")]
+    #[arg(short, long, alias = "max-messages", value_name = "N")]
     pub(crate) count: Option<u64>,
     /// Exit after the last record that existed when the command started. In a group: at the end of the assigned partitions
     #[arg(short, long)]
@@ -104,17 +105,22 @@ impl ConsumeArgs {
 }
 
 fn start(text: &str) -> Result<StartAt, String> {
-    let expected = || "expected beginning, end, an offset such as 42, -N, or @MILLISECONDS".to_owned();
+    let expected = || {
+        "expected beginning, end, an offset such as 42, -N, @MILLISECONDS, or a time such as @2026-03-01T08:00".to_owned()
+    };
     let number = |digits: &str| {
         let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
         plain.then(|| digits.parse().ok()).flatten().ok_or_else(expected)
     };
     match text {
-        "beginning" => Ok(StartAt::Beginning),
-        "end" => Ok(StartAt::End),
+        "beginning" | "earliest" => Ok(StartAt::Beginning),
+        "end" | "latest" => Ok(StartAt::End),
         _ => match text.split_at_checked(1) {
             Some(("-", count)) => number(count).map(StartAt::Tail),
-            Some(("@", millis)) => number(millis).map(StartAt::Timestamp),
+            Some(("@", time)) => {
+                let millis = datetime(time).ok().filter(|millis| *millis >= 0);
+                number(time).ok().or(millis).map(StartAt::Timestamp).ok_or_else(expected)
+            }
             _ => number(text).map(StartAt::Offset),
         },
     }
@@ -141,10 +147,13 @@ mod tests {
         assert_eq!(parse(&[]).unwrap().offset, None);
         assert_eq!(parse(&["--from-beginning"]).unwrap().offset, Some(StartAt::Beginning));
         assert_eq!(start("end"), Some(StartAt::End));
+        assert_eq!((start("earliest"), start("latest")), (Some(StartAt::Beginning), Some(StartAt::End)));
         assert_eq!(start("42"), Some(StartAt::Offset(42)));
         assert_eq!(start("-10"), Some(StartAt::Tail(10)));
         assert_eq!(start("@1517363399650"), Some(StartAt::Timestamp(1_517_363_399_650)));
-        for bad in ["", "-", "@", "x", "+1", "--1", "-@1", "1.5", "99999999999999999999", "é"] {
+        assert_eq!(start("@1970-01-02T01:00+01:00"), Some(StartAt::Timestamp(86_400_000)));
+        for bad in ["", "-", "@", "@1969-01-01", "x", "+1", "--1", "-@1", "1.5", "99999999999999999999", "é"]
+        {
             assert_eq!(start(bad), None, "{bad}");
         }
     }

@@ -173,7 +173,7 @@ impl FromStr for TopicSelector {
 }
 
 /// Returns milliseconds since 1970.
-fn datetime(text: &str) -> Result<i64, &'static str> {
+pub(super) fn datetime(text: &str) -> Result<i64, &'static str> {
     let time = text.parse().or_else(|_| TimeZone::UTC.to_timestamp(text.parse::<DateTime>()?));
     time.map(Timestamp::as_millisecond).map_err(|_| "expected a time such as 2026-03-01T08:00:00.000")
 }
