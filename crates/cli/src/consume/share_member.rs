@@ -98,18 +98,28 @@ impl ShareMember<'_> {
         Ok(())
     }
 
-    /// Applies `-o` to the group. Without it, explains why a new group prints no old records.
+    /// Applies `-o` to the group. Explains why a new group, or a group that has already started, prints no old records.
     async fn prepare_start(&self) -> anyhow::Result<()> {
         let Self { admin, group, args } = self;
-        let Some(start) = args.offset else {
-            let described = admin.describe_share_groups([group]).await.and_then(milena::PerItem::one);
-            if described.is_err_and(|error| error.code() == Some(milena::ErrorCode::GROUP_ID_NOT_FOUND)) {
-                say(
-                    "a new share group reads only new records, unless its share.auto.offset.reset is set, as with -o beginning",
-                );
+        let described = admin.describe_share_groups([group]).await.and_then(milena::PerItem::one);
+        let topics = args.topics.join(" -t ");
+        let advice = format!(
+            "for all records, stop its members and run `milena groups reset {group} -t {topics} --to-earliest`"
+        );
+        match (args.offset, described) {
+            (None, Err(error)) if error.code() == Some(milena::ErrorCode::GROUP_ID_NOT_FOUND) => {
+                say(&format!(
+                    "a new share group reads only new records, unless its share.auto.offset.reset is set; {advice}"
+                ));
             }
-            return Ok(());
-        };
+            (Some(StartAt::Beginning), Ok(_)) => {
+                say(&format!(
+                    "share group {group} exists, so -o applies only to partitions that it has not started; {advice}"
+                ));
+            }
+            _ => {}
+        }
+        let Some(start) = args.offset else { return Ok(()) };
         let reset = if start == StartAt::Beginning { "earliest" } else { "latest" };
         let change = ConfigAlteration::new(ConfigResource::Group((*group).to_owned()))
             .set("share.auto.offset.reset", reset);

@@ -27,6 +27,24 @@ fn share_42_new_group_says_that_it_skips_old_records() {
 }
 
 #[test]
+fn started_group_says_how_to_get_old_records() {
+    let sandbox = with_ten_records();
+    sandbox.ok(&words("groups reset q --create --share -t t --to-latest"));
+    let finished = sandbox.run(&words("consume --share-group q -t t -o beginning -e"));
+    assert!(finished.stderr.contains("`milena groups reset q -t t --to-earliest`"), "{finished:?}");
+    assert_eq!(finished.ok(), "");
+}
+
+#[test]
+fn group_id_of_the_file_is_not_used_with_a_share_group() {
+    let sandbox = with_ten_records();
+    sandbox.file("service", "group.id=billing");
+    let finished = sandbox.run(&words("-F service consume --share-group q -t t -o 5 -e"));
+    let error = finished.error(2);
+    assert!(error.contains("takes only -o beginning") && !error.contains("billing"), "{error}");
+}
+
+#[test]
 fn share_group_is_listed_reset_and_deleted() {
     let sandbox = with_ten_records();
     let _broker = sandbox.broker("0");
