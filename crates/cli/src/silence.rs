@@ -1,8 +1,8 @@
-//! Prints a message if no broker responds, so that the user knows why nothing happens.
+//! Prints a message if no broker responds or a topic is missing, so that the user knows why nothing happens.
 
 use std::time::Duration;
 
-use milena::MetadataWatch;
+use milena::{ErrorCode, MetadataWatch};
 use tokio::time::sleep;
 
 use crate::{cluster::Cluster, say};
@@ -35,6 +35,28 @@ pub(crate) fn report_silence(cluster: &Cluster, metadata: MetadataWatch, limit: 
             failure.unwrap_or_else(|| format!("{address}: no response"))
         });
         say(&message(&failures.collect::<Vec<_>>(), limit));
+    });
+}
+
+/// Prints a line if a producer's topic stays missing. A cluster that creates topics reports them as missing too, but only briefly.
+pub(crate) fn report_missing_topic(metadata: MetadataWatch, topic: String) {
+    tokio::spawn(async move {
+        let mut was_missing = false;
+        loop {
+            sleep(SILENCE).await;
+            let view = metadata.view();
+            let is_missing = view.topic_errors.get(&*topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            if view.closed {
+                return;
+            }
+            if is_missing && was_missing {
+                return say(&format!(
+                    "there is no topic {topic}, and the cluster has not created it: check the name, or run `milena topics create {topic}`; \
+                     waiting until max.block.ms has passed, or Ctrl-C"
+                ));
+            }
+            was_missing = is_missing;
+        }
     });
 }
 

@@ -24,6 +24,7 @@ use crate::{
     output::Sink,
     say,
     signals::Stop,
+    silence::report_missing_topic,
 };
 
 pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<Outcome> {
@@ -73,6 +74,7 @@ async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop)
     let (pipeline, settings) = (Pipeline::new(args, Progress::new(&source), stop.clone()), args.settings());
     let Some(id) = client::transactional_id(cluster, &settings) else {
         let producer = client::producer(cluster, &[], &settings)?;
+        report_missing_topic(producer.metadata(), args.topic.clone());
         return Ok(pipeline.run(producer, LineInput::new(source)?).await);
     };
     cluster.settings().warn_of_shared_id("transactional.id", id, "a running producer with this id is fenced");
@@ -82,6 +84,7 @@ async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop)
         producer = client::transactional_producer(cluster, &settings) => producer?,
         () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::Halt::Interrupted))),
     };
+    report_missing_topic(producer.metadata(), args.topic.clone());
     let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);
     let limits = LineLimits { lines: args.transaction_size, time };
     let end = pipeline.run_transactions(producer, LineInput::new(source)?, limits).await;

@@ -188,3 +188,16 @@ fn command_takes_over_the_broker_of_an_ended_command() {
     let totals = second.finish().ok();
     assert!(totals.contains("2 records acknowledged"), "{totals}");
 }
+
+#[test]
+fn missing_topic_is_named_while_the_command_waits() {
+    let sandbox = Sandbox::new();
+    let mut broker = sandbox.start(&["broker", "-p", "0", "-X", "auto.create.topics.enable=false"]);
+    broker.first_line();
+    let mut producer = sandbox.start(&["produce", "-t", "typo"]);
+    producer.stdin().write_all(b"a\n").unwrap();
+    let message = producer.first_error();
+    assert!(message.contains("`milena topics create typo`"), "{message}");
+    sandbox.ok(&["topics", "create", "typo"]);
+    assert!(producer.finish().ok().starts_with("1 record acknowledged"));
+}
