@@ -14,7 +14,7 @@ use milena_broker::{
 };
 use tokio::{sync::Mutex, task::JoinHandle, time::sleep};
 
-use crate::{args::Global, data_dir, settings::SettingsFile};
+use crate::{args::Global, data_dir, say, settings::SettingsFile};
 
 /// How often to check whether the command that runs the embedded broker still runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -75,21 +75,25 @@ impl Cluster {
         outcome.and_then(|outcome| closed.map(|()| outcome))
     }
 
-    /// The message of a command that only reads, if there is nothing to read because the data directory is missing or empty. Such a command
+    /// The message of a command that only reads, if there is nothing to read because no broker has used the data directory. Such a command
     /// then does not start a broker.
     pub(crate) fn without_data(global: &Global) -> Option<String> {
         let dir = &global.data;
-        let is_empty = fs::read_dir(dir).map_or(!dir.exists(), |mut entries| entries.next().is_none());
-        (global.bootstrap().is_none() && is_empty).then(|| {
+        (global.bootstrap().is_none() && data_dir::is_unused(dir)).then(|| {
             format!(
-                "the data directory {} is empty (another one: --data DIR; a cluster: -b HOST:PORT)",
+                "{} has no data of the embedded broker (another directory: --data DIR; a cluster: -b HOST:PORT)",
                 dir.display()
             )
         })
     }
 
     async fn embedded(dir: &Path, settings: SettingsFile) -> anyhow::Result<Self> {
+        let is_first_use = dir == Path::new(data_dir::DEFAULT) && !dir.exists();
         let found = start_or_join(dir).await?;
+        if is_first_use {
+            // The user may have forgotten -b.
+            say(&format!("created {} for the embedded broker (a cluster: -b HOST:PORT)", dir.display()));
+        }
         let bootstrap = found.bootstrap();
         Ok(match found {
             StartedOrJoined::Started(broker) => Self {
@@ -166,6 +170,7 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         ));
     }
     data_dir::refuse_links(dir)?;
+    data_dir::refuse_foreign_files(dir)?;
     data_dir::refuse_secured(dir)?;
     let start = async |port| {
         let mut config = BrokerConfig::new(dir);

@@ -13,6 +13,11 @@ pub(crate) const DEFAULT: &str = "./.milena";
 /// This file exists if the last `milena broker` on the directory had TLS, a login or ACLs.
 const SECURED_FILE: &str = "milena-secured";
 
+/// A broker overwrites or renames what it finds under these names.
+const BROKER_ENTRIES: [&str; 3] = ["logs", "controller.log", "cluster.log"];
+/// A broker has used a directory that has one of these files. It creates the lock before any other entry.
+const BROKER_MARKS: [&str; 3] = [".lock", "controller.json", "cluster.json"];
+
 /// Records whether the broker that has just started is secured.
 pub(crate) fn mark_secured(dir: &Path, is_secured: bool) -> anyhow::Result<()> {
     let path = dir.join(SECURED_FILE);
@@ -31,6 +36,30 @@ pub(crate) fn refuse_secured(dir: &Path) -> anyhow::Result<()> {
         "the secured broker on {0} does not run: start it with `milena broker --data {0}` and its settings",
         dir.display()
     );
+    Ok(())
+}
+
+/// Whether the directory is missing, or no broker has used it. False if it cannot be read, so that the broker reports the cause.
+pub(crate) fn is_unused(dir: &Path) -> bool {
+    fs::read_dir(dir).map_or(!dir.exists(), |_| !BROKER_MARKS.iter().any(|name| dir.join(name).exists()))
+}
+
+/// Protects the files of other programs from a mistaken `--data`, such as `--data .` or the directory of Apache Kafka.
+pub(crate) fn refuse_foreign_files(dir: &Path) -> anyhow::Result<()> {
+    let has = |name: &&str| dir.join(name).exists();
+    ensure!(
+        !has(&"meta.properties"),
+        "{} is the log directory of a broker: connect to that broker with -b HOST:PORT, or name another directory with --data",
+        dir.display()
+    );
+    if let Some(entry) = BROKER_ENTRIES.into_iter().find(has)
+        && is_unused(dir)
+    {
+        bail!(
+            "{} belongs to another program, and the embedded broker would change it: name a new directory with --data",
+            dir.join(entry).display()
+        );
+    }
     Ok(())
 }
 

@@ -30,6 +30,7 @@ use crate::{
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
     data_dir::refuse_links(&global.data)?;
+    data_dir::refuse_foreign_files(&global.data)?;
     let page = MetricsPage::bind(args).await?;
     if let Some(brokers) =
         args.brokers.or_else(|| EmbeddedCluster::broker_count_in(&global.data)).or(args.secured.then_some(1))

@@ -62,7 +62,7 @@ impl<'a> Side<'a> {
 pub(crate) async fn run(global: &Global, args: &MirrorArgs) -> anyhow::Result<Outcome> {
     let (from, to) = args.sides(global)?;
     if Cluster::without_data(&from).is_some() {
-        bail!("there is nothing to copy: the data directory {} is empty", from.data.display());
+        bail!("there is nothing to copy: {} has no data of the embedded broker", from.data.display());
     }
     let stop = Stop::listen()?;
     let mirror_until_stopped = async |source: &Cluster, target: &Cluster| {

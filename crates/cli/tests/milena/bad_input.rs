@@ -34,6 +34,8 @@ fn separators_properties_and_formats() {
     assert!(error.contains("expected beginning, end, an offset"), "{error}");
     let error = sandbox.run(&["consume", "-t", "t", "-X", "nonsense=1"]).error(2);
     assert!(error.contains("unknown setting `nonsense`"), "{error}");
+    let error = sandbox.run(&["consume", "-t", "t", "-X", "enable.auto.commit=false"]).error(2);
+    assert!(error.ends_with("needs a group: add -g GROUP"), "{error}");
     let error = sandbox.run(&["broker", "-X", "nonsense=1"]).error(2);
     assert!(error.contains("unknown broker setting `nonsense`"), "{error}");
     for command in [&["produce", "-t", "t"][..], &["consume", "-t", "t"], &["topics", "list"], &["metadata"]]
@@ -109,7 +111,11 @@ fn topics_and_partitions_that_are_not_there() {
     let sandbox = Sandbox::new();
     let error = sandbox.run(&["consume", "-t", "nope", "-e"]).error(1);
     assert!(error.contains("nope"), "{error}");
+    sandbox.run(&["topics", "describe", "nope"]).error(1);
+    assert!(!sandbox.data().exists(), "no broker is started for a topic that cannot be there");
     sandbox.run_with(&["produce", "-t", "t"], "a\n").ok();
+    let error = sandbox.run(&["topics", "describe", "nope"]).error(1);
+    assert!(error.starts_with("milena: there is no topic nope;"), "{error}");
     let error = sandbox.run(&["consume", "-t", "t", "-p", "7", "-e"]).error(1);
     assert!(error.contains('7') && error.contains('t'), "{error}");
     let error =
@@ -154,4 +160,21 @@ fn directory_of_a_single_broker_names_the_way_to_a_cluster() {
         sandbox.run(&["broker", "--secured", "-p", "0"]).error(2).contains("another data directory (--data)")
     );
     assert!(sandbox.run(&["cluster", "status"]).error(1).contains("--data NEW_DIR"));
+}
+
+#[test]
+fn directory_of_another_program_is_not_changed() {
+    for file in ["logs/app-1/today.log", "controller.log", "meta.properties"] {
+        let sandbox = Sandbox::new();
+        let path = sandbox.data().join(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, "precious").unwrap();
+        for command in [&["produce", "-t", "t"][..], &["broker", "-p", "0"], &["broker", "--brokers", "3"]] {
+            let error = sandbox.run(command).error(1);
+            assert!(error.contains("directory with --data"), "{error}");
+        }
+        assert!(sandbox.run(&["topics", "list"]).stderr.contains("has no data of the embedded broker"));
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "precious");
+        assert_eq!(std::fs::read_dir(sandbox.data()).unwrap().count(), 1);
+    }
 }

@@ -95,3 +95,11 @@ fn create_if_not_exists_can_be_repeated() {
     assert!(create().starts_with("created t"));
     assert_eq!(create(), "t exists already\n");
 }
+
+#[test]
+fn first_use_of_the_default_directory_is_announced() {
+    let sandbox = Sandbox::new();
+    let create = |topic| sandbox.run(&["--data", "./.milena", "topics", "create", topic]).stderr;
+    assert!(create("a").contains("created ./.milena for the embedded broker"));
+    assert_eq!(create("b"), "");
+}
