@@ -101,7 +101,8 @@ pub fn read(path: impl AsRef<Path>) -> Result<Vec<(String, String)>> {
     // Java reads such files as ISO 8859-1, but most files are UTF-8 today.
     let text = String::from_utf8(bytes)
         .unwrap_or_else(|error| error.into_bytes().iter().map(|&b| char::from(b)).collect());
-    Ok(parse(&text))
+    // Editors on Windows write a byte order mark, which would become a part of the first name.
+    Ok(parse(text.trim_start_matches('\u{feff}')))
 }
 
 /// Parses text in the format of Java's `Properties`: `key=value` lines, `#` and `!` for comments, `\` for escapes, and at the end
@@ -203,6 +204,13 @@ mod tests {
             let expected: Vec<_> = expected.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
             assert_eq!(parse(text), expected, "{text:?}");
         }
+    }
+
+    #[test]
+    fn byte_order_mark_is_not_part_of_the_first_name() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "\u{feff}acks=1\r\n").unwrap();
+        assert_eq!(read(&file).unwrap(), [("acks".to_owned(), "1".to_owned())]);
     }
 
     #[test]
