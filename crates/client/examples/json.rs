@@ -17,7 +17,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
     consumer.assign([(TopicPartition::new("quakes", 0), StartAt::Beginning)])?;
     let record = consumer.stream().next().await.ok_or("the consumer was closed")??;
-    let received: Quake = serde_json::from_str(record.value_str()?)?;
+    let received: Quake = record.parse_value(serde_json::from_slice)?;
     println!("{received:?}");
     assert_eq!(received, sent);
     Ok(())

@@ -1,6 +1,6 @@
 //! [`ConsumerRecords`]: the records of one partition from one fetch.
 
-use std::{str, sync::Arc};
+use std::{fmt, str, sync::Arc};
 
 use bytes::Bytes;
 use milena_core::{
@@ -99,6 +99,22 @@ impl ConsumerRecord {
     /// The bytes are not valid UTF-8.
     pub fn value_str(&self) -> Result<&str> {
         self.text("value", self.value.as_ref())
+    }
+
+    /// Converts the value with `parse`, for example `serde_json::from_slice`. A null value is empty.
+    ///
+    /// # Errors
+    /// The error of `parse`, with topic, partition and offset.
+    pub fn parse_value<'a, T, E: fmt::Display>(
+        &'a self,
+        parse: impl FnOnce(&'a [u8]) -> Result<T, E>,
+    ) -> Result<T> {
+        parse(self.value.as_deref().unwrap_or_default()).map_err(|error| {
+            let (partition, offset) =
+                (TopicPartition::new(Arc::clone(&self.topic), self.partition), self.offset);
+            let text = format!("cannot deserialize the record at offset {offset} of {partition}: {error}");
+            Error::of_record(&partition, offset, text)
+        })
     }
 
     fn text<'a>(&self, what: &str, bytes: Option<&'a Bytes>) -> Result<&'a str> {
@@ -290,6 +306,15 @@ mod tests {
     use milena_protocol::records::{AnyRecordBatches, BatchBuilder, Seal};
 
     use super::*;
+
+    #[test]
+    fn error_of_parse_value_names_the_record() {
+        let mut record = ConsumerRecord::new("t", 2, 7);
+        record.value = Some(Bytes::from_static(b"42"));
+        assert_eq!(record.parse_value(serde_json::from_slice::<u8>).unwrap(), 42);
+        let error = record.parse_value(serde_json::from_slice::<bool>).unwrap_err().to_string();
+        assert!(error.starts_with("cannot deserialize the record at offset 7 of t-2: "), "{error}");
+    }
 
     fn records(from: i64, batches: Vec<u8>) -> ConsumerRecords {
         let batches = AnyRecordBatches::new(batches.into()).collect::<Result<_, _>>().expect("whole batches");

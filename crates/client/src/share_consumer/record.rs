@@ -10,10 +10,7 @@ use std::{
 use milena_core::consumer::share::{AcknowledgeType, LockedRecord};
 
 use super::ShareControl;
-use crate::{
-    consumer::ConsumerRecord,
-    error::{Error, Result},
-};
+use crate::{consumer::ConsumerRecord, error::Result};
 
 /// A record that the leader of its partition has locked for this member. It has all fields of a [`ConsumerRecord`].
 ///
@@ -102,11 +99,7 @@ impl ShareRecord {
         &'a self,
         parse: impl FnOnce(&'a [u8]) -> Result<T, E>,
     ) -> Result<T> {
-        self.release_on_error(parse(self.value.as_deref().unwrap_or_default()).map_err(|error| {
-            let (partition, offset) = (self.locked.partition(), self.offset);
-            let text = format!("cannot deserialize the record at offset {offset} of {partition}: {error}");
-            Error::of_record(partition, offset, text)
-        }))
+        self.release_on_error(self.record.parse_value(parse))
     }
 
     /// Returns the key as text. Empty if it is null.
