@@ -140,6 +140,7 @@ fn share_47_settings_of_consumer_groups_are_refused() {
         ("heartbeat.interval.ms", "3000"),
         ("partition.assignment.strategy", "range"),
         ("group.remote.assignor", "range"),
+        ("share.auto.offset.reset", "earliest"),
     ] {
         let error = build("share", &[(key, value)]).unwrap_err();
         assert!(error.starts_with(&format!("`{key}` is not a setting of share consumers")), "{error}");

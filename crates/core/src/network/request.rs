@@ -173,7 +173,10 @@ pub enum RequestFailure {
         timeout: Duration,
     },
     /// Broker and client support no common version of this API. The request was not sent.
-    #[error("{api:?}: the broker speaks versions {broker}, this client {client} (broker at {node_address})")]
+    #[error(
+        "{api:?}: the broker speaks versions {broker}, this client {client} (broker at {node_address}){}",
+        controller_advice(*.api, .broker)
+    )]
     UnsupportedVersion {
         /// The broker's address.
         node_address: Arc<str>,
@@ -214,4 +217,10 @@ pub enum RequestFailure {
     /// The client was closed before the response arrived.
     #[error("the client was closed")]
     Closed,
+}
+
+/// All brokers support Metadata. The listener of a KRaft controller, often at the next port, does not.
+fn controller_advice(api: ApiKey, broker_versions: &str) -> &'static str {
+    let is_controller = api == ApiKey::Metadata && broker_versions == "none";
+    if is_controller { "; this is probably the port of a controller: use that of a broker" } else { "" }
 }

@@ -85,7 +85,7 @@ pub(crate) fn encoding_fault(error: &RecordsError) -> Fault {
 #[non_exhaustive]
 pub enum ProduceError {
     /// The broker has rejected the batch, and the error cannot be retried or `retries` is used up.
-    #[error("{topic}-{partition}: {code}{}", suffix(.message))]
+    #[error("{topic}-{partition}: {code}{}{}", suffix(.message), advice(*.code))]
     Refused {
         /// The topic.
         topic: Arc<str>,
@@ -265,6 +265,14 @@ impl ProduceError {
 
 fn suffix(message: &Option<Arc<str>>) -> String {
     message.as_ref().map(|text| format!(": {text}")).unwrap_or_default()
+}
+
+fn advice(code: ErrorCode) -> &'static str {
+    if code == ErrorCode::MESSAGE_TOO_LARGE {
+        "; send less, or raise the topic's `max.message.bytes`"
+    } else {
+        ""
+    }
 }
 
 fn because(cause: &Option<Arc<str>>) -> String {

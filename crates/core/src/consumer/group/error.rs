@@ -71,7 +71,7 @@ fn advice(code: ErrorCode) -> &'static str {
             "; give each member a `group.instance.id` of its own"
         }
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
-            "; all members need a strategy of `partition.assignment.strategy` in common"
+            "; all members need a strategy of `partition.assignment.strategy` in common, and the group must not be a share group"
         }
         ErrorCode::INVALID_SESSION_TIMEOUT => {
             "; `session.timeout.ms` must lie between the broker's `group.min.session.timeout.ms` and \

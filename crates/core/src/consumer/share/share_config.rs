@@ -76,6 +76,14 @@ impl ShareConfig {
             "auto.offset.reset" | "isolation.level" | "session.timeout.ms" | "heartbeat.interval.ms" => {
                 &format!("set `share.{key}` in the settings of the group")
             }
+            "share.auto.offset.reset"
+            | "share.isolation.level"
+            | "share.session.timeout.ms"
+            | "share.heartbeat.interval.ms"
+            | "share.record.lock.duration.ms"
+            | "share.delivery.count.limit" => {
+                "the brokers store it for the group; use `milena configs alter -g GROUP`, or `Admin::incremental_alter_configs`"
+            }
             "enable.auto.commit" | "auto.commit.interval.ms" => "use `share.acknowledgement.mode`",
             "group.instance.id"
             | "group.protocol"
