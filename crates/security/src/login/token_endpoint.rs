@@ -122,7 +122,9 @@ impl TokenEndpoint {
         }
         form.extend(self.scope.as_deref().map(|scope| ("scope", scope)));
         let response = self.http.post_form(&form, authorization.as_ref())?;
-        token_in(&response, &secret)
+        let encoded = authorization.as_ref().and_then(|value| value.expose().strip_prefix("Basic "));
+        let secrets: Vec<_> = encoded.into_iter().chain([secret.expose().as_str()]).collect();
+        token_in(&response, &secrets)
             .map_err(|error| error.context(format_args!("the token endpoint at {}", self.http.authority())))
     }
 }
@@ -134,8 +136,8 @@ fn basic(id: &str, secret: &Secret, is_url_encoded: bool) -> Secret {
     Secret::new(["Basic ", Secret::new(BASE64_STANDARD.encode(pair)).expose()].concat())
 }
 
-/// `secret` is removed from the endpoint's error text.
-fn token_in(HttpResponse { status, body }: &HttpResponse, secret: &Secret) -> Result<BearerToken> {
+/// `secrets` are removed from the endpoint's error text.
+fn token_in(HttpResponse { status, body }: &HttpResponse, secrets: &[&str]) -> Result<BearerToken> {
     let mut json: Value = serde_json::from_slice(body.expose()).unwrap_or_default();
     let [access_token, id_token, _refresh_token, error, description] =
         ["access_token", "id_token", "refresh_token", "error", "error_description"].map(|name| {
@@ -146,8 +148,8 @@ fn token_in(HttpResponse { status, body }: &HttpResponse, secret: &Secret) -> Re
         });
     if !matches!(status, 200 | 201) {
         let details = [error, description].into_iter().flatten();
-        let details =
-            details.map(|text| format!(": {:.300}", text.expose().replace(secret.expose(), "[hidden]")));
+        let hide = |text: Secret, secret: &&str| Secret::new(text.expose().replace(secret, "[hidden]"));
+        let details = details.map(|text| format!(": {:.300}", secrets.iter().fold(text, hide).expose()));
         let text = format!("HTTP {status}{}", details.collect::<String>());
         let is_final = matches!(status, 400..=407 | 409..=415 | 501 | 505);
         return Err(if is_final { SecurityError::new(text) } else { SecurityError::retriable(text) });
@@ -163,7 +165,10 @@ mod tests {
     use super::*;
 
     fn respond(status: u16, body: &Value) -> Result<BearerToken> {
-        token_in(&HttpResponse { status, body: body.to_string().into_bytes().into() }, &"s3cret".into())
+        token_in(
+            &HttpResponse { status, body: body.to_string().into_bytes().into() },
+            &["aTpzM2NyZXQ=", "s3cret"],
+        )
     }
 
     #[test]
@@ -175,8 +180,9 @@ mod tests {
 
     #[test]
     fn security_32_secret_in_an_endpoint_error_is_hidden() {
-        let error = respond(401, &json!({ "error": "invalid_client", "error_description": "s3cret is old" }));
-        assert_eq!(error.unwrap_err().to_string(), "HTTP 401: invalid_client: [hidden] is old");
+        let error =
+            respond(401, &json!({ "error": "Basic aTpzM2NyZXQ=", "error_description": "s3cret is old" }));
+        assert_eq!(error.unwrap_err().to_string(), "HTTP 401: Basic [hidden]: [hidden] is old");
     }
 
     #[test]
