@@ -11,12 +11,14 @@ import { PartitionTable } from '../parts/partitions.js';
 import { Settings } from '../parts/settings.js';
 import { NoTopics } from './topics.js';
 
+const LOW_FREE_SHARE = 0.1;
+
 export function ClusterPage() {
   const [cluster, usage] = [useLive('cluster'), useLive('usage')];
   if (!cluster?.health) return null;
   const { level, alert, effect, reasons } = cluster.health;
   const title = cluster.outage ? 'The cluster at its last answer' : html`<span class=${level === 'ok' ? '' : level}>${alert}</span> ${effect}`;
-  const columns = ['Broker', 'Address', 'State', '#Leads', '#Replicas in sync', '#On disk', ...(usage?.rates ? ['In, last 5 min', '#Records now'] : [])];
+  const columns = ['Broker', 'Address', 'State', '#Leads', '#Replicas in sync', '#On disk', '#Free', ...(usage?.rates ? ['In, last 5 min', '#Records now'] : [])];
   return html`
     <${Head} title=${title} text=${reasons.join(' ')} />
     <${Card} title="Brokers" note=${html`<p class="muted">${about.description} · as of ${clockSeconds(cluster.updated_at ?? 0)} ${zoneName()}</p>`}>
@@ -39,6 +41,14 @@ function stateOf({ away_since, faults }) {
   return faults.length ? html`<span class="tag warn">${faults.join(', ')}</span>` : html`<span class="ok">serves</span>`;
 }
 
+/** The space on a broker's fullest disk. @param {LogDir[]} dirs */
+function freeSpace(dirs = []) {
+  const share = (dir) => dir.usable_bytes / dir.total_bytes;
+  const [fullest] = dirs.filter((dir) => dir.total_bytes).sort((a, b) => share(a) - share(b));
+  if (!fullest || share(fullest) >= LOW_FREE_SHARE) return size(fullest?.usable_bytes);
+  return html`<span class="tag warn">${Math.floor(100 - 100 * share(fullest))} % full</span> ${size(fullest.usable_bytes)}`;
+}
+
 /** @param {Broker} broker @param {Cluster} cluster @param {Usage} [usage] */
 function brokerRow(broker, cluster, usage) {
   const { id } = broker;
@@ -54,6 +64,7 @@ function brokerRow(broker, cluster, usage) {
       <td class="num">${int(broker.leads)}</td>
       <td class="num ${broker.in_sync < broker.replicas ? 'warn' : ''}">${int(broker.in_sync)} of ${int(broker.replicas)}</td>
       <td class="num">${size(usage?.log_dirs[id]?.reduce((sum, dir) => sum + dir.size, 0))}</td>
+      <td class="num">${freeSpace(usage?.log_dirs[id])}</td>
       ${rates && html`<td><${Spark} values=${rates} colour=${colourOf(id)} /></td><td class="num">${rate(rates.at(-1))}</td>`}
     </tr>`;
 }
@@ -93,7 +104,7 @@ export function BrokerPage({ name: id }) {
           ${broker.log_dirs.map((dir) => html`
             <tr>
               <td class="mono">${dir.path}</td>
-              <td class=${dir.error ? 'bad' : 'ok'}>${dir.error ?? 'online'}</td>
+              <td class=${dir.error ? 'bad' : 'ok'}>${dir.error ? `offline: ${dir.error}` : 'online'}</td>
               ${[int(dir.replicas), ...[dir.size, dir.usable_bytes, dir.total_bytes].map(size)].map((text) => html`<td class="num">${text}</td>`)}
             </tr>`)}
         <//>

@@ -8,6 +8,10 @@ pub(super) struct Health {
     pub(super) away: Vec<i32>,
     /// Brokers that are in the cluster, but do not answer this command.
     pub(super) silent: Vec<i32>,
+    /// Brokers with a log directory that is offline.
+    pub(super) failed_disks: Vec<i32>,
+    /// Partitions whose leader has no log directory left. The metadata of a single broker still names it as the leader.
+    pub(super) diskless: usize,
     pub(super) partitions: usize,
     pub(super) leaderless: usize,
     /// Partitions with a leader, and with a replica that is not in sync.
@@ -25,6 +29,12 @@ impl Health {
         let alert = match &self.away[..] {
             [] if self.silent.len() == 1 => format!("Broker {} does not answer.", self.silent[0]),
             [] if !self.silent.is_empty() => format!("{} brokers do not answer.", self.silent.len()),
+            [] if self.failed_disks.len() == 1 => {
+                format!("A disk of broker {} is full or has failed.", self.failed_disks[0])
+            }
+            [] if !self.failed_disks.is_empty() => {
+                format!("Disks of {} brokers are full or have failed.", self.failed_disks.len())
+            }
             [] if self.leaderless > 0 => "Leaders are missing.".to_owned(),
             [] if self.under_replicated > 0 => "Replicas are behind.".to_owned(),
             [] if self.has_faults => "A fault is active.".to_owned(),
@@ -34,10 +44,13 @@ impl Health {
             [first, second] => format!("Brokers {first} and {second} are away."),
             many => format!("{} brokers are away.", many.len()),
         };
-        let is_whole = self.away.is_empty() && self.under_replicated == 0 && !self.has_faults;
-        let (level, effect) = match (self.leaderless, self.below_min_isr) {
-            (1.., _) => {
-                ("bad", format!("{} cannot be read or written.", counted(self.leaderless, "partition")))
+        let is_whole = self.away.is_empty()
+            && self.failed_disks.is_empty()
+            && self.under_replicated == 0
+            && !self.has_faults;
+        let (level, effect) = match (self.leaderless + self.diskless, self.below_min_isr) {
+            (offline @ 1.., _) => {
+                ("bad", format!("{} cannot be read or written.", counted(offline, "partition")))
             }
             (_, Some(below @ 1..)) => {
                 ("bad", format!("{} cannot be written with acks=all.", counted(below, "partition")))
@@ -56,6 +69,11 @@ impl Health {
         let have = |count| format!("{} {}", grouped(count), if count == 1 { "has" } else { "have" });
         let leaders = match (self.partitions, self.leaderless) {
             (0, _) => return vec!["There are no topics yet.".to_owned()],
+            _ if self.diskless > 0 => {
+                return vec![
+                    "Free some space, or repair the disk. The broker's log has the cause.".to_owned(),
+                ];
+            }
             (1, 0) => "The one partition has a leader.".to_owned(),
             (all, 0) => format!("All {} partitions have a leader.", grouped(all)),
             (all, leaderless) => format!("Of {}, {} no leader.", counted(all, "partition"), have(leaderless)),
@@ -95,6 +113,20 @@ mod tests {
         ] {
             let health = Health { away: vec![2], leaderless, below_min_isr, ..Health::default() }.to_json();
             assert_eq!([&health["alert"], &health["effect"]], ["Broker 2 is away.", effect]);
+        }
+    }
+
+    #[test]
+    fn failed_disk_is_named() {
+        for (diskless, level, effect) in [
+            (0, "warn", "Everything can be read and written."),
+            (1, "bad", "1 partition cannot be read or written."),
+        ] {
+            let health =
+                Health { failed_disks: vec![1], diskless, below_min_isr: Some(0), ..Health::default() };
+            let json = health.to_json();
+            assert_eq!(json["alert"], "A disk of broker 1 is full or has failed.");
+            assert_eq!([&json["level"], &json["effect"]], [level, effect]);
         }
     }
 }

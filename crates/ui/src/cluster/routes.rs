@@ -74,7 +74,7 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
     }
 }
 
-/// Adds what the metadata lacks: faults, silent brokers, and min.insync.replicas of the topics with missing replicas.
+/// Adds what the metadata lacks: faults, failed disks, silent brokers, and min.insync.replicas of the topics with missing replicas.
 async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
     for state in broker_states(&app.config).await.unwrap_or_default() {
         let words = state["faults"]
@@ -93,6 +93,18 @@ async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
         if let Some(broker) = snapshot.brokers.get_mut(id).filter(|broker| broker.away_since.is_none()) {
             broker.faults.push("no answer".to_owned());
             snapshot.health.silent.push(*id);
+        }
+    }
+    for (id, has_working_disk) in app.usage.latest().disks.failures(now_ms()) {
+        if let Some(broker) = snapshot.brokers.get_mut(&id).filter(|broker| broker.away_since.is_none()) {
+            broker.faults.push("disk offline".to_owned());
+            snapshot.health.failed_disks.push(id);
+            // A partition with a second replica in sync gets another leader, or shows that the disk works again.
+            let alone = snapshot
+                .partitions()
+                .filter(|partition| partition.leader == Some(id) && partition.isr.len() == 1)
+                .count();
+            snapshot.health.diskless += if has_working_disk { 0 } else { alone };
         }
     }
     let behind: Vec<_> = snapshot

@@ -12,6 +12,7 @@ use crate::app::{App, POLL_TIMEOUT, now_ms};
 use crate::topics::MAX_TOPIC_ROWS;
 
 const INTERVAL: Duration = Duration::from_secs(10);
+/// For a large cluster with working disks. Each response lists all replicas of its broker.
 const DISKS_INTERVAL_MS: i64 = 60_000;
 const RATE_HISTORY_MS: i64 = 5 * 60_000;
 /// The traffic of a broker needs the offsets of all partitions. A larger cluster is not asked for them.
@@ -49,6 +50,14 @@ impl Disks {
 
     pub(crate) fn partition_size(&self, topic: &str, partition: i32) -> Option<i64> {
         *self.sizes.get(topic)?.get(usize::try_from(partition).ok()?)?
+    }
+
+    /// Returns the brokers with a failed log directory, and whether each has a working one. Returns none if the figures are old.
+    pub(super) fn failures(&self, now: i64) -> Vec<(i32, bool)> {
+        let is_recent = now - self.read_at < 2 * DISKS_INTERVAL_MS;
+        let failed =
+            self.log_dirs.iter().filter(|(_, dirs)| is_recent && dirs.iter().any(|dir| dir.error.is_some()));
+        failed.map(|(id, dirs)| (*id, dirs.iter().any(|dir| dir.error.is_none()))).collect()
     }
 
     /// Asks one broker after the other, because each response lists all its replicas.
@@ -93,11 +102,15 @@ pub(crate) async fn poll_usage(app: Arc<App>) {
         let (cluster, mut usage) = (app.cluster.current().await, Usage::clone(&app.usage.latest()));
         let is_small =
             cluster.topics.len() <= MAX_TOPIC_ROWS && cluster.health.partitions <= MAX_MEASURED_PARTITIONS;
-        let has_new_topic =
-            is_small && cluster.topics.iter().any(|topic| !usage.disks.sizes.contains_key(&topic.info.name));
-        if cluster.outage.is_none() && (has_new_topic || now_ms() - usage.disks.read_at >= DISKS_INTERVAL_MS)
-        {
+        let failures = usage.disks.failures(now_ms());
+        let is_due = is_small || !failures.is_empty() || now_ms() - usage.disks.read_at >= DISKS_INTERVAL_MS;
+        if cluster.outage.is_none() && is_due {
             usage.disks = Arc::new(Disks::read(&app, &cluster).await);
+        }
+        if usage.disks.failures(now_ms()) != failures {
+            // The offsets below can wait for the failed disk until their timeout. The health must not.
+            app.usage.set(usage.clone(), INTERVAL);
+            app.cluster.request();
         }
         usage.rates.retain(|(at, _)| now_ms() - at < RATE_HISTORY_MS);
         if cluster.outage.is_none() && is_small && app.live.is_wanted("usage") {
