@@ -37,7 +37,7 @@ interface Progress {
 interface Histogram { from: number; step_ms: number; counts: number[] }
 
 interface Group { name: string; type: string; state: string; members: number; lag: number | null; uncommitted: number; behind_ms: number | null; lags: number[]; growing_since: number | null }
-interface GroupList extends List<Group> { omitted: number; omitted_matches: string[]; incomplete: string | null }
+interface GroupList extends List<Group> { omitted: number; omitted_matches: string[]; streams_groups: number; incomplete: string | null }
 interface GroupDetail extends Group {
   topics: string[]; history: Point[]; member_list: { id: string; client_id: string; host: string; partitions: number }[];
   partitions: List<{ topic: string; partition: number; committed: number | null; end?: number; lag?: number; members: number; client_id?: string; host?: string }>;
@@ -48,8 +48,8 @@ interface FaultCommand {
   api?: string; action?: string; client_id?: string | null; times?: number | null; for_ms?: number | null;
 }
 interface Fault extends FaultCommand { id: number; began_at: number; ended_at: number | null }
-interface Effect { role: 'leader' | 'follower' | 'none'; longest_wait_ms: number; moved_at: number | null }
-interface EmbeddedBroker { broker: number; address: string; state: string; controller: boolean; leads: number; faults: string[] }
+interface Effect { role: 'leader' | 'follower' | 'none'; longest_wait_ms: number; failed: number; moved_at: number | null }
+interface EmbeddedBroker { broker: number; address: string; state: string; controller: boolean; leads: number; failed_disk: boolean; faults: string[] }
 type Change = { at: number; partition: number } & ({ kind: 'leaders'; old: number | null; new: number | null } | { kind: 'isr'; old: number[]; new: number[] });
 interface FaultState {
   brokers: EmbeddedBroker[]; faults: Fault[]; effects: Record<number, Effect[]>; bands: { at: number; leader: number | null }[][];

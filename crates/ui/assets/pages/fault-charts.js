@@ -41,10 +41,19 @@ export function Timeline({ state }) {
       ${valueAxis(WAIT_TICKS, y, range)}
       ${timeAxis(range, bottom + 18, isNarrow ? 2 : 6, (share) => (share < 1 ? `−${Math.round(60 * (1 - share))} s` : 'now'))}
       ${lines.map(({ points, colour }) => html`<path class="line ${colour}" d=${linePath(points, x, y, 3000)} />`)}
+      ${failures(waits, x, bottom)}
       ${endLabels(lines.slice(0, 12), range[1], bottom)}`;
   };
   const label = 'Leaders of the probe’s partitions and its waits over the last minute. The sentence above and the events below say the same.';
   return html`<${Chart} label=${label} height=${bottom + 24} draw=${draw} />`;
+}
+
+/** Marks the intervals in which records failed. A refusal is quick, so its wait looks healthy. @param {Waits[]} waits */
+function failures(waits, x, bottom) {
+  const times = waits.filter(({ brokers }) => Object.values(brokers).some(({ failed }) => failed)).map(({ at }) => at);
+  return times.length > 0 && html`
+    <path class="line bad" d=${times.map((at) => `M${x(at).toFixed(1)} ${bottom}v-8`).join('')} />
+    <text class="bad strong" x=${x(times[0])} y=${bottom - 12}>records failed</text>`;
 }
 
 /** A fault gets its label only if there is room before the next one. @param {Fault[]} faults */

@@ -74,16 +74,17 @@ function aboutOthers(others, areAll) {
   return isDifferent ? `${text}; the ${untouched.length} without a replica on it, ${longest(untouched)}.` : `${text}.`;
 }
 
-/** Returns the sentence about the latest fault (ui_16). @param {FaultState} state @param {number} now */
-export function verdict({ faults, effects, probing }, now) {
-  const fault = faults.findLast((fault) => !fault.ended_at) ?? faults.findLast((fault) => now - Number(fault.ended_at) < 60_000);
+/** Returns the sentence about the latest fault (ui_16), unless that has ended `maxAgeMs` ago. @param {FaultState} state @param {number} now */
+export function verdict({ faults, effects, probing }, now, maxAgeMs = 60_000) {
+  const fault = faults.findLast((fault) => !fault.ended_at) ?? faults.findLast((fault) => now - Number(fault.ended_at) < maxAgeMs);
   if (!fault) return probing ? 'All brokers serve. Break one and watch who notices.' : 'The probe is starting.';
   const length = fault.ended_at ? `, for ${wait(fault.ended_at - fault.began_at)}` : '';
   const began = `${subject(fault)} ${FAULTS[fault.command].began} ${span(now - fault.began_at)} ago${length}.`;
   const all = effects[fault.id];
   if (!all) return `${began} The probe has no figures of it.`;
   const [led, others] = [true, false].map((isLed) => all.filter((effect) => (effect.role === 'leader') === isLed));
-  return [began, aboutLed(led, fault), aboutOthers(others, led.length === 0)].filter(Boolean).join(' ');
+  const failed = all.reduce((sum, effect) => sum + effect.failed, 0);
+  return [began, aboutLed(led, fault), aboutOthers(others, led.length === 0), failed > 0 && `${counted(failed, 'record')} failed.`].filter(Boolean).join(' ');
 }
 
 /** @param {Change} change @param {Fault[]} faults */

@@ -73,14 +73,14 @@ function withoutState(message) {
   if (message) return html`<${ErrorText} kind="pad" error=${{ message }} />`;
   if (about.fault_options) return html`<${Skeleton} />`;
   return html`
-    <${Empty} title="Only an embedded cluster can be broken here">
-      <p>This cluster has no control socket that you may open. Start one that has:</p>
+    <${Empty} title="Only an embedded cluster of --brokers can be broken here">
+      <p>This cluster was started without that option, or you may not open its control socket. Start one in memory:</p>
       <p><code>milena ui --brokers 3</code></p>
     <//>`;
 }
 
 /** @param {{ broker: EmbeddedBroker, faults: Fault[], send(command: FaultCommand): void, onHeal(): void, onMore(): void }} props */
-function BrokerRow({ broker: { broker: id, address, state, controller, leads }, faults, send, onHeal, onMore }) {
+function BrokerRow({ broker: { broker: id, address, state, controller, leads, failed_disk }, faults, send, onHeal, onMore }) {
   const own = faults.filter((fault) => !fault.ended_at && [fault.broker, fault.a, fault.b].includes(id));
   const remedy = { down: 'Restart', paused: 'Resume' }[state] ?? 'Heal';
   const states = [...new Set(own.map((fault) => FAULTS[fault.command].state))];
@@ -92,7 +92,7 @@ function BrokerRow({ broker: { broker: id, address, state, controller, leads }, 
       <td class="spaced"><${BrokerName} id=${id} /><span class="mono muted">${address}</span>${isController && html`<span class="tag">controller</span>`}</td>
       <td class="spaced">
         ${states.map((text) => html`<span class="tag bad">${text}</span>`)}
-        ${own.length ? html`<span class="muted">${span(now() - own[0].began_at)}</span>` : html`<span class="ok">serves</span>`}
+        ${own.length ? html`<span class="muted">${span(now() - own[0].began_at)}</span>` : failed_disk ? html`<span class="tag bad">disk offline</span>` : html`<span class="ok">serves</span>`}
       </td>
       <td class="num wide-only">${int(state === 'down' ? null : leads)}</td>
       <td>
@@ -147,13 +147,16 @@ function Clients() {
     <//>`;
 }
 
-/** Saves copies of the page's own elements, so the report cannot say anything else (ui_19). @param {FaultState} state */
-function saveReport({ brokers, faults }) {
+/** Saves copies of the page's own elements (ui_19). @param {FaultState} state */
+function saveReport(state) {
+  const { brokers, faults } = state;
   const main = Object.assign(document.createElement('main'), { className: 'report' });
   const text = `${dateTime(now()).slice(0, 19)} ${zoneName()} · ${counted(brokers.length, 'embedded broker')} · the probe sends 300 records/s with acks=all`;
   const commands = `# While \`milena broker --brokers ${brokers.length}\` and \`milena ui\` run in this directory:\n${script(faults)}`;
   render(html`<${Head} title="Fault report" text=${text} /><${Card} title="Repeat it"><pre>${commands}</pre><//>`, main);
   main.firstChild?.after(...[...document.querySelectorAll('[data-report]')].map((part) => part.cloneNode(true)));
+  // The page forgets a fault after a minute. A report is about the last one.
+  main.querySelector('.say')?.replaceChildren(verdict(state, now(), Infinity));
   main.querySelectorAll('.command').forEach((command) => command.remove());
   const style = [...document.styleSheets[0].cssRules].map((rule) => rule.cssText).join('\n');
   const head = '<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>Fault report</title>';

@@ -37,6 +37,8 @@ pub(super) struct ProbeProducer {
     producer: Producer,
     partitions: Vec<ProbedPartition>,
     ticks: Interval,
+    /// Whether the producer has failed permanently.
+    pub(super) has_failed: bool,
 }
 
 impl ProbeProducer {
@@ -66,7 +68,7 @@ impl ProbeProducer {
         let partitions: Vec<_> = partitions.collect();
         let mut ticks = interval(Duration::from_secs(partitions.len().max(1) as u64) / RECORDS_PER_SECOND);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        Ok(Self { producer, partitions, ticks })
+        Ok(Self { producer, partitions, ticks, has_failed: false })
     }
 
     /// Sends and measures until the future is dropped. Cancel-safe.
@@ -94,7 +96,10 @@ impl ProbeProducer {
         for (id, partition) in (0..).zip(&mut self.partitions) {
             match self.producer.try_send(Record::to(PROBE_TOPIC).partition(id).value(VALUE)) {
                 Ok(delivery) => partition.in_flight.push_back((Instant::now(), delivery)),
-                Err(_) => partition.waits.failed += 1,
+                Err(error) => {
+                    partition.waits.failed += 1;
+                    self.has_failed |= error.is_fatal();
+                }
             }
         }
     }

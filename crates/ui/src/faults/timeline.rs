@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::control::{ClusterReport, ReportedFault};
+use super::probe::Waits;
 
 /// The faults that leave a leader unable to work, although the controller has not replaced it yet.
 const SILENCING: [&str; 3] = ["kill", "pause", "black-hole"];
@@ -30,6 +31,8 @@ struct PartitionEffect {
     /// The role of the broken broker when the fault began: `leader`, `follower` or `none`.
     role: &'static str,
     longest_wait_ms: f64,
+    /// The records that got an error.
+    failed: u64,
     /// When another broker became the leader in place of the broken one.
     moved_at: Option<i64>,
 }
@@ -74,8 +77,12 @@ impl Timeline {
         for fault in
             faults.iter().filter(|fault| self.probing_since.is_some_and(|since| since <= fault.began_at))
         {
-            let new_effect =
-                |band| PartitionEffect { role: role_in(band, fault), longest_wait_ms: 0.0, moved_at: None };
+            let new_effect = |band| PartitionEffect {
+                role: role_in(band, fault),
+                longest_wait_ms: 0.0,
+                failed: 0,
+                moved_at: None,
+            };
             let effects =
                 self.effects.entry(fault.id).or_insert_with(|| self.bands.iter().map(new_effect).collect());
             for (effect, partition) in effects.iter_mut().zip(partitions) {
@@ -106,8 +113,8 @@ impl Timeline {
         }
     }
 
-    /// Takes the longest wait of each partition in the interval that ends `now`.
-    pub(super) fn add_waits(&mut self, now: i64, waits_ms: &[f64]) {
+    /// Takes the waits of each partition in the interval that ends `now`.
+    pub(super) fn add_waits(&mut self, now: i64, partitions: &[Waits]) {
         self.probing_since.get_or_insert(now);
         for fault in self
             .report
@@ -115,8 +122,10 @@ impl Timeline {
             .iter()
             .filter(|fault| fault.ended_at.is_none_or(|end| now < end + AFTERMATH_MS))
         {
-            for (effect, wait) in self.effects.get_mut(&fault.id).into_iter().flatten().zip(waits_ms) {
-                effect.longest_wait_ms = effect.longest_wait_ms.max(wait.min((now - fault.began_at) as f64));
+            for (effect, waits) in self.effects.get_mut(&fault.id).into_iter().flatten().zip(partitions) {
+                let wait_ms = waits.longest_ms.min((now - fault.began_at) as f64);
+                effect.longest_wait_ms = effect.longest_wait_ms.max(wait_ms);
+                effect.failed += u64::from(waits.failed);
             }
         }
     }
@@ -162,7 +171,7 @@ mod tests {
             let report =
                 json!({ "at": at, "brokers": [], "clients": [], "faults": faults, "partitions": partitions });
             timeline.apply(serde_json::from_value(report).unwrap());
-            timeline.add_waits(at, &waits);
+            timeline.add_waits(at, &waits.map(|longest_ms| Waits { longest_ms, acknowledged: 0, failed: 1 }));
         }
         timeline.to_json()
     }
@@ -170,9 +179,9 @@ mod tests {
     #[test]
     fn ui_16_effects_keep_the_roles_from_the_start_of_the_fault() {
         let expected = json!([
-            { "role": "follower", "longest_wait_ms": 900.0, "moved_at": null },
-            { "role": "leader", "longest_wait_ms": 1000.0, "moved_at": 1100 },
-            { "role": "none", "longest_wait_ms": 3.0, "moved_at": null },
+            { "role": "follower", "longest_wait_ms": 900.0, "failed": 2, "moved_at": null },
+            { "role": "leader", "longest_wait_ms": 1000.0, "failed": 2, "moved_at": 1100 },
+            { "role": "none", "longest_wait_ms": 3.0, "failed": 2, "moved_at": null },
         ]);
         assert_eq!(timeline()["effects"]["7"], expected);
     }

@@ -77,13 +77,16 @@ async fn watch_while_wanted(app: &App) -> ApiResult<()> {
 }
 
 async fn run_probe(app: &App, brokers: usize, measured: mpsc::Sender<milena::Result<Vec<(i32, Waits)>>>) {
-    let mut probe = loop {
-        match ProbeProducer::start(app, brokers).await {
-            Ok(probe) => break probe,
-            Err(error) => _ = measured.send(Err(error)).await,
+    let start = || async {
+        loop {
+            match ProbeProducer::start(app, brokers).await {
+                Ok(probe) => break probe,
+                Err(error) => _ = measured.send(Err(error)).await,
+            }
+            sleep(RETRY_INTERVAL).await;
         }
-        sleep(RETRY_INTERVAL).await;
     };
+    let mut probe = start().await;
     // The first records also wait for connections and a producer id.
     let _ = timeout(2 * WAITS_INTERVAL, probe.run()).await;
     probe.take_waits();
@@ -92,12 +95,15 @@ async fn run_probe(app: &App, brokers: usize, measured: mpsc::Sender<milena::Res
         if measured.send(Ok(probe.take_waits())).await.is_err() {
             return;
         }
+        if probe.has_failed {
+            probe = start().await;
+        }
     }
 }
 
 fn publish_waits(app: &App, timeline: &mut Timeline, partitions: &[(i32, Waits)]) {
     let now = now_ms();
-    timeline.add_waits(now, &partitions.iter().map(|(_, waits)| waits.longest_ms).collect::<Vec<_>>());
+    timeline.add_waits(now, &partitions.iter().map(|(_, waits)| *waits).collect::<Vec<_>>());
     let mut brokers: BTreeMap<i32, Waits> = BTreeMap::new();
     for (preferred_leader, waits) in partitions {
         let sum = brokers.entry(*preferred_leader).or_default();
