@@ -45,7 +45,7 @@ function summary({ rows, total, omitted, after }) {
   if (!worst?.lag && uncommitted) return `${count} ${uncommitted.name} has no commit in ${counted(uncommitted.uncommitted, 'partition')} with records.`;
   if (after || worst?.lag == null) return count;
   if (!worst.lag) return `${count} No group lags.`;
-  const lag = `${counted(worst.lag, 'record')}${worst.behind_ms === null ? '' : `, ${span(worst.behind_ms)}`}`;
+  const lag = `${worst.uncommitted ? 'at least ' : ''}${counted(worst.lag, 'record')}${worst.behind_ms === null ? '' : `, ${span(worst.behind_ms)}`}`;
   if (!worst.growing_since) return `${count} ${worst.name} has the largest lag: ${lag}.`;
   return html`<b class="warn">${worst.name} falls behind:</b> ${lag}, and growing since ${clockSeconds(worst.growing_since)} ${zoneName()}. ${count}`;
 }
@@ -70,6 +70,7 @@ export function GroupTable({ groups, selected, children }) {
       ${list?.incomplete && html`<p class="pad warn">Groups may be missing or old: ${list.incomplete}</p>`}
       ${list?.total ? html`<${Table} label="Groups" columns=${['Group', 'State', '#Members', '#Lag', '#Behind', 'Last hour']}>${list.rows.map(row)}<//>` : list && !list.incomplete && !list.omitted_matches.length && children}
       ${list?.omitted_matches.map((name) => html`<p class="pad ruled muted">Not watched: <a data-row href=${path(['groups', name], { filter })}>${name}</a></p>`)}
+      ${!!list?.streams_groups && html`<p class="pad ruled muted">Not shown: ${counted(list.streams_groups, 'streams group')}. <code>milena groups list</code> has the names.</p>`}
       <${Pager} list=${list} />
       <${Command} line=${milena(['groups', 'list'])} />
     <//>`;

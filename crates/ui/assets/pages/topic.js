@@ -75,7 +75,11 @@ function PartitionsForm({ topic }) {
 
 /** @param {{ topic: Topic }} props */
 function GroupsTab({ topic }) {
-  return html`<${GroupTable} groups=${useGroups({ topic: topic.name })}><${Empty} title="No group reads this topic" /><//>`;
+  const groups = useGroups({ topic: topic.name });
+  const omitted = groups.data?.omitted ?? 0;
+  return html`
+    ${omitted > 0 && html`<p class="notice">The cluster has ${counted(omitted, 'more group')} than the page watches. They may read this topic, too.</p>`}
+    <${GroupTable} groups=${groups}><${Empty} title="No ${omitted || groups.data?.streams_groups ? 'watched ' : ''}group reads this topic" /><//>`;
 }
 
 /** @param {{ topic: Topic }} props */

@@ -12,9 +12,10 @@ use super::snapshot::{
     CHANNEL, FirstUnread, GroupLag, GroupParams, GroupsSnapshot, MAX_GROUPS, PartitionLag,
 };
 use crate::app::{App, POLL_TIMEOUT, now_ms};
+use crate::cluster::ClusterSnapshot;
 use crate::http::Paging;
 use crate::records::{SHORT_POLL_MS, first_record};
-use crate::topics::known_offsets;
+use crate::topics::{known_offsets, led_partitions};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The lag in seconds costs one Fetch for each group. With more lagging groups, they take turns.
@@ -60,11 +61,13 @@ fn publish(app: &App, snapshot: &GroupsSnapshot) {
 async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> {
     let (mut names, mut outcome) = (Vec::new(), Ok(()));
     snapshot.silent_brokers.clear();
+    snapshot.streams_groups = 0;
     for (broker, listed) in app.admin.list_groups().timeout(POLL_TIMEOUT).await? {
         if listed.as_ref().is_err_and(|error| error.code().is_none()) {
             snapshot.silent_brokers.push(broker);
         }
         outcome = outcome.and(listed.map(|groups| {
+            snapshot.streams_groups += groups.iter().filter(|group| group.group_type == "streams").count();
             let consumers = groups
                 .into_iter()
                 .filter(|group| ["classic", "consumer", "share"].contains(&group.group_type.as_str()));
@@ -83,7 +86,7 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
         return outcome;
     }
     let groups = app.admin.describe_group_progress(&names).timeout(POLL_TIMEOUT).await?;
-    let partitions: BTreeSet<TopicPartition> = groups
+    let mut partitions: BTreeSet<TopicPartition> = groups
         .iter()
         .flat_map(|(_, group)| group)
         .flat_map(|group| {
@@ -91,6 +94,8 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
         })
         .cloned()
         .collect();
+    let cluster = app.cluster.latest();
+    partitions.extend(partitions_of_topics(&cluster, &partitions));
     let mut ends = known_offsets(&app.admin, &Vec::from_iter(partitions), OffsetSpec::Latest).await;
     // A partition without a leader keeps its last end. Otherwise its lag would seem to be gone.
     for old in snapshot.groups.values().flat_map(|group| &group.partitions) {
@@ -106,7 +111,10 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
                 continue;
             }
         };
-        let ids: BTreeSet<_> = offsets.keys().chain(assigned_partitions(&description)).cloned().collect();
+        let mut ids: BTreeSet<_> = offsets.keys().chain(assigned_partitions(&description)).cloned().collect();
+        // A group that has stopped early has neither a commit nor an assignment in some partitions. Their records are unread, too.
+        let others = partitions_of_topics(&cluster, &ids);
+        ids.extend(others.into_iter().filter(|id| ends.get(id).is_some_and(|end| *end > 0)));
         let lags = ids.into_iter().map(|id| PartitionLag {
             end: ends.get(&id).copied(),
             committed: offsets.get(&id).map(|committed| committed.offset),
@@ -130,6 +138,14 @@ fn assigned_partitions(group: &GroupDescription) -> impl Iterator<Item = &TopicP
     group.members.iter().flat_map(|member| &member.assignment)
 }
 
+/// Returns the partitions with a leader of all topics in `ids`.
+fn partitions_of_topics(cluster: &ClusterSnapshot, ids: &BTreeSet<TopicPartition>) -> Vec<TopicPartition> {
+    let topics: BTreeSet<&str> = ids.iter().map(|id| &*id.topic).collect();
+    led_partitions(
+        topics.into_iter().filter_map(|name| cluster.topic(name)).flat_map(|topic| &topic.partitions),
+    )
+}
+
 async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
     let is_known = |group: &GroupLag| {
         group.knows_first_unread()
@@ -137,7 +153,9 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
     };
     let mut due: Vec<_> =
         snapshot.groups.values_mut().filter(|group| group.lag(None) > Some(0) && !is_known(group)).collect();
-    due.sort_by_key(|group| group.first_unread.as_ref().map(|unread| unread.read_at));
+    due.sort_by_key(|group| {
+        (group.first_unread.as_ref().map(|unread| unread.read_at), Reverse(group.lag(None)))
+    });
     due.truncate(MAX_FETCHES);
     let Some(Ok(mut consumer)) = (!due.is_empty()).then(|| app.config.consumer(SHORT_POLL_MS)) else {
         return;

@@ -23,6 +23,8 @@ pub(crate) struct GroupsSnapshot {
     pub(super) groups: BTreeMap<String, GroupLag>,
     /// The groups beyond [`MAX_GROUPS`].
     pub(super) omitted: Arc<[String]>,
+    /// The number of streams groups (KIP-1071). Their lag is not read.
+    pub(super) streams_groups: usize,
     /// The brokers that are in the metadata, but have not answered ListGroups.
     pub(crate) silent_brokers: Vec<i32>,
     /// Why some groups are missing or old.
@@ -44,7 +46,7 @@ pub(super) struct GroupLag {
 #[derive(Clone)]
 pub(super) struct PartitionLag {
     pub(super) id: TopicPartition,
-    /// `None` for a partition that is only assigned.
+    /// `None` for a partition without a commit.
     pub(super) committed: Option<i64>,
     pub(super) end: Option<i64>,
     /// The lag according to the broker, in a share group.
@@ -84,7 +86,7 @@ impl GroupLag {
         })
     }
 
-    /// Counts the assigned partitions that have got records, but no commit. Their lag is unknown.
+    /// Counts the partitions that have got records, but no commit. Their lag is unknown.
     fn uncommitted(&self) -> usize {
         self.partitions
             .iter()
@@ -184,6 +186,7 @@ impl GroupsSnapshot {
             .take(MAX_ROWS)
             .cloned()
             .collect();
+        list["streams_groups"] = self.streams_groups.into();
         list["incomplete"] = json!(self.error);
         list
     }
