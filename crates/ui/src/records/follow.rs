@@ -75,9 +75,22 @@ pub(super) async fn follow(
             tokio::task::yield_now().await;
         }
         found += rows;
+        if selection.is_whole_topic && add_new_partitions(app, &selection.topic, &mut positions) {
+            read_from(&mut consumer, positions.clone())?;
+        }
         // Saving a long place with each line would push the useful ones out.
         next = if positions.len() <= MAX_PROGRESS_PARTITIONS { format_place(app, &positions) } else { None };
     }
+}
+
+/// Adds the partitions that the topic has got since the request began. Returns whether there were any.
+fn add_new_partitions(app: &App, topic: &Arc<str>, positions: &mut Positions) -> bool {
+    let (known, count) =
+        (positions.len(), app.cluster.latest().topic(topic).map_or(0, |topic| topic.partitions.len()));
+    positions.extend(
+        (known..count).map(|id| (TopicPartition::new(Arc::clone(topic), id as i32), StartAt::Offset(0))),
+    );
+    known < count
 }
 
 fn format_place(app: &App, positions: &Positions) -> Option<String> {

@@ -54,6 +54,8 @@ pub(super) struct Selection {
     pub(super) partitions: Vec<TopicPartition>,
     /// They have no leader, or it does not answer.
     pub(super) unavailable: Vec<TopicPartition>,
+    /// Whether the request names no partition.
+    pub(super) is_whole_topic: bool,
     pub(super) is_committed_only: bool,
     pub(super) search: Search,
     pub(super) columns: String,
@@ -82,6 +84,7 @@ pub(crate) async fn list(
         topic: Arc::clone(&topic.name),
         partitions,
         unavailable,
+        is_whole_topic: params.partition.is_none(),
         is_committed_only: params.committed,
         search,
         columns: params.cols,
