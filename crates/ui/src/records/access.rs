@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena::{Consumer, OffsetSpec, PartitionInfo, Producer, StartAt, TopicPartition};
-use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::HistogramCache;
 use super::place::{Place, SavedPlaces};
@@ -27,7 +27,8 @@ pub(crate) struct RecordAccess {
     followers: Arc<Semaphore>,
     pub(super) places: SavedPlaces,
     pub(super) histograms: Mutex<HistogramCache>,
-    pub(super) producer: OnceCell<Producer>,
+    /// `None` before the first record, and after a record has failed.
+    pub(super) producer: parking_lot::Mutex<Option<Producer>>,
 }
 
 impl RecordAccess {
@@ -38,7 +39,7 @@ impl RecordAccess {
             followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
             places: SavedPlaces::default(),
             histograms: Mutex::default(),
-            producer: OnceCell::new(),
+            producer: parking_lot::Mutex::default(),
         }
     }
 

@@ -8,7 +8,7 @@ use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use milena::{Consumer, ConsumerRecord, Header, Record, StartAt, TopicPartition};
+use milena::{Consumer, ConsumerRecord, Header, Producer, Record, StartAt, TopicPartition};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::OwnedSemaphorePermit;
@@ -76,7 +76,7 @@ fn send_in_parts(content_type: &'static str, body: Bytes, permit: OwnedSemaphore
 async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<ConsumerRecord> {
     let missing = || {
         ApiError::not_found(&format!(
-            "record at offset {offset} of {topic}-{id}: it was deleted, or never written"
+            "record at offset {offset} of {topic}-{id}: it was deleted, was never written, or is a transaction marker"
         ))
     };
     find_topic(app, &topic).await?.partition(id).ok_or_else(missing)?;
@@ -164,13 +164,21 @@ pub(crate) async fn produce(
         decoded.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
     let mut record = Record::to(&topic).headers(&headers);
     (record.key, record.value, record.partition) = (key.as_deref(), value.as_deref(), new.partition);
-    let producer = app.records.producer.get_or_try_init(|| std::future::ready(app.config.producer())).await?;
-    let delivery = producer.send(record).await?;
+    let producer = shared_producer(&app)?;
+    // A missing right can fail a producer permanently. The next record gets a new one, because the user may have the right by then.
+    let discard_producer = |_: &milena::Error| drop(app.records.producer.lock().take());
+    let delivery = producer.send(record).await.inspect_err(discard_producer)?;
     let sent_at = Instant::now();
-    let placed = delivery.await?;
+    let placed = delivery.await.inspect_err(discard_producer)?;
     expire_histograms(&app, &topic);
     app.topic_stats.expire(&topic);
     Ok(Json(
         json!({ "partition": placed.partition, "offset": placed.offset, "wait_ms": millis(sent_at.elapsed()) }),
     ))
+}
+
+fn shared_producer(app: &App) -> milena::Result<Producer> {
+    let mut shared = app.records.producer.lock();
+    let producer = shared.clone().map_or_else(|| app.config.producer(), Ok)?;
+    Ok(shared.insert(producer).clone())
 }
