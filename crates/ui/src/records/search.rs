@@ -10,7 +10,9 @@ use super::fields::visit_fields;
 
 const MAX_TERMS: usize = 32;
 /// The operators with the orders that match. `:` has none: it looks for a part of the text.
-const OPERATORS: [(&str, &[Ordering]); 6] = [
+const OPERATORS: [(&str, &[Ordering]); 8] = [
+    ("==", &[Equal]),
+    ("!=", &[Less, Greater]),
     ("<=", &[Less, Equal]),
     (">=", &[Greater, Equal]),
     ("<", &[Less]),
@@ -28,6 +30,8 @@ struct Term {
     orders: &'static [Ordering],
     text: String,
     finder: Finder<'static>,
+    /// Empty for ASCII text. Otherwise the text with JSON's escapes.
+    escaped: Vec<Finder<'static>>,
     /// The term as it was typed. A record without the field can have it as text, such as the key `user:42`.
     typed: Finder<'static>,
 }
@@ -110,13 +114,19 @@ impl Term {
         };
         let [finder, typed] =
             [&text[..], &input[..input.len() - rest.len()]].map(|text| Finder::new(text).into_owned());
-        Ok((Self { is_negated, subject, orders, text, finder, typed }, rest.trim_start_matches(is_separator)))
+        let escaped = escaped_forms(&text);
+        Ok((
+            Self { is_negated, subject, orders, text, finder, escaped, typed },
+            rest.trim_start_matches(is_separator),
+        ))
     }
 
     fn is_in(&self, record: &ConsumerRecord) -> bool {
         let accepts = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.accepts(bytes, self.orders));
         match &self.subject {
-            Subject::Anywhere => is_anywhere(&self.finder, record),
+            Subject::Anywhere => {
+                is_anywhere(&self.finder, record) || self.escaped.iter().any(|form| is_anywhere(form, record))
+            }
             Subject::Key => accepts(record.key.as_deref()),
             Subject::Header(name) => record
                 .headers
@@ -166,6 +176,22 @@ impl Term {
         };
         order.is_some_and(|order| orders.contains(&order))
     }
+}
+
+/// By default, Python writes `é` in JSON as `\u00e9`, and .NET as `\u00E9`.
+fn escaped_forms(text: &str) -> Vec<Finder<'static>> {
+    if text.is_ascii() {
+        return Vec::new();
+    }
+    let forms = [false, true].map(|is_upper_case| {
+        let units = text.encode_utf16().map(|unit| match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
+            _ if is_upper_case => format!("\\u{unit:04X}"),
+            _ => format!("\\u{unit:04x}"),
+        });
+        Finder::new(&units.collect::<String>()).into_owned()
+    });
+    forms.into()
 }
 
 fn is_anywhere(finder: &Finder<'_>, record: &ConsumerRecord) -> bool {
@@ -236,6 +262,23 @@ mod tests {
             (r#""a":[1,2]"#, r#"{"a":[1,2]}"#, r#"{"a":[1,3]}"#),
         ] {
             assert!(matches(search, found) && !matches(search, other), "{search}");
+        }
+    }
+
+    #[test]
+    fn equality_has_the_signs_of_a_program() {
+        let value = r#"{"mag":2,"net":"us"}"#;
+        assert!(matches("mag==2.0 mag!=3 net!=ak key!=us", value));
+        assert!(!matches("mag==3", value) && !matches("net!=us", value));
+    }
+
+    #[test]
+    fn word_is_found_in_escaped_json() {
+        for value in [r#""Köln😀""#, r#""K\u00f6ln\ud83d\ude00""#, r#""K\u00F6ln\uD83D\uDE00""#] {
+            assert!(
+                matches("Köln😀", value) && !matches("-Köln", value) && !matches("Käln", value),
+                "{value}"
+            );
         }
     }
 
