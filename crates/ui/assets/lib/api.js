@@ -16,7 +16,7 @@ async function request(url, options) {
   });
   if (response.ok) return response;
   const body = await response.json().catch(() => ({}));
-  throw new Error(body.error ?? `HTTP status ${response.status}`);
+  throw Object.assign(new Error(body.error ?? `HTTP status ${response.status}`), { status: response.status });
 }
 
 /** @param {string} url @param {AbortSignal} [signal] */

@@ -1,7 +1,7 @@
 // The live events. A tab has one stream, and a hidden tab none: a browser allows six connections to a host (ui_21).
 
-import { useLayoutEffect, useState } from '../vendor/preact.js';
-import { api } from './api.js';
+import { useLayoutEffect, useRef, useState } from '../vendor/preact.js';
+import { about, api, get } from './api.js';
 import { Store, isVisible } from './store.js';
 
 export const CHART_MS = 60_000;
@@ -25,22 +25,38 @@ function receive({ type, data }) {
   store.set(type === 'waits' ? [...store.value.filter((old) => old.at > event.at - CHART_MS), event] : event);
 }
 
+/** Whether the server refuses the cookie. Each start of the command makes a new token. */
+export const lacksToken = new Store(false);
+
 /** Keeps the stream open. Returns false while the server does not answer. @param {string} want */
 export function useLiveStream(want) {
   const [isConnected, setConnected] = useState(true);
   const [attempt, setAttempt] = useState(0);
+  const hasBroken = useRef(false);
   const isWanted = isVisible.use();
   useLayoutEffect(() => {
     if (!isWanted) return;
     const source = new EventSource(api(['live'], { want }));
     let timer;
     NAMES.forEach((name) => source.addEventListener(name, receive));
-    source.addEventListener('reset', () => latest.waits.set([]));
-    source.onopen = () => setConnected(true);
+    source.addEventListener('reset', () => {
+      latest.waits.set([]);
+      // A restarted command has no play, so it sends no event that replaces the old one.
+      latest.incident.set(undefined);
+    });
+    source.onopen = async () => {
+      // The command may have been restarted with other options.
+      if (hasBroken.current) Object.assign(about, await get(api(['about'])).catch(() => ({})));
+      hasBroken.current = source.readyState !== EventSource.OPEN && hasBroken.current;
+      setConnected(!hasBroken.current);
+    };
     source.onerror = () => {
+      hasBroken.current = true;
       setConnected(false);
       // The browser connects again after a break, but not after an error status.
-      if (source.readyState === EventSource.CLOSED) timer = setTimeout(() => setAttempt(attempt + 1), 3000);
+      if (source.readyState !== EventSource.CLOSED) return lacksToken.set(false);
+      timer = setTimeout(() => setAttempt(attempt + 1), 3000);
+      get(api(['about'])).catch((error) => error).then(({ status }) => lacksToken.set(status === 401));
     };
     return () => {
       clearTimeout(timer);

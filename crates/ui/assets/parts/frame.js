@@ -4,8 +4,8 @@ import { html, useState } from '../vendor/preact.js';
 import { api, get, now, useAction, useApi } from '../lib/api.js';
 import { ago, span, zoneName } from '../lib/format.js';
 import { KEYS, showsKeys } from '../lib/keys.js';
-import { useLive } from '../lib/live.js';
-import { path } from '../lib/router.js';
+import { lacksToken, useLive } from '../lib/live.js';
+import { go, path } from '../lib/router.js';
 import { theme, useTicks, zone } from '../lib/store.js';
 import { Table } from './common.js';
 import { Dialog } from './forms.js';
@@ -44,13 +44,16 @@ export function TopBar({ page, isConnected }) {
       <//>`}`;
 }
 
+const KINDS = ['topic', 'group'];
+
 function GoTo() {
   const [filter, setFilter] = useState('');
-  const useMatches = (kind) => {
-    const rows = useApi(filter && api([`${kind}s`], { filter, limit: 6, cached: true })).data?.rows ?? [];
-    return rows.map(({ name }) => ({ name, kind }));
+  const urls = KINDS.map((kind) => api([`${kind}s`], { filter, limit: 6, cached: true }));
+  const rank = (lists) => {
+    const all = lists.flatMap((list, index) => (list?.rows ?? []).map(({ name }) => ({ name, kind: KINDS[index] })));
+    return all.sort((a, b) => Number(b.name === filter) - Number(a.name === filter));
   };
-  const found = [...useMatches('topic'), ...useMatches('group')].sort((a, b) => Number(b.name === filter) - Number(a.name === filter));
+  const found = rank(urls.map((url) => useApi(filter && url).data));
   const matches = found.map(({ name, kind }) => html`
     <tr><td class="cut"><a data-row href=${path([`${kind}s`, name])}>${name}</a></td><td class="muted">${kind}</td></tr>`);
   const moveFocus = (event) => {
@@ -59,9 +62,14 @@ function GoTo() {
     event.preventDefault();
     stops[stops.indexOf(event.target) + step]?.focus();
   };
-  const openFirst = (event) => {
+  // The shown matches may be those of an earlier text.
+  const openFirst = async (event) => {
     event.preventDefault();
-    event.target.querySelector('a')?.click();
+    const [first] = filter ? rank(await Promise.all(urls.map((url) => get(url).catch(() => null)))) : [];
+    if (!first) return;
+    setFilter('');
+    event.target.querySelector('input').blur();
+    go(path([`${first.kind}s`, first.name]));
   };
   const label = 'Go to a topic or group';
   return html`
@@ -78,13 +86,14 @@ function GoTo() {
 export function OutageNotice({ isConnected }) {
   const { outage, updated_at } = useLive('cluster') ?? {};
   const retry = useAction();
+  const isRefused = lacksToken.use();
   useTicks(outage || !isConnected ? 1000 : 0);
   const age = updated_at && html`<span class="tag warn">The data below is from ${ago(updated_at)}</span>`;
   if (!isConnected) {
     return html`
       <section class="card stack outage">
-        <h2 class="bad" role="alert">milena ui does not answer</h2>
-        <p class="muted">Is the command still running? The page goes on by itself. ${age}</p>
+        <h2 class="bad" role="alert">milena ui ${isRefused ? 'has a new token' : 'does not answer'}</h2>
+        <p class="muted">${isRefused ? 'Open the link that the command has printed.' : 'Is the command still running?'} The page goes on by itself. ${age}</p>
       </section>`;
   }
   if (!outage) return null;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{Html, IntoResponse as _, Response};
 use subtle::ConstantTimeEq as _;
 
 use super::error::{ApiError, ApiResult};
@@ -28,6 +28,11 @@ const SECURITY_HEADERS: [(&str, &str); 6] = [
 /// The time until a response must begin. It includes reading the request's body.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_ERROR_BYTES: usize = 4096;
+/// A browser withholds the cookie when another site links to the page, also after a reload. It sends it with a link on this page.
+const TOKEN_PAGE: &str = r#"<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">
+<meta name="color-scheme" content="light dark"><title>milena</title><h1>This page needs a token</h1>
+<p>If this browser has used the page since <code>milena ui</code> started, <a href="">continue</a>.
+<p>Otherwise, first open the link that the command has printed."#;
 
 pub(crate) struct Access {
     config: AccessConfig,
@@ -166,7 +171,13 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
 }
 
 async fn respond(access: &Access, request: Request, next: Next) -> ApiResult<Response> {
-    let cookie = access.check(&request)?;
+    let wants_page = header(&request, "accept").is_some_and(|types| types.starts_with("text/html"));
+    let cookie = match access.check(&request) {
+        Err(error) if wants_page && error.status == StatusCode::UNAUTHORIZED => {
+            return Ok((error.status, Html(TOKEN_PAGE)).into_response());
+        }
+        checked => checked?,
+    };
     let mut response = tokio::time::timeout(RESPONSE_TIMEOUT, next.run(request)).await.map_err(|_| {
         ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,

@@ -10,7 +10,7 @@ pub(crate) type ApiResult<T = Json<Value>> = Result<T, ApiError>;
 
 #[derive(Debug, Clone)]
 pub(crate) struct ApiError {
-    status: StatusCode,
+    pub(super) status: StatusCode,
     pub(crate) message: String,
     kafka: Option<ErrorCode>,
 }
