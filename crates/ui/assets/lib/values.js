@@ -12,6 +12,9 @@ const HEX_LINE_BYTES = 8;
 /** @param {string} text @param {string} [encoding] */
 export const bytesOf = (text, encoding) => (encoding ? Uint8Array.from(atob(text), (c) => c.charCodeAt(0)) : new TextEncoder().encode(text));
 
+/** Keeps a byte order mark. @param {Uint8Array} bytes */
+export const textOf = (bytes) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
+
 /** @param {string} text @param {string} [encoding] @returns {'JSON' | 'Text' | 'Hex'} */
 export function kindOf(text, encoding, isCut = false) {
   if (encoding || CONTROL_CHARACTERS.test(text)) return 'Hex';
@@ -24,18 +27,31 @@ export function kindOf(text, encoding, isCut = false) {
   }
 }
 
-/** Names the schema id, if the bytes look like the schema registry's format. So do most numbers of 8 bytes. @param {Uint8Array} bytes */
-export function schemaTag(bytes) {
-  const id = bytes.length > 5 && bytes[0] === 0 && new DataView(bytes.buffer).getUint32(1);
-  return id ? `${bytes.length === 8 ? 'int64, or ' : ''}schema ${id}` : null;
+/** Returns the id of the schema registry's format, or 0. @param {Uint8Array} bytes */
+const schemaId = (bytes) => (bytes.length > 5 && bytes[0] === 0 ? new DataView(bytes.buffer).getUint32(1) : 0);
+
+/** Returns the JSON after a schema id, or null. @param {Uint8Array} bytes */
+export function framedJson(bytes, isCut = false) {
+  const text = schemaId(bytes) ? textOf(bytes.subarray(5)) : '';
+  return /^\s*[{["]/.test(text) && (isCut || !text.includes('\ufffd')) && kindOf(text, undefined, isCut) === 'JSON' ? text : null;
 }
 
-/** Marks spaces at the edges, and escapes characters that are invisible or reorder the text. @param {string} text */
-const visible = (text) =>
-  text.replace(/^ | $/g, '␣').replace(/[\p{Bidi_Control}\u200b\ufeff]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+/** Names what the bytes may be: a number of Kafka's serializers, a schema id, or both. @param {Uint8Array} bytes */
+export function readings(bytes) {
+  const view = [4, 8].includes(bytes.length) && [0, 255].includes(bytes[0]) && new DataView(bytes.buffer);
+  const number = view && (bytes.length === 4 ? `int32 ${view.getInt32(0)}` : `int64 ${view.getBigInt64(0)}`);
+  return [number, schemaId(bytes) && `schema ${schemaId(bytes)}`].filter(Boolean).join(', or ');
+}
+
+/** Escapes characters that are invisible or reorder the text. @param {string} text */
+export const escapeInvisible = (text) =>
+  text.replace(/[\p{Bidi_Control}\x1b-\x1f\x7f\u200b\ufeff]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+/** Also marks spaces at the edges. @param {string} text */
+const visible = (text) => escapeInvisible(text.replace(/^ | $/g, '␣'));
 
 /** @param {Uint8Array} bytes */
-const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
+export const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
 
 /** @param {Uint8Array} bytes */
 export function hexDump(bytes) {
@@ -77,5 +93,6 @@ export function inline(text, encoding, { isCut = false, length = 240 } = {}) {
   if (kind === 'Text') return visible(text).slice(0, length);
   if (kind === 'JSON') return colouredJson(visible(text).slice(0, length));
   const bytes = bytesOf(text, encoding);
-  return html`<span class="tag">${schemaTag(bytes) ?? 'hex'}</span> ${hex(bytes.subarray(0, length / 3))}`;
+  const json = framedJson(bytes, isCut);
+  return html`<span class="tag">${readings(bytes) || 'hex'}</span> ${json ? colouredJson(visible(json).slice(0, length)) : hex(bytes.subarray(0, length / 3))}`;
 }

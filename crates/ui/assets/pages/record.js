@@ -4,7 +4,7 @@ import { html, useLayoutEffect, useMemo, useRef, useState } from '../vendor/prea
 import { api, get, useApi } from '../lib/api.js';
 import { ago, dateTime, milena, size, zoneName } from '../lib/format.js';
 import { go, view } from '../lib/router.js';
-import { bytesOf, colouredJson, hexDump, inline, kindOf, schemaTag } from '../lib/values.js';
+import { bytesOf, colouredJson, escapeInvisible, framedJson, hex, hexDump, inline, kindOf, readings, textOf } from '../lib/values.js';
 import { Command, CopyButton, LoadState, Segments, Table, WriteButton } from '../parts/common.js';
 
 const FIRST_BYTES = 64 * 1024;
@@ -42,50 +42,75 @@ export function RecordPanel({ topic, at, link }) {
   const actions = record && html`
     <span>
       <${CopyButton} label="Link" text=${link} />
-      <${CopyButton} text=${async () => (await completeRecord(record)).payload ?? ''} />
       <${WriteButton} class="bare" onClick=${() => go(view({ produce: 'again' }))}>Produce again<//>
     </span>`;
   return html`
     <${Panel} label="Record" title="${topic}-${partition} at ${offset}" actions=${actions} closed=${{ at: null }}>
       <${LoadState} of=${loaded} />
-      ${record && html`${facts(record)}<${Value} record=${record} />`}
+      ${record && html`${facts(record)}<${Value} record=${record} url=${api([...segments, 'value'])} />`}
       ${record?.cut && html`
         <div class="row pad ruled">
           <span class="muted grow">First ${length / 1024} KiB of ${Number(record.payload_len) > length ? size(record.payload_len) : 'key and headers'}.</span>
           ${length < MAX_SHOWN_BYTES && html`<button onClick=${() => setLength(length * 4)}>Show more</button>`}
-          <a class="button" href=${api([...segments, 'value'])} download="${topic}-${partition}-${offset}">Download</a>
         </div>`}
       <${Command} line=${milena(['consume', '-t', topic, '-p', partition, '-o', offset, '-c', 1])} />
     <//>`;
 }
 
+/** Returns what Copy gives: the bytes in the form that is shown, without indentation and escapes. @param {Uint8Array} bytes */
+const copied = (bytes, isHex, isJson) => (isHex ? hex(bytes) : (isJson && framedJson(bytes)) || textOf(bytes));
+
+const whole = (text, encoding) => inline(text, encoding, { length: Infinity });
+
 /** @param {KafkaRecord} record */
-function facts({ ts, key, key_encoding, headers }) {
-  const whole = (text, encoding) => inline(text, encoding, { length: Infinity });
+function facts(record) {
+  const { ts, headers } = record;
   const row = (name, content) => html`<tr><td class="muted">${name}</td><td class="mono fill wraps">${content}</td></tr>`;
   return html`
     <${Table} label="Time, key and headers" kind="facts">
       ${row('Time', html`${dateTime(ts)} ${zoneName()} <span class="muted whole">${ts >= 0 && ago(ts)}</span>`)}
-      ${row('Key', whole(key, key_encoding))}
+      ${row('Key', record.key ? html`<${Key} record=${record} />` : whole(record.key))}
       ${headers.length > 0 && row('Headers', headers.map((header) => html`<div>${header.key} = ${whole(header.value, header.value_encoding)}</div>`))}
     <//>`;
 }
 
 /** @param {{ record: KafkaRecord }} props */
-function Value({ record }) {
+function Key({ record }) {
+  const [isHex, setHex] = useState(false);
+  const [key, bytes] = [record.key ?? '', bytesOf(record.key ?? '', record.key_encoding)];
+  const isBinary = kindOf(key, record.key_encoding) === 'Hex' && !framedJson(bytes);
+  const copy = async () => {
+    const { key, key_encoding } = await completeRecord(record);
+    return copied(bytesOf(key ?? '', key_encoding), isHex || isBinary, true);
+  };
+  const toggle = !isBinary && html`<button class="bare" aria-pressed=${isHex} onClick=${() => setHex(!isHex)}>Hex</button>`;
+  return html`<span class="actions" role="group" aria-label="Key actions">${toggle}<${CopyButton} text=${copy} /></span>${isHex ? hex(bytes) : whole(key, record.key_encoding)}`;
+}
+
+/** `url` has the bytes of the value. @param {{ record: KafkaRecord, url: string }} props */
+function Value({ record, url }) {
   const text = record.payload ?? '';
-  const [bytes, found] = useMemo(() => [bytesOf(text, record.payload_encoding), kindOf(text, record.payload_encoding, record.cut)], [record]);
+  const { bytes, json, found } = useMemo(() => {
+    const bytes = bytesOf(text, record.payload_encoding);
+    const json = framedJson(bytes, record.cut);
+    return { bytes, json: json ?? text, found: json ? 'JSON' : kindOf(text, record.payload_encoding, record.cut) };
+  }, [record]);
   const [kind, setKind] = useState(found);
   const content = useMemo(() => {
     if (kind === 'Hex') return hexDump(bytes);
-    return kind === 'JSON' ? colouredJson(text, true) : new TextDecoder().decode(bytes);
+    return kind === 'JSON' ? colouredJson(escapeInvisible(json), true) : escapeInvisible(textOf(bytes));
   }, [record, kind]);
+  const copy = async () => {
+    const { payload, payload_encoding } = await completeRecord(record);
+    return copied(bytesOf(payload ?? '', payload_encoding), kind === 'Hex', kind === 'JSON');
+  };
   if (!text) return html`<p class="pad ruled muted">${record.payload === null ? 'The value is null: a tombstone.' : 'The value is empty.'}</p>`;
   return html`
-    <div class="row pad ruled">
+    <div class="row pad ruled" role="group" aria-label="Value actions">
       <${Segments} options=${{ ...(found === 'JSON' && { JSON: 'JSON' }), Text: 'Text', Hex: 'Hex' }} value=${kind} onChange=${setKind} />
-      <span class="grow">${schemaTag(bytes) && html`<span class="tag">${schemaTag(bytes)}</span>`}</span>
-      <span class="muted">${size(record.payload_len)}</span>
+      <span class="grow muted">${size(record.payload_len)}</span>
+      <span><${CopyButton} text=${copy} /><a class="button bare" href=${url} download="${record.topic}-${record.partition}-${record.offset}">Download</a></span>
     </div>
+    ${readings(bytes) && html`<p class="reading"><span class="tag">${readings(bytes)}</span></p>`}
     <pre class="ruled" tabindex="0">${content}</pre>`;
 }

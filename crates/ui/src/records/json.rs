@@ -18,11 +18,12 @@ const HEADER_OVERHEAD: usize = 16;
 pub(super) fn record_json(record: &ConsumerRecord, limit: usize) -> Value {
     let (mut headers, mut header_bytes) = (Vec::new(), 0);
     for header in record.headers.iter() {
-        header_bytes +=
-            HEADER_OVERHEAD + header.key.as_bytes().len() + header.value.as_deref().map_or(0, <[u8]>::len);
+        // The header that crosses the limit is the last one. A long stack trace must not look like no header.
         if header_bytes > limit {
             break;
         }
+        header_bytes +=
+            HEADER_OVERHEAD + header.key.as_bytes().len() + header.value.as_deref().map_or(0, <[u8]>::len);
         let mut object = json!({});
         put_bytes(&mut object, "key", Some(header.key.as_bytes()), limit);
         put_bytes(&mut object, "value", header.value.as_deref(), limit);
