@@ -28,16 +28,25 @@ export class Store {
   }
 }
 
+/** A browser that blocks cookies also denies the storage. Choices then last until the next reload. */
+function storage() {
+  try {
+    return localStorage;
+  } catch {
+    return null;
+  }
+}
+
 /** A choice that the browser remembers for all tabs. @extends {Store<string>} */
 class Preference extends Store {
   constructor(name, initial) {
-    super(localStorage.getItem(name) ?? initial);
+    super(storage()?.getItem(name) ?? initial);
     this.name = name;
-    addEventListener('storage', () => this.set(localStorage.getItem(name) ?? initial));
+    addEventListener('storage', () => this.set(storage()?.getItem(name) ?? initial));
   }
 
   choose(value) {
-    localStorage.setItem(this.name, value);
+    storage()?.setItem(this.name, value);
     this.set(value);
   }
 }
