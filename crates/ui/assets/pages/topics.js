@@ -1,6 +1,6 @@
 // The list of topics. Only the rows near the screen are loaded and drawn (ui_12).
 
-import { html, useMemo, useState } from '../vendor/preact.js';
+import { html, useLayoutEffect, useMemo, useState } from '../vendor/preact.js';
 import { POLL_MS, api, post, useApi, useSettled } from '../lib/api.js';
 import { counted, int, milena, rate, size, span } from '../lib/format.js';
 import { useClusterVersion } from '../lib/live.js';
@@ -13,6 +13,8 @@ const ROW_PIXELS = 31;
 const LOADED_ROWS = 50;
 const STEP_ROWS = 8;
 
+let lastScroll = { selection: '', top: 0 };
+
 export function TopicsPage() {
   const { filter, problems, internal, sort } = route.use().query;
   const selection = JSON.stringify([filter, problems, internal, sort]);
@@ -24,7 +26,12 @@ export function TopicsPage() {
   /** @type {Loaded<TopicList>} */
   const loaded = useApi(api(['topics'], { ...parameters, cached: true }), { version: `${version} ${measured.loadedAt}` });
   const list = loaded.data;
+  // Back returns to the same rows. The browser restores only the position of the window.
+  useLayoutEffect(() => {
+    if (lastScroll.selection === selection) document.querySelector('.topic-list')?.scrollTo(0, lastScroll.top);
+  }, [!list]);
   const onScroll = (event) => {
+    lastScroll = { selection, top: event.target.scrollTop };
     const after = Math.max(0, Math.floor(event.target.scrollTop / ROW_PIXELS / STEP_ROWS) - 1) * STEP_ROWS;
     if (after !== parameters.after) setScrolled({ selection, after });
   };
