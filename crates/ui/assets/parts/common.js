@@ -33,9 +33,9 @@ export const EventLog = ({ label, events }) => html`
     ${events.length === 0 && html`<tr><td class="muted">Nothing yet.</td></tr>`}
   <//>`;
 
-/** @param {{ error?: { message: string }, kind?: string }} props */
+/** A name at the start, such as `orders-0:`, keeps its case. @param {{ error?: { message: string }, kind?: string }} props */
 export const ErrorText = ({ error, kind = '' }) =>
-  error ? html`<p class="bad ${kind}" role="alert">${error.message.replace(/^(?!milena)./, (first) => first.toUpperCase())}</p>` : null;
+  error ? html`<p class="bad ${kind}" role="alert">${error.message.replace(/^(?!milena)[a-z](?=[a-z]* )/, (first) => first.toUpperCase())}</p>` : null;
 
 export const Skeleton = () => html`<div class="skeleton" role="status" aria-label="Loading"><i /><i /><i /><i /></div>`;
 
