@@ -20,7 +20,7 @@ export function IncidentPage() {
   // Lines of the command start with their time.
   const events = play?.events.map((line) => line.match(/^([\d.]+ s)?\s*(.*)/s)?.slice(1));
   return html`
-    <${Head} title="Incident" text="The host of one broker dies. Two producers send the same records at the same rate.">
+    <${Head} title="Incident" text="The host of one broker dies. Two producers send the same records at the same rate: Milena’s, and Kafka 0.8’s, rebuilt in Rust.">
       <select aria-label="Speed" value=${speed} onInput=${(event) => adjust({ speed: event.target.value })}>
         <option value="1">As in the field</option>
         <option value="10">Ten times as fast</option>
