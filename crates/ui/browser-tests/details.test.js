@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import {
-  MILENA, api, button, eventually, expectCount, expectText, field, launch, milena, open, parseLines, quakes, rowsOf, setHidden, startUi, statusOf,
+  MILENA, api, button, eventually, expectCount, expectText, field, launch, milena, open, parseLines, quakes, request, rowsOf, setHidden, startBroker,
+  startUi, statusOf, visit,
 } from './support.js';
 
 test('ui_11_editing_keeps_the_other_bytes', async () => {
@@ -77,6 +78,16 @@ test('assigned_partitions_without_a_commit_are_shown', async () => {
   await Promise.all([member.stop(), ui.stop()]);
 });
 
+test('stopped_group_has_its_partitions_without_a_commit', async () => {
+  const ui = await quakes();
+  await ui.createTopic('halted', [0, 1].map((partition) => ({ partition, payload: 'a' })), '-p', 3);
+  await ui.run(['groups', 'reset', 'halted', '--create', '-t', 'halted:0', '--to-earliest']);
+  await api(ui, 'topics/halted');
+  const page = await open(ui, 'groups/halted?filter=halted');
+  await expectText(rowsOf(page, 'Offsets'), /^halted-0011–\nhalted-1–1––$/);
+  await expectText(page.locator('.head'), /largest lag: at least 1 record/);
+});
+
 test('page_moves_the_same_partitions_as_its_command', async () => {
   const ui = await quakes();
   await ui.run(['groups', 'reset', 'partial', '--create', '-t', 'quakes:0', '--to-latest']);
@@ -122,7 +133,7 @@ test('ui_09_keys_and_headers_are_shown_as_they_are', async () => {
   const records = [{ key: 'a ', headers: [{ key: 'trace', value: 'boom\n\tat a' }] }, { key: '\u202eabc' }, { key: 'AAABm1a8qAA=', key_encoding: 'base64' }];
   await ui.createTopic('keys', records.map((record) => ({ ...record, payload: '' })), '-p', 1);
   const page = await open(ui, 'topics/keys?from=oldest&at=0:0');
-  await expectText(page.locator('td.name'), /^a␣\n\\u202eabc\nint64, or schema/);
+  await expectText(page.locator('td.name'), /^a␣\n\\u202eabc\nint64 1766686763008, or schema 105302/);
   assert.match(await page.locator('.facts').innerText(), /boom\n\tat a/);
 });
 
@@ -133,4 +144,131 @@ test('killed_broker_has_no_roles', async () => {
   await api(ui, 'faults', { command: 'kill', broker: 1 });
   await expectText(rowsOf(page, 'Brokers'), /:\d+killed.*–Restart/);
   await ui.stop();
+});
+
+test('ui_09_framed_json_is_json_and_copy_gives_what_is_shown', async () => {
+  const ui = await quakes();
+  const framed = Buffer.from('\0\0\0\0\xc8{"id":5}', 'latin1').toString('base64');
+  await ui.createTopic('framed', [{ key: 'k1', payload: framed, payload_encoding: 'base64' }, { payload: '\ufeffa\u202eb' }], '-p', 1);
+  const page = await open(ui, 'topics/framed?at=0:0', { permissions: ['clipboard-read', 'clipboard-write'] });
+  await expectText(page.locator('td.cut'), /schema 200 \{"id":5\}/);
+  await expectText(page.locator('pre'), /^\{\n {2}"id": 5\n\}$/);
+  const expectCopy = async (part, text) => {
+    await button(field(page, `${part} actions`), 'Copy').click();
+    await eventually(async () => assert.equal(await page.evaluate(() => navigator.clipboard.readText()), text));
+  };
+  await expectCopy('Value', '{"id":5}');
+  await expectCopy('Key', 'k1');
+  for (const part of ['Value', 'Key']) await button(field(page, `${part} actions`), 'Hex').click();
+  await expectCopy('Value', '00 00 00 00 c8 7b 22 69 64 22 3a 35 7d');
+  await expectCopy('Key', '6b 31');
+  await visit(page, 'topics/framed?at=0:1');
+  await expectText(page.locator('pre'), /^\\ufeffa\\u202eb$/);
+});
+
+test('header_above_the_limit_shows_its_start', async () => {
+  const ui = await quakes();
+  await ui.createTopic('traces', [{ payload: '', headers: [{ key: 'trace', value: 'at a.B' }, { key: 'later', value: '' }] }], '-p', 1);
+  const { headers, cut } = await api(ui, 'topics/traces/records/0/0?length=5');
+  assert.deepEqual([headers.map(({ key, value }) => [key, value]), cut], [[['trace', 'at a.']], true]);
+});
+
+test('follow_reads_a_partition_that_is_added', async () => {
+  const ui = await quakes();
+  await ui.createTopic('growing', [], '-p', 1);
+  const page = await open(ui, 'topics/growing?from=follow');
+  await expectText(statusOf(page), /Following/);
+  await api(ui, 'topics/growing/partitions', { total: 2 });
+  await ui.run(['produce', '-t', 'growing', '-p', 1], 'added');
+  await expectText(page.locator('td.cut'), /^added$/);
+});
+
+test('ui_22_go_to_waits_for_the_matches_of_its_text', async () => {
+  const page = await open(await quakes(), '');
+  const input = field(page, 'Go to a topic or group');
+  await input.fill('billing');
+  await expectText(rowsOf(page, 'Matches'), /billing/);
+  let release;
+  const entered = new Promise((resolve) => (release = resolve));
+  await page.route(/filter=quakes/, (route) => entered.then(() => route.continue()));
+  await input.fill('quakes');
+  await input.press('Enter').then(release);
+  await expectText(page.locator('h1'), /^quakes$/);
+});
+
+test('produce_works_after_the_right_is_granted', async () => {
+  const broker = await startBroker('rights', '--secured');
+  const run = (args, input) => milena([...args, '-F', 'rights/admin.properties'], input);
+  const allow = (...options) => run(['acls', 'add', '--allow-principal', 'User:reader', '-t', 'orders', ...options]);
+  await run(['topics', 'create', 'orders']);
+  await run(['users', 'add', 'reader'], 'secret');
+  await allow('--operation', 'describe');
+  const login = 'sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="reader" password="secret";';
+  const ui = await startUi(['-F', 'rights/admin.properties', '-X', login, '--allow-writes'], { MILENA_UI_TOKEN: 'chosen' });
+  const produce = async () => (await request(ui, '/api/topics/orders/records?token=chosen', { json: { payload: '' } })).status;
+  assert.equal(await produce(), 403);
+  await allow('--producer');
+  await eventually(async () => assert.equal(await produce(), 200));
+  await Promise.all([ui.stop(), broker.stop()]);
+});
+
+test('full_disk_of_the_only_broker_is_shown', async () => {
+  const embedded = await startUi(['--brokers', 1, '--port', 0]);
+  const { command_options } = await api(embedded, 'about');
+  await api(embedded, 'topics', { name: 'filled' });
+  await api(embedded, 'faults', { command: 'disk-full', broker: 1 });
+  const producer = launch(MILENA, ['produce', '-t', 'filled', ...command_options]);
+  producer.child.stdin.end('too much');
+  // This server has no control socket, so it knows only what the broker answers.
+  const ui = await startUi(command_options);
+  const page = await open(ui, '');
+  await expectText(page.locator('h1'), /^A disk of broker 1 is full or has failed. 1 partition cannot be read or written.$/);
+  await expectText(rowsOf(page, 'Brokers'), /disk offline/);
+  await Promise.all([producer.stop(), ui.stop(), embedded.stop()]);
+});
+
+test('failed_records_are_counted_and_the_probe_goes_on', async () => {
+  const ui = await startUi(['--brokers', 1, '--port', 0]);
+  const page = await open(ui, 'faults');
+  await expectText(page.locator('.say'), /All brokers serve/);
+  await api(ui, 'faults', { command: 'intercept', api: 'Produce', action: 'error=CLUSTER_AUTHORIZATION_FAILED' });
+  await expectText(page.locator('.say'), /\d records failed/);
+  await expectText(page.locator('.chart'), /records failed/);
+  const written = async () => (await api(ui, 'topics/milena-probe/partitions')).rows[0].end;
+  const before = await written();
+  await api(ui, 'faults', { command: 'heal' });
+  await eventually(async () => assert.ok((await written()) > before));
+  await ui.stop();
+});
+
+test('ui_26_link_from_another_site_leads_to_its_view', async () => {
+  const ui = await startUi(['-b', (await quakes()).bootstrap, '--token']);
+  const page = await open(ui, ui.address, {});
+  const body = `<a href="${new URL('/topics/quakes?at=0:1', ui.address)}">look</a>`;
+  await page.route('http://chat.example/', (route) => route.fulfill({ contentType: 'text/html', body }));
+  await page.goto('http://chat.example/');
+  for (const name of ['look', 'continue']) await page.getByRole('link', { name }).click();
+  await expectText(page.locator('aside h2'), /quakes-0 at 1/);
+  await ui.stop();
+});
+
+test('ui_26_open_page_asks_for_the_token_of_a_restart', async () => {
+  const options = ['-b', (await quakes()).bootstrap, '--token'];
+  const first = await startUi(options);
+  const page = await open(first, `topics${new URL(first.address).search}`, {});
+  await expectText(page.locator('main'), /quakes[^]*Read-only/);
+  await first.stop();
+  const second = await startUi([...options, '--allow-writes', '--listen', new URL(first.address).host]);
+  await expectText(page.locator('.outage'), /has a new token/);
+  await page.request.get(second.address);
+  await expectCount(page.locator('.outage, .notice'), 0);
+  await second.stop();
+});
+
+test('page_works_without_storage', async () => {
+  const page = await open(await quakes(), '', {});
+  await page.addInitScript(() => Object.defineProperty(window, 'localStorage', { get: () => { throw new Error('denied'); } }));
+  await page.reload();
+  await button(page, 'Dark or light').click();
+  await expectCount(page.locator('html[data-theme=dark]'), 1);
 });

@@ -174,6 +174,10 @@ test('ui_12_long_list_draws_only_visible_rows', async () => {
   const { y } = await page.getByText('topic-5005').boundingBox();
   assert.ok(y > 150 && y < 500, `the row is at ${y}`);
   await expectCount(rowsOf(page, 'Topics'), 50);
+  await visit(page, 'groups');
+  await expectText(page.locator('h1'), /Groups/);
+  await page.goBack();
+  await expectText(rowsOf(page, 'Topics'), /topic-5005/);
 });
 
 test('ui_13_lag_has_records_seconds_and_an_earlier_history', async () => {
