@@ -209,7 +209,7 @@ impl ConsumerHandle {
     ) -> Poll<Option<FetchOutcome>> {
         let mut next = self.buffer.poll_take(of, self.client.signal(), cx);
         if let Poll::Ready(Some(Ok(fetched))) = &mut next {
-            fetched.origin.buffer = Arc::downgrade(&self.buffer);
+            fetched.origin.buffer = Some(Arc::<FetchBuffer>::downgrade(&self.buffer));
             fetched.record_consumed(&mut self.client.metrics().lock());
         }
         next

@@ -7,6 +7,7 @@
 //! | `consumer_handle.rs` | [`ConsumerHandle`]: the application's handle |
 //! | `fetch_buffer/` | `FetchBuffer`: the application's partitions, with their unread records and positions |
 //! | `fetched_batches.rs` | [`FetchedBatches`]: the batches of one partition from one fetch |
+//! | `batch_origin.rs` | [`BatchOrigin`]: the way back from polled batches to their consumer |
 //! | `start_at.rs` | [`StartAt`]: where to start reading a partition, and how to look up that offset |
 //! | `subscription_state.rs` | `SubscriptionState`: the assigned partitions and their positions |
 //! | `fetcher.rs` | `Fetcher`: the manager that sends Fetch |
@@ -19,6 +20,7 @@
 //! | `share/` | members of share groups |
 //! | `config.rs`, `error.rs` | settings and errors |
 
+mod batch_origin;
 mod config;
 mod consumer_handle;
 mod error;
@@ -38,10 +40,11 @@ mod subscription_state;
 use std::sync::Arc;
 
 pub use crate::admin::OffsetAndTimestamp;
+pub use batch_origin::BatchOrigin;
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
-pub use fetch_buffer::{BatchOrigin, FetchOutcome};
+pub use fetch_buffer::FetchOutcome;
 pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 

@@ -33,7 +33,6 @@ use parking_lot::Mutex;
 use super::{ConsumerConfig, FetchId, FetchedBatches, PartitionError};
 use crate::cluster::{NodeId, TopicPartition};
 use buffered_partition::{BufferedPartition, Received};
-pub use reading::BatchOrigin;
 
 /// Batches of a partition, or why it cannot be read.
 pub type FetchOutcome = Result<FetchedBatches, (TopicPartition, PartitionError)>;

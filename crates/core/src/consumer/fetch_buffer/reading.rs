@@ -1,7 +1,7 @@
 //! The application's side of the buffer: it takes records.
 
 use std::{
-    sync::{Weak, atomic::Ordering},
+    sync::atomic::Ordering,
     task::{Context, Poll},
 };
 
@@ -11,7 +11,10 @@ use super::{
 };
 use crate::{
     cluster::TopicPartition,
-    consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError},
+    consumer::{
+        ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError,
+        batch_origin::StopPartition,
+    },
     signal::Signal,
 };
 
@@ -24,21 +27,9 @@ enum NextRead {
     Ended,
 }
 
-/// The way back from polled batches to their consumer. The application decodes records only after the poll has moved the position.
-#[derive(Clone, Debug, Default)]
-pub struct BatchOrigin {
-    pub(in crate::consumer) buffer: Weak<FetchBuffer>,
-    pub(super) id: FetchId,
-}
-
-impl BatchOrigin {
-    /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (consumer_27).
-    ///
-    /// Does nothing if the partition has had a seek or a new assignment since the poll.
-    pub fn stop_at(&self, partition: &TopicPartition, offset: i64) {
-        if let Some(buffer) = self.buffer.upgrade() {
-            buffer.with(|state| state.stop_at(self.id, partition, offset));
-        }
+impl StopPartition for FetchBuffer {
+    fn stop_at(&self, id: FetchId, partition: &TopicPartition, offset: i64) {
+        self.with(|state| state.stop_at(id, partition, offset));
     }
 }
 

@@ -6,7 +6,7 @@ use milena_protocol::{Uuid, messages::fetch_response::PartitionData};
 
 use super::*;
 use crate::{
-    consumer::{FetchPosition, StartAt, fetched_batches::tests::batch_at},
+    consumer::{BatchOrigin, FetchPosition, StartAt, fetched_batches::tests::batch_at},
     signal::Signal,
 };
 
@@ -137,7 +137,7 @@ fn polled_buffer() -> (Arc<FetchBuffer>, BatchOrigin) {
     let buffer = Arc::new(buffer);
     (0..5).for_each(|offset| assert!(buffer.push(id, 1, fetched(0, offset))));
     let Poll::Ready(Some(Ok(polled))) = poll(&buffer, &Signal::default()) else { panic!("no records") };
-    let origin = BatchOrigin { buffer: Arc::downgrade(&buffer), ..polled.origin };
+    let origin = BatchOrigin { buffer: Some(Arc::<FetchBuffer>::downgrade(&buffer)), ..polled.origin };
     (buffer, origin)
 }
 
