@@ -265,6 +265,22 @@ test('ui_26_open_page_asks_for_the_token_of_a_restart', async () => {
   await second.stop();
 });
 
+test('frozen_server_is_not_live', async () => {
+  const ui = await startUi(['-b', (await quakes()).bootstrap]);
+  const page = await open(ui, '', {});
+  await page.clock.install();
+  await page.reload();
+  await expectText(page.locator('main'), /quakes/);
+  ui.child.kill('SIGSTOP');
+  await eventually(async () => {
+    await page.clock.fastForward(60_000);
+    assert.match(await page.locator('.top').textContent(), /Not live/);
+  });
+  ui.child.kill('SIGCONT');
+  await expectCount(page.locator('.outage'), 0);
+  await ui.stop();
+});
+
 test('page_works_without_storage', async () => {
   const page = await open(await quakes(), '', {});
   await page.addInitScript(() => Object.defineProperty(window, 'localStorage', { get: () => { throw new Error('denied'); } }));

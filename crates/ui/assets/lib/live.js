@@ -5,6 +5,8 @@ import { about, api, get } from './api.js';
 import { Store, isVisible } from './store.js';
 
 export const CHART_MS = 60_000;
+/** The event `cluster` comes at least every 30 s. A dead link or a frozen server closes no connection. */
+const SILENCE_TIMEOUT_MS = 60_000;
 const NAMES = ['cluster', 'usage', 'groups', 'fault', 'waits', 'clients', 'incident'];
 
 /** @type {Record<string, Store<any>>} */
@@ -37,7 +39,17 @@ export function useLiveStream(want) {
   useLayoutEffect(() => {
     if (!isWanted) return;
     const source = new EventSource(api(['live'], { want }));
-    let timer;
+    let timer, silenceTimer;
+    const restartSilenceTimer = () => {
+      clearTimeout(silenceTimer);
+      silenceTimer = setTimeout(() => {
+        hasBroken.current = true;
+        setConnected(false);
+        setAttempt(attempt + 1);
+      }, SILENCE_TIMEOUT_MS);
+    };
+    restartSilenceTimer();
+    source.addEventListener('cluster', restartSilenceTimer);
     NAMES.forEach((name) => source.addEventListener(name, receive));
     source.addEventListener('reset', () => {
       latest.waits.set([]);
@@ -59,7 +71,7 @@ export function useLiveStream(want) {
       get(api(['about'])).catch((error) => error).then(({ status }) => lacksToken.set(status === 401));
     };
     return () => {
-      clearTimeout(timer);
+      [timer, silenceTimer].forEach(clearTimeout);
       source.close();
     };
   }, [want, isWanted, attempt]);
