@@ -237,6 +237,13 @@ impl ClientCore {
         let version = completion.result.as_ref().map_or(0, |response| response.version);
         let found = match self.decode::<FindCoordinatorRequest>(&completion, now) {
             Ok(response) => found_in(&response, version),
+            // Another lookup would fail at once too, so the driver would never leave its turn. A controller's listener causes this.
+            Err(failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))) => {
+                if let Some(key) = self.coordinators.end_lookup(completion.token, None, now) {
+                    self.unsent.fail_coordinator(&key, &failure);
+                }
+                return;
+            }
             // If a request still waits for the coordinator, another lookup starts.
             Err(_) => return drop(self.coordinators.end_lookup(completion.token, None, now)),
         };
@@ -245,7 +252,8 @@ impl ClientCore {
             found => {
                 let key = self.coordinators.end_lookup(completion.token, found.ok(), now);
                 if let (Some(key), Err(code)) = (key, found) {
-                    self.unsent.fail_coordinator(&key, code);
+                    let failure = RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
+                    self.unsent.fail_coordinator(&key, &failure);
                 }
             }
         }

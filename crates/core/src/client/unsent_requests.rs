@@ -238,11 +238,10 @@ impl UnsentRequests {
     }
 
     /// Fails all requests for a coordinator that cannot be found.
-    pub(super) fn fail_coordinator(&mut self, key: &CoordinatorKey, code: ErrorCode) {
-        let failure = RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
+    pub(super) fn fail_coordinator(&mut self, key: &CoordinatorKey, failure: &RequestFailure) {
         self.fail_waiting(
             |_, target| matches!(target, Target::Coordinator(wanted) if wanted == key),
-            &failure,
+            failure,
         );
     }
 

@@ -219,8 +219,9 @@ pub enum RequestFailure {
     Closed,
 }
 
-/// All brokers support Metadata. The listener of a KRaft controller, often at the next port, does not.
+/// All brokers support these two APIs. The listener of a KRaft controller, often at the next port, does not.
 fn controller_advice(api: ApiKey, broker_versions: &str) -> &'static str {
-    let is_controller = api == ApiKey::Metadata && broker_versions == "none";
+    let is_controller =
+        matches!(api, ApiKey::Metadata | ApiKey::FindCoordinator) && broker_versions == "none";
     if is_controller { "; this is probably the port of a controller: use that of a broker" } else { "" }
 }

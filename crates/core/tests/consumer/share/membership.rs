@@ -63,3 +63,13 @@ fn broker_without_share_groups_is_named_in_the_error() {
     worker.harness.peer.broker(3).max_versions.insert(ApiKey::ShareGroupHeartbeat as i16, -1);
     assert!(worker.poll().unwrap_err().to_string().contains("need Kafka 4.2"));
 }
+
+#[test]
+fn listener_without_find_coordinator_is_an_error() {
+    let mut worker = Worker::new(&[1], &[]);
+    for id in 1..=3 {
+        worker.harness.peer.broker(id).max_versions.insert(ApiKey::FindCoordinator as i16, -1);
+    }
+    let error = worker.poll().unwrap_err().to_string();
+    assert!(error.contains("the port of a controller"), "{error}");
+}
