@@ -118,12 +118,14 @@ fn acknowledged_records_are_readable_after_a_broker_kill() {
         "1000",
     ]);
     let mut stdin = producer.stdin();
-    for line in &lines {
-        writeln!(stdin, "{line}").unwrap();
-    }
-    drop(stdin);
-    sandbox.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-c", "300"]);
+    // The second part follows the kill, so that the producer cannot finish before it.
+    let (first, second) = lines.split_at(1_000);
+    writeln!(stdin, "{}", first.join("\n")).unwrap();
+    sandbox.ok(&["consume", "-b", &bootstrap, "-t", "quakes", "-c", "400"]);
     broker.kill();
+    // Ignore the error: the producer may have given up already.
+    _ = writeln!(stdin, "{}", second.join("\n"));
+    drop(stdin);
     let end = producer.finish();
     assert_eq!(end.status.code(), Some(1), "{}", end.stderr);
     let totals = String::from_utf8(end.stdout).unwrap();
