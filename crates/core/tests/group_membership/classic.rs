@@ -221,3 +221,16 @@ fn consumer_68_assigned_ends_every_rebalance() {
         assert_eq!(events.collect::<Vec<_>>().join(" "), expected);
     }
 }
+
+/// The coordinator keeps a static member that does not join in time, and gives its partitions to the others.
+#[test]
+fn consumer_75_member_that_missed_a_generation_has_lost() {
+    let settings = |id| [COOPERATIVE, ("group.instance.id", id), ("max.poll.interval.ms", "60000")];
+    let mut world = World::of_one(2, &settings("a"));
+    world.group().loses_next_join_of = Some(0);
+    world.add(&settings("b"));
+    world.run(secs(80));
+    assert_eq!((world.members[0].lost(), world.sizes()), (1, vec![1, 1]));
+    let RebalanceEvent::Lost(lost) = &world.members[0].events[1] else { panic!("the loss comes first") };
+    assert_eq!(lost, &[partition(0), partition(1)]);
+}

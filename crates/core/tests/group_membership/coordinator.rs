@@ -108,6 +108,8 @@ pub struct FakeGroup {
     pub forced: Option<Assignment>,
     /// Answers that are ready to be sent.
     pub due: Vec<(DelayedRequest, Bytes)>,
+    /// The next JoinGroup of the consumer with this number never arrives.
+    pub loses_next_join_of: Option<usize>,
     members_ever: u32,
     /// Members that got an id but have not joined with it yet.
     pending: BTreeSet<String>,
@@ -143,6 +145,7 @@ impl FakeGroup {
             partition_errors: BTreeMap::new(),
             forced: None,
             due: Vec::new(),
+            loses_next_join_of: None,
             members_ever: 0,
             pending: BTreeSet::new(),
             assigned_members: BTreeMap::new(),
@@ -159,6 +162,9 @@ impl FakeGroup {
         let delayed = DelayedRequest { client, connection: request.connection, request: request.clone() };
         match request.api {
             ApiKey::FindCoordinator => self.find(request, refusal.unwrap_or_default()),
+            ApiKey::JoinGroup if self.loses_next_join_of.take_if(|of| *of == client).is_some() => {
+                Reply::Nothing
+            }
             ApiKey::JoinGroup => self.join(delayed, refusal),
             ApiKey::SyncGroup => self.sync(delayed, refusal),
             ApiKey::Heartbeat => self.heartbeat(request, refusal),
@@ -284,10 +290,12 @@ impl FakeGroup {
         if now < until && (is_initial || self.members.values().any(|member| member.joining.is_none())) {
             return;
         }
-        self.members.retain(|_, member| member.joining.is_some());
+        self.members.retain(|_, member| member.joining.is_some() || member.instance_id.is_some());
         self.generation += 1;
         self.phase = GroupPhase::Completing;
-        let Some((leader, first)) = self.members.first_key_value() else { return };
+        let Some((leader, first)) = self.members.iter().find(|(_, member)| member.joining.is_some()) else {
+            return;
+        };
         self.leader.clone_from(leader);
         let names = first.protocols.iter().map(|(name, _)| name);
         let common = |name: &&String| {

@@ -174,9 +174,19 @@ impl ClassicMembership {
 
     fn handle_join(&mut self, response: JoinGroupResponse, turn: &mut ConsumerTurn<'_>) {
         let member = &mut turn.state.group.member;
-        member.generation = response.generation_id;
+        let has_missed_generation = response.generation_id > member.generation.saturating_add(1);
         member.member_id.clone_from(&response.member_id);
         self.last_generation = Some(response.generation_id);
+        // The coordinator keeps a static member that does not join in time, and the leader may give its partitions away. With this
+        // generation, the member could commit records that another member has handled meanwhile (consumer_75).
+        if has_missed_generation && !self.lifecycle.owned.get().is_empty() {
+            tracing::warn!(
+                group = self.lifecycle.config.group_id,
+                "the group has rebalanced without this member: its partitions are lost"
+            );
+            return self.lose_generation("the member has missed a generation", turn);
+        }
+        member.generation = response.generation_id;
         self.heartbeats.restart(turn.now);
         self.lifecycle.session.stop_timeout();
         self.protocol = response.protocol_name.clone().unwrap_or_default();
