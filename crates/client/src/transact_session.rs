@@ -1,9 +1,9 @@
 //! [`TransactSession`]: consume, transform and produce exactly once.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 use milena_core::{
-    consumer::{IsolationLevel, group::TransactLoop},
+    consumer::{FetchedBatches, IsolationLevel, group::TransactLoop},
     metrics::SensorId,
     producer::TransactionError,
     record::Record,
@@ -43,6 +43,9 @@ use crate::{
 /// After a rebalance or a timeout, the session aborts the transaction, and this or another member gets its records again. So effects
 /// outside of Kafka can happen more than once. A larger max.poll.records gives larger transactions, and more records per second.
 ///
+/// With `auto.offset.reset=latest`, the session commits where a partition starts before it returns the first record. So a restart skips
+/// nothing.
+///
 /// Without `transaction.version=2` (Kafka 4.0), the coordinator fences a producer that cannot reach it when transaction.timeout.ms
 /// ends. That error is fatal: build a new session.
 #[derive(Debug)]
@@ -80,9 +83,7 @@ impl TransactSession {
     /// # Errors
     /// Those of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call continues.
     pub async fn next(&mut self) -> Result<Option<TransactBatch<'_>>> {
-        self.rounds.finish_previous().await?;
-        self.next_error.take().map_or(Ok(()), Err)?;
-        let Some(polled) = self.consumer.poll_batches().await? else { return Ok(None) };
+        let Some(polled) = self.poll_batches().await? else { return Ok(None) };
         let mut records = Vec::new();
         for outcome in self.rounds.begin(polled)? {
             match outcome {
@@ -95,6 +96,26 @@ impl TransactSession {
             transaction: Transaction::new(&self.producer),
             rounds: &self.rounds,
         }))
+    }
+
+    /// Polls between two transactions, and commits the starts of partitions meanwhile.
+    async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
+        loop {
+            self.rounds.finish_previous().await?;
+            self.next_error.take().map_or(Ok(()), Err)?;
+            let polled = {
+                let mut poll = pin!(self.consumer.poll_batches());
+                poll_fn(|cx| match poll.as_mut().poll(cx) {
+                    Poll::Pending if self.rounds.has_start_to_commit() => Poll::Ready(None),
+                    polled => polled.map(Some),
+                })
+                .await
+            };
+            match polled {
+                Some(polled) => return polled,
+                None => self.rounds.commit_starts().await?,
+            }
+        }
     }
 
     /// Returns a handle that can pause partitions or end the session from other tasks.

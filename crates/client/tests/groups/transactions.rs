@@ -223,3 +223,60 @@ async fn transactions_29_next_instance_completes_a_prepared_one() -> TestResult 
     assert_eq!(results(&broker).await?, ["stored"]);
     Ok(())
 }
+
+async fn session_from_the_end(broker: &Broker) -> Fallible<TransactSession> {
+    let consumer = subscribed(member(broker).set("auto.offset.reset", "latest"))?;
+    Ok(TransactSession::new(consumer, producer(broker, "a").await?)?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_30_start_of_a_quiet_partition_is_committed() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..3).await?;
+    let mut session = session_from_the_end(&broker).await?;
+    let control = session.control();
+    let committed = async {
+        while committed_offset(&control).await? != Some(3) {}
+        Ok::<_, milena::Error>(())
+    };
+    tokio::select! {
+        batch = session.next() => panic!("{batch:?}"),
+        committed = timeout(LIMIT, committed) => Ok(committed??),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_30_aborted_first_batch_survives_a_restart() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let mut session = session_from_the_end(&broker).await?;
+    let control = session.control();
+    let write = async {
+        while control.assignment().is_empty() {
+            tokio::task::yield_now().await;
+        }
+        produce(&broker, 1, 0..3).await
+    };
+    let (batch, written) = tokio::join!(copy(&mut session), write);
+    drop((batch?, written?));
+    session.close(LIMIT).await?;
+    let mut session = session_from_the_end(&broker).await?;
+    assert!(is_committed(copy(&mut session).await?).await?);
+    assert_eq!(results(&broker).await?, ["0", "1", "2"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_30_send_offsets_has_quiet_partitions() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..3).await?;
+    let mut consumer = subscribed(member(&broker).set("auto.offset.reset", "latest"))?;
+    while consumer.control().assignment().is_empty() {
+        assert!(timeout(Duration::from_millis(10), consumer.poll()).await.is_err());
+    }
+    let mut producer = producer(&broker, "a").await?;
+    let mut transaction = producer.begin().await?;
+    transaction.send_offsets(&consumer).await?;
+    transaction.commit().await?;
+    assert_eq!(committed_offset(&consumer.control()).await?, Some(3));
+    Ok(())
+}

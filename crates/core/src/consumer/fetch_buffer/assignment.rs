@@ -88,7 +88,7 @@ impl FetchBuffer {
     /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is not assigned.
     pub(in crate::consumer) fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
         self.with(|state| match state.partitions.get_mut(partition) {
-            Some(buffered) if state.defers_seeks && buffered.progress.uncommitted().is_some() => {
+            Some(buffered) if state.is_transactional && buffered.progress.uncommitted().is_some() => {
                 buffered.progress.deferred_seek = Some(start);
                 true
             }
@@ -97,8 +97,9 @@ impl FetchBuffer {
     }
 
     /// From now on, a seek waits for the commit of the partition's records. It would erase the offsets to commit or to go back to.
-    pub(in crate::consumer) fn defer_seeks(&self) {
-        self.with(|state| state.defers_seeks = true);
+    /// And a partition returns no records while its start is unsaved.
+    pub(in crate::consumer) fn set_transactional(&self) {
+        self.with(|state| state.is_transactional = true);
     }
 
     /// Runs the seek that has waited for a commit. Returns whether there was one.

@@ -50,6 +50,8 @@ pub(super) struct BufferedPartition {
     /// The id of the last assignment or seek. Records of earlier polls are not part of `progress`.
     pub(super) progress_since: FetchId,
     pub(super) reader: ReaderState,
+    /// The group's offset at the start, or from the last committed transaction. A seek does not change it.
+    pub(super) group_offset: Option<i64>,
 }
 
 /// The fetched records of a partition, in order.
@@ -105,6 +107,7 @@ impl BufferedPartition {
             progress: PartitionProgress::new(FetchStart::At(start)),
             progress_since: id,
             reader: ReaderState::default(),
+            group_offset: None,
         }
     }
 

@@ -92,6 +92,9 @@ impl FetchBuffer {
             } else {
                 buffered.unread.current = None;
                 buffered.progress.move_to(position, topic_id);
+                if state.is_transactional {
+                    state.wakers.extend(state.reader.waker.take());
+                }
             }
         });
     }

@@ -10,6 +10,7 @@
 //! | `filling.rs` | the driver adds records, within the limits for memory |
 //! | `reading.rs` | the application takes records |
 //! | `positions.rs` | the positions, and which records are handled |
+//! | `unsaved_starts.rs` | the start positions that a transaction must commit |
 
 mod assignment;
 mod buffered_partition;
@@ -18,6 +19,7 @@ mod positions;
 mod reading;
 #[cfg(test)]
 mod tests;
+mod unsaved_starts;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -59,8 +61,9 @@ struct BufferState {
     last_id: FetchId,
     /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
     lost: Option<TopicPartition>,
-    /// Whether a seek waits for the transaction that has records of its partition.
-    defers_seeks: bool,
+    /// Whether a `TransactLoop` reads. A seek then waits for the transaction that has records of its partition, and records wait
+    /// for the commit of their partition's start.
+    is_transactional: bool,
     reader: SharedReader,
     /// Whether each partition has its own reader, instead of `reader`.
     is_split: bool,

@@ -102,7 +102,9 @@ impl BufferState {
             }
             self.reader.ready.pop_front();
             let Some(buffered) = self.partitions.get_mut(&partition) else { continue };
-            buffered.reader.is_listed = buffered.is_readable() && !buffered.unread.queue.is_empty();
+            let is_held = self.is_transactional && buffered.unsaved_start(config).is_some();
+            buffered.reader.is_listed =
+                buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
             if buffered.reader.is_listed {
                 self.reader.ready.push_back(partition);
             }
@@ -135,6 +137,9 @@ impl BufferState {
     /// Takes the next records of a partition. None if it has none, or if it is the turn of another partition.
     fn take_next(&mut self, partition: &TopicPartition, config: &ConsumerConfig) -> Option<NextRead> {
         let buffered = self.partitions.get_mut(partition).filter(|known| known.is_readable())?;
+        if self.is_transactional && buffered.unsaved_start(config).is_some() {
+            return None;
+        }
         if let Some((current, offset)) = buffered.rest() {
             let mut part = current.part(offset, config.max_poll_records);
             part.origin.id = buffered.id;

@@ -394,7 +394,15 @@ impl GroupHandle {
 
 /// Transactions.
 impl GroupHandle {
-    /// Returns the positions that have moved since the last commit, with the membership.
+    /// Whether a start position must be committed, and no rebalance is in the way (transactions_30).
+    pub(super) fn has_start_to_commit(&self) -> bool {
+        let state = self.channel.lock();
+        let is_subscribed = state.is_member || state.subscription.selection.is_some();
+        let may_commit = state.events.is_empty() && (!is_subscribed || state.member.has_generation());
+        may_commit && !self.consumer.buffer.unsaved_starts().is_empty()
+    }
+
+    /// Returns the positions that have moved since the last commit and the unsaved starts, with the membership.
     ///
     /// # Errors
     /// The consumer uses auto-commit, or another member may have received the same records. The transaction must be aborted.
@@ -405,7 +413,10 @@ impl GroupHandle {
             ));
         }
         let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
-        let (owned_since, positions) = (buffer.last_id(), buffer.uncommitted());
+        let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
+        let moved: BTreeSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
+        positions.extend(buffer.unsaved_starts());
+        positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         // The coordinator would accept offsets without a generation from any consumer.
         let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
@@ -426,6 +437,11 @@ impl GroupHandle {
             for consumed in
                 offsets.iter().filter(|consumed| buffer.is_owned_since(&consumed.partition, owned_since))
             {
+                buffer.set_group_offset(&consumed.partition, Some(consumed.offset));
+                // A partition without records in the transaction may have had a seek meanwhile.
+                if !moved.contains(&consumed.partition) {
+                    continue;
+                }
                 let position = FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
                 buffer.mark_committed(&consumed.partition, position);
                 if buffer.run_deferred_seek(&consumed.partition) {

@@ -17,7 +17,8 @@ use crate::{
 /// Keeps the positions of a consumer consistent with the transactions of a producer.
 ///
 /// Each round is [`finish_previous`](Self::finish_previous), a poll, [`begin`](Self::begin), the records of the application, and
-/// [`commit`](Self::commit).
+/// [`commit`](Self::commit). If [`has_start_to_commit`](Self::has_start_to_commit) becomes true while the poll waits, the round
+/// ends with [`commit_starts`](Self::commit_starts) instead.
 #[derive(Debug)]
 pub struct TransactLoop {
     group: GroupHandle,
@@ -27,7 +28,7 @@ pub struct TransactLoop {
 impl TransactLoop {
     /// Connects a consumer without auto-commit to an initialized producer.
     pub fn new(group: GroupHandle, transactions: Arc<TransactionHandle>) -> Self {
-        group.consumer().buffer.defer_seeks();
+        group.consumer().buffer.set_transactional();
         Self { group, transactions }
     }
 
@@ -42,6 +43,21 @@ impl TransactLoop {
         }
         self.group.rewind();
         Ok(())
+    }
+
+    /// Whether a partition returns no records until [`commit_starts`](Self::commit_starts) has succeeded. A waiting poll is woken then.
+    pub fn has_start_to_commit(&self) -> bool {
+        self.group.has_start_to_commit()
+    }
+
+    /// Commits where partitions start, in a transaction without records. A delayed OffsetCommit could overwrite later offsets, but the
+    /// coordinator refuses a delayed transaction.
+    ///
+    /// # Errors
+    /// Those of [`commit`](Self::commit).
+    pub async fn commit_starts(&self) -> Result<(), TransactionError> {
+        self.transactions.begin()?;
+        self.commit().await.map(drop)
     }
 
     /// Begins the transaction for the records of a poll. Returns them with further fetched records, until max.poll.records is
