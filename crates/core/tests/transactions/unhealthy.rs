@@ -176,3 +176,12 @@ fn transaction_errors_06_offsets_end_at_max_block() {
     assert_fails(result, "connection refused");
     test.abort().unwrap();
 }
+
+/// A copy that reaches the coordinator within a second comes before the repeated request, and fences nothing.
+#[test]
+fn transactions_20_repeated_init_waits_for_a_delayed_copy() {
+    let mut test = TransactionTest::new(2, &[]);
+    test.inject(InitProducerId, Lose);
+    test.init().unwrap();
+    assert!(test.harness.peer.gaps(InitProducerId)[0] > secs(1));
+}

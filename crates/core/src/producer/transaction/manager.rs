@@ -29,6 +29,10 @@ type ProducerTurn<'a> = Turn<'a, ProducerState>;
 /// An idle producer raises its epoch at this interval. Otherwise the coordinator forgets its transactional.id after a week.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
 
+/// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the coordinator takes a delayed copy
+/// for a newer producer, and fences this one. A copy that arrives within the pause does no harm (transactions_20).
+const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
+
 /// The failures since the last successful request.
 #[derive(Debug, Default)]
 struct FailedAttempts {
@@ -332,7 +336,10 @@ impl TransactionManager {
                         turn.now,
                     );
                 }
-                (self.failed.count == 0).then_some(Duration::ZERO)
+                match self.identity {
+                    None => Some(FIRST_INIT_PAUSE),
+                    Some(_) => (self.failed.count == 0).then_some(Duration::ZERO),
+                }
             }
         };
         self.retry(pause, failure.to_string().into(), turn.now);

@@ -237,7 +237,7 @@ impl TxnRequest {
         let explanation = match code {
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => {
                 "a newer producer has the same `transactional.id`, or the coordinator has ended a transaction after \
-                 `transaction.timeout.ms`"
+                 `transaction.timeout.ms`, or the network has delayed a request from this producer's start"
             }
             ErrorCode::INVALID_TXN_STATE if matches!(self, Self::End { commits: true }) => {
                 "the transaction has timed out (`transaction.timeout.ms`), or the coordinator has aborted it for a newer producer"
