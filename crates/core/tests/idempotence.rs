@@ -357,3 +357,16 @@ fn silent_broker_does_not_delay_the_producer_id() {
     test.outcome(delivery).expect("written");
     assert!(test.harness.now - start < secs(2), "another broker was asked: {:?}", test.harness.now - start);
 }
+
+#[test]
+fn idempotence_35_producer_continues_when_it_gets_its_right() {
+    let mut test = Test::new(config(), 1, &[1]);
+    test.logs.borrow_mut().init_errors.extend([ErrorCode::CLUSTER_AUTHORIZATION_FAILED; 3]);
+    let refused = test.send(0, "refused");
+    let error = test.outcome(refused).expect_err("no producer id");
+    assert_eq!(error.code(), Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED));
+    test.harness.advance(secs(5));
+    let accepted = test.send(0, "accepted");
+    test.outcome(accepted).expect("written");
+    assert_eq!(test.values(0), ["accepted"]);
+}

@@ -60,7 +60,11 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                 turn.state.set_identity(ProducerIdentity { id, epoch });
             }
             code if code.is_retriable() => turn.client.retry(completion, code, turn.now),
-            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => turn.state.fail(not_authorized()),
+            // The right may be granted later, so only the queued records fail (idempotence_35).
+            code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+                (turn.state.is_identity_refused, turn.poll_again) = (true, true);
+                turn.client.retry(completion, code, turn.now);
+            }
             code => {
                 let cause = format!("the broker has returned no producer id: {code}: {}", code.message());
                 turn.state.fail(ProduceError::Fatal { code: Some(code), cause: cause.into() });
@@ -69,11 +73,16 @@ impl RequestManager<ProducerState> for IdempotenceManager {
     }
 }
 
-/// The error for CLUSTER_AUTHORIZATION_FAILED, with the possible solutions.
+/// The text for CLUSTER_AUTHORIZATION_FAILED, with the possible solutions.
+pub(crate) const NOT_AUTHORIZED: &str = "not authorized to produce idempotently: grant this client's principal \
+    IDEMPOTENT_WRITE on the cluster, or WRITE on the topics with brokers from 2.8 on, or set `enable.idempotence=false`";
+
+/// The error for CLUSTER_AUTHORIZATION_FAILED in response to a batch.
 pub(crate) fn not_authorized() -> ProduceError {
-    let cause = "not authorized to produce idempotently: grant this client's principal IDEMPOTENT_WRITE on the \
-                 cluster, or WRITE on the topics with brokers from 2.8 on, or set `enable.idempotence=false`";
-    ProduceError::Fatal { code: Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED), cause: Arc::from(cause) }
+    ProduceError::Fatal {
+        code: Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
+        cause: Arc::from(NOT_AUTHORIZED),
+    }
 }
 
 fn no_idempotence(failure: &RequestFailure) -> ProduceError {

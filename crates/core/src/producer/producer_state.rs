@@ -12,6 +12,8 @@ use crate::{config::ProducerConfig, time::Instant};
 pub struct ProducerState {
     identity: Option<ProducerIdentity>,
     fatal: Option<ProduceError>,
+    /// Whether a broker has refused a producer id for lack of a right. The Sender then fails the queued records, and resets this.
+    pub(crate) is_identity_refused: bool,
     pub(crate) settings: TransactionSettings,
     pub(crate) transaction: TransactionProgress,
 }

@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use milena_protocol::ErrorCode;
+
 use super::{ProducerTurn, Sender};
 use crate::{
     authentication::AuthenticationFailure,
@@ -10,6 +12,7 @@ use crate::{
     producer::{
         ProduceError,
         completion::{Completer, Outcome},
+        idempotence_manager::NOT_AUTHORIZED,
         partition_queue::PartitionQueue,
         partition_state::{InFlightBatch, PartitionState},
     },
@@ -51,6 +54,25 @@ impl Sender {
             partition: queue.partition,
             failure: failure.clone(),
         };
+        self.expire_all(error, turn);
+    }
+
+    /// Fails the queued batches without waiting for their timeout, because the client may not get a producer id (idempotence_35).
+    pub(super) fn fail_unauthorized(&mut self, turn: &mut ProducerTurn<'_>) {
+        let error = |queue: &PartitionQueue, _| ProduceError::Refused {
+            topic: Arc::clone(&queue.topic),
+            partition: queue.partition,
+            code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+            message: Some(NOT_AUTHORIZED.into()),
+        };
+        self.expire_all(error, turn);
+    }
+
+    fn expire_all(
+        &mut self,
+        error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError + Copy,
+        turn: &mut ProducerTurn<'_>,
+    ) {
         for id in &self.active {
             let Some(partition) = self.partitions.get_mut(*id) else { continue };
             expire_partition(partition, error, Duration::ZERO, turn.now);

@@ -257,6 +257,9 @@ impl RequestManager<ProducerState> for Sender {
             self.fail_unsent(fatal);
         }
         self.take_arrivals(now);
+        if std::mem::take(&mut turn.state.is_identity_refused) {
+            self.fail_unauthorized(turn);
+        }
         if now >= self.next_expiry {
             self.expire(turn);
         }
