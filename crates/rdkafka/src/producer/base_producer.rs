@@ -194,8 +194,15 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         Err(KafkaError::Transaction(error))
     }
 
+    pub(super) fn begin(&self) -> KafkaResult<()> {
+        self.transact(None, async |transactions| transactions.begin())?;
+        self.queue.set_transaction_ending(false);
+        Ok(())
+    }
+
     pub(super) fn commit(&self, deadline: Option<Instant>) -> KafkaResult<()> {
         if self.transactions()?.check_open().is_ok() {
+            self.queue.set_transaction_ending(true);
             self.flush_until(deadline).ok_or_else(|| {
                 KafkaError::Transaction(RDKafkaError::timed_out("the records of the transaction"))
             })?;
@@ -205,6 +212,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
 
     pub(super) fn abort(&self, deadline: Option<Instant>) -> KafkaResult<()> {
         self.transact(deadline, async |transactions| {
+            self.queue.set_transaction_ending(true);
             self.queue.purge(PurgeConfig::default().queue());
             transactions.abort().await
         })?;

@@ -116,7 +116,7 @@ pub trait Producer<C: ProducerContext<Part> = DefaultProducerContext, Part: Part
 
     /// Begins a transaction.
     fn begin_transaction(&self) -> KafkaResult<()> {
-        self.base_producer().transact(None, async |transactions| transactions.begin())
+        self.base_producer().begin()
     }
 
     /// Adds a group's offsets to the transaction. Each is the offset of the next record to handle.

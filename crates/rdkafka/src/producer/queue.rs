@@ -68,6 +68,8 @@ struct QueuedRecords {
     bytes: usize,
     /// The records that have left the queue, but whose callback has not returned.
     reporting: usize,
+    /// Whether a commit or an abort has begun. A record after its flush would miss the transaction.
+    is_transaction_ending: bool,
 }
 
 #[derive(Default)]
@@ -177,6 +179,9 @@ impl ProduceQueue {
         }
         if let Some(Err(error)) = self.core().transactions().map(|transactions| transactions.check_open()) {
             self.events.explain(milena::Error::from(error));
+            return Err(RDKafkaErrorCode::State);
+        }
+        if state.is_transaction_ending {
             return Err(RDKafkaErrorCode::State);
         }
         if size > self.core().config().max_request_size {
@@ -324,6 +329,11 @@ impl ProduceQueue {
             code,
             format!("records for topic `{topic}` were not sent within {waited:.1?}: {cause}"),
         ))
+    }
+
+    /// Sets whether `push` refuses records because their transaction ends. It waits for a `push` of another thread.
+    pub(super) fn set_transaction_ending(&self, is_ending: bool) {
+        self.state.lock().is_transaction_ending = is_ending;
     }
 
     /// Prevents the commit of a transaction that has lost a held record.

@@ -282,3 +282,19 @@ fn rdkafka_11_statistics_have_percentiles_and_failures() {
     );
     assert!(history.last().unwrap().eos.as_ref().unwrap().producer_id >= 0);
 }
+
+/// A record that is accepted after the commit's flush would miss its transaction.
+#[test]
+fn rdkafka_28_send_is_refused_when_the_commit_has_begun() {
+    let cluster = TestCluster::new(1, 1);
+    let producer = cluster.producer(&[("transactional.id", "tx"), ("allow.auto.create.topics", "false")]);
+    producer.init_transactions(LONG).unwrap();
+    producer.begin_transaction().unwrap();
+    producer.send(BaseRecord::<str, str>::to("missing")).unwrap();
+    assert!(producer.commit_transaction(SHORT).is_err(), "the flush waits for the record");
+    assert_eq!(producer.send(record("late")).unwrap_err().0, KafkaError::MessageProduction(Code::State));
+    producer.abort_transaction(LONG).unwrap();
+    producer.begin_transaction().unwrap();
+    producer.send(record("next")).unwrap();
+    producer.commit_transaction(LONG).unwrap();
+}
