@@ -9,6 +9,7 @@ use milena_core::{
         encode_assignment, encode_subscription,
     },
 };
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
 /// The members of a group, and the assignment of Kafka's assignor.
 struct Case<'a> {
@@ -133,5 +134,105 @@ fn consumer_46_older_and_newer_subscriptions_are_read() {
             decode_subscription(String::new(), None, &sent.into(), Assignor::Range).expect("a subscription"),
             member
         );
+    }
+}
+
+/// Checks that each partition has one subscribed owner, and that no single movement improves the balance.
+fn assert_valid_and_balanced(
+    members: &[GroupMember],
+    sizes: &BTreeMap<Arc<str>, i32>,
+    assigned: &BTreeMap<String, Vec<TopicPartition>>,
+) {
+    let mut all: Vec<_> = assigned.values().flatten().cloned().collect();
+    all.sort();
+    let expected = sizes
+        .iter()
+        .flat_map(|(topic, size)| (0..*size).map(|id| TopicPartition::new(Arc::clone(topic), id)));
+    assert!(all.into_iter().eq(expected), "not one owner each: {members:?} {assigned:?}");
+    for owner in members {
+        for TopicPartition { topic, .. } in &assigned[&owner.id] {
+            let is_smaller = |other: &GroupMember| assigned[&other.id].len() + 1 < assigned[&owner.id].len();
+            assert!(owner.topics.contains(topic), "not subscribed: {members:?} {assigned:?}");
+            assert!(
+                !members.iter().any(|other| other.topics.contains(topic) && is_smaller(other)),
+                "not balanced: {members:?} {assigned:?}"
+            );
+        }
+    }
+}
+
+/// Checks both sticky assignors. The cooperative one needs a second rebalance for the partitions that move.
+fn check_sticky(
+    mut members: Vec<GroupMember>,
+    sizes: &BTreeMap<Arc<str>, i32>,
+    mut racks: impl FnMut() -> ReplicaRacks,
+) {
+    let topics = sizes.iter().map(|(topic, size)| (Arc::clone(topic), (0..*size).map(|_| racks()).collect()));
+    let topics: AssignableTopics = topics.collect();
+    assert_valid_and_balanced(&members, sizes, &Assignor::Sticky.assign(&members, &topics));
+    // With racks, a member gives up distant partitions in each rebalance, as in Kafka.
+    if members.iter().any(|member| member.rack.is_some()) {
+        return;
+    }
+    for _ in 0..5 {
+        let assigned = Assignor::CooperativeSticky.assign(&members, &topics);
+        if assigned.values().map(Vec::len).sum::<usize>() == sizes.values().sum::<i32>() as usize {
+            return assert_valid_and_balanced(&members, sizes, &assigned);
+        }
+        for member in &mut members {
+            (member.owned, member.generation) = (assigned[&member.id].clone(), Some(9));
+        }
+    }
+    panic!("the rebalances do not end: {members:?}");
+}
+
+/// Kafka's assignor moves two partitions back and forth in this group.
+#[test]
+fn consumer_90_sticky_ends_where_kafkas_does_not() {
+    let all_of_b = Vec::from_iter((0..21).map(|id| format!("b-{id}"))).join(",");
+    let members = [
+        "m m1 - - 1 a a-0,a-2,a-4,a-6",
+        "m m2 - - 1 a a-1,a-3,a-5",
+        &format!("m m3 - - 1 b {all_of_b}"),
+        "m m4 - - -1 a,b -",
+        "m m5 - - -1 b -",
+    ];
+    check_sticky(members.map(member).into(), &[("a".into(), 7), ("b".into(), 21)].into(), ReplicaRacks::new);
+}
+
+/// Some members own the partitions, and the others join. A few have racks, old claims, or claims of topics that they no longer read.
+#[test]
+fn consumer_90_sticky_ends_balanced_in_random_groups() {
+    let groups = std::env::var("MILENA_GROUPS").map_or(700, |count| count.parse().expect("a number"));
+    for seed in 0..groups {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let names: Vec<Arc<str>> =
+            ["a", "b", "c"][..rng.random_range(2..=3)].iter().map(|&n| n.into()).collect();
+        let (owners, is_disorderly) = (rng.random_range(2..6), rng.random_bool(0.25));
+        // Owners of one topic and new members with several make a partition move more than once.
+        let mut members = Vec::from_iter((0..owners + rng.random_range(0..5)).map(|index| GroupMember {
+            id: format!("m{index}"),
+            topics: if index < owners && !is_disorderly {
+                vec![Arc::clone(&names[rng.random_range(0..names.len())])]
+            } else {
+                names.iter().filter(|_| rng.random_bool(0.7)).cloned().collect()
+            },
+            generation: Some(if is_disorderly { rng.random_range(1..3) } else { 2 }),
+            rack: (is_disorderly && rng.random_bool(0.3)).then(|| rng.random_range(0..3).to_string()),
+            ..Default::default()
+        }));
+        let subscribed = members.iter().flat_map(|member| member.topics.clone());
+        let sizes: BTreeMap<_, _> = subscribed.map(|topic| (topic, rng.random_range(1..25))).collect();
+        for (topic, size) in &sizes {
+            let may_own = |index: &usize| is_disorderly || members[*index].topics.contains(topic);
+            let candidates = Vec::from_iter((0..owners).filter(may_own));
+            for id in (0..*size).filter(|_| !candidates.is_empty()) {
+                for _ in 0..if is_disorderly { rng.random_range(0..3) } else { 1 } {
+                    let owner = &mut members[candidates[rng.random_range(0..candidates.len())]];
+                    owner.owned.push(TopicPartition::new(Arc::clone(topic), id));
+                }
+            }
+        }
+        check_sticky(members, &sizes, || [rng.random_range(0..3).to_string().into()].into());
     }
 }

@@ -31,7 +31,6 @@ pub(super) fn assign(
             }
         }
     }
-    let is_first_assignment = balancer.owners.is_empty();
     let all = balancer.partitions_by_choice();
     let unassigned: Vec<TopicPartition> =
         all.iter().filter(|partition| !balancer.owners.contains_key(partition)).cloned().collect();
@@ -45,15 +44,11 @@ pub(super) fn assign(
         balancer.assign_to_smallest(partition, |_| true);
     }
     balancer.set_fixed_aside();
-    let before = balancer.clone();
     let mut movements = PartitionMovements::default();
     if !gave_up_owned {
         balancer.balance(&unassigned, &earlier, &mut movements);
     }
-    let has_moved = balancer.balance(&all, &earlier, &mut movements);
-    if has_moved && !is_first_assignment && balancer.imbalance() >= before.imbalance() {
-        balancer = before;
-    }
+    balancer.balance(&all, &earlier, &mut movements);
     balancer.assigned.into_iter().map(|partitions| partitions.into_iter().collect()).collect()
 }
 
@@ -76,7 +71,7 @@ fn earlier_owners(members: &[GroupMember], newest_generation: i32) -> BTreeMap<&
 }
 
 /// Kafka: `GeneralAssignmentBuilder`.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Balancer<'a> {
     members: &'a [GroupMember],
     topics: &'a AssignableTopics,
@@ -177,73 +172,43 @@ impl<'a> Balancer<'a> {
         self.by_size = by_size;
     }
 
-    /// Whether no single movement improves the balance.
-    fn is_balanced(&self) -> bool {
-        let (Some((min, ..)), Some((max, ..))) = (self.by_size.first(), self.by_size.last()) else {
-            return true;
-        };
-        if min + 1 >= *max {
-            return true;
-        }
-        let mut largest_owners: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
-        for (partition, owner) in &self.owners {
-            let largest = largest_owners.entry(&partition.topic).or_default();
-            *largest = self.size(*owner).max(*largest);
-        }
-        self.candidates.iter().all(|(topic, candidates)| {
-            let smallest = candidates.iter().map(|member| self.size(*member)).min();
-            let largest = largest_owners.get(topic).copied().unwrap_or(0);
-            smallest.is_none_or(|smallest| largest <= smallest + 1)
-        })
-    }
-
-    /// Moves these partitions until no movement improves the balance. Returns whether any partition has moved.
+    /// Moves these partitions until no movement improves the balance.
+    ///
+    /// This ends (consumer_90): a movement to a member with at least two partitions less lowers the sum of the squares of all sizes.
+    /// Only a substitute from [`PartitionMovements`] can come from a smaller member, and the number of such detours is limited.
+    /// Kafka's assignor has no limit, and can move two partitions back and forth for ever.
     fn balance(
         &mut self,
         partitions: &[TopicPartition],
         earlier: &BTreeMap<&TopicPartition, usize>,
         movements: &mut PartitionMovements,
-    ) -> bool {
-        let (mut has_moved, mut is_balanced) = (false, self.is_balanced());
-        loop {
-            let mut has_moved_now = false;
+    ) {
+        let (mut has_moved, mut detours_left) = (true, self.owners.len());
+        while std::mem::take(&mut has_moved) {
             for partition in partitions {
-                if is_balanced {
-                    break;
-                }
                 if !self.is_movable(&partition.topic) {
                     continue;
                 }
                 let Some(owner) = self.owners.get(partition).copied() else { continue };
-                let is_better = |other: usize| self.size(owner) > self.size(other) + 1;
+                let improves = |from: usize, to: usize| self.size(from) > self.size(to) + 1;
                 let earlier = earlier.get(partition).copied();
                 let earlier =
-                    earlier.filter(|other| self.wants(*other, &partition.topic) && is_better(*other));
-                let smallest = || self.smallest(partition, |_| true).filter(|other| is_better(*other));
+                    earlier.filter(|other| self.wants(*other, &partition.topic) && improves(owner, *other));
+                let smallest = || self.smallest(partition, |_| true).filter(|other| improves(owner, *other));
                 let Some(target) = earlier.or_else(smallest) else { continue };
-                let moved = movements.partition_to_move(partition, owner, target);
-                if let Some(from) = self.owners.get(&moved).copied() {
-                    movements.add(&moved, from, target);
-                    self.give(target, moved);
-                }
-                (has_moved, has_moved_now) = (true, true);
-                is_balanced = self.is_balanced();
-            }
-            if !has_moved_now {
-                return has_moved;
+                let substitute = movements.partition_to_move(partition, owner, target);
+                let (moved, from) = match self.owners.get(&substitute).copied() {
+                    Some(from) if improves(from, target) => (substitute, from),
+                    Some(from) if detours_left > 0 => {
+                        detours_left -= 1;
+                        (substitute, from)
+                    }
+                    _ => (partition.clone(), owner),
+                };
+                movements.add(&moved, from, target);
+                self.give(target, moved);
+                has_moved = true;
             }
         }
-    }
-
-    /// The sum of all differences between the members' sizes. 0 is optimal.
-    fn imbalance(&self) -> usize {
-        let sizes: Vec<usize> = self.by_size.iter().map(|(size, ..)| *size).collect();
-        // In ascending order, each size is subtracted from all larger ones.
-        let mut sum = 0;
-        sizes.iter().enumerate().fold(0, |difference, (place, size)| {
-            let difference = difference + place * size - sum;
-            sum += size;
-            difference
-        })
     }
 }
