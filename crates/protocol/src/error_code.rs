@@ -222,6 +222,11 @@ impl ErrorCode {
         self.entry().is_some_and(|(_, class, _)| !matches!(class, Class::Fatal | Class::BrokerFailed))
     }
 
+    /// Whether this is UNKNOWN_SERVER_ERROR, or a code that this version does not know. Kafka's client treats both alike.
+    pub fn is_unknown(self) -> bool {
+        self == Self::UNKNOWN_SERVER_ERROR || self.entry().is_none()
+    }
+
     /// Whose fault it is that a broker answers so: the request's, or the broker's own. An unknown code is the broker's.
     pub fn fault(self) -> Fault {
         match self.entry() {

@@ -24,7 +24,7 @@ use super::{
     fetch_metrics::FetchTotals,
     fetch_session_handler::{FetchSessionHandler, PartitionFetch},
     missing_topics::{MissingTopics, refused_topics},
-    offset_query::{is_retriable_failure, is_retriable_read_error},
+    offset_query::is_retriable_failure,
 };
 use crate::{
     backoff::ExponentialBackoff,
@@ -308,12 +308,12 @@ fn handle_partition(
         ErrorCode::NONE => {}
         ErrorCode::OFFSET_OUT_OF_RANGE => return turn.state.subscription.await_reset(partition),
         // A refresh does not help: the broker lags behind the metadata, or has a problem of its own.
-        code @ (ErrorCode::UNKNOWN_LEADER_EPOCH | ErrorCode::UNKNOWN_SERVER_ERROR) => {
+        code @ ErrorCode::UNKNOWN_LEADER_EPOCH => {
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             return turn.state.subscription.retry_later(partition, turn.now);
         }
-        code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
-            turn.state.report(partition, PartitionError::Refused(code));
+        code if code.is_unknown() => {
+            tracing::warn!(%partition, %code, "the fetch failed and will be retried");
             return turn.state.subscription.retry_later(partition, turn.now);
         }
         // If the leader cannot read its disk, a retry does not help.
@@ -334,7 +334,10 @@ fn handle_partition(
             }
             return;
         }
-        code => return turn.state.fail(partition, PartitionError::Refused(code)),
+        code => {
+            turn.state.report(partition, PartitionError::Refused(code));
+            return turn.state.subscription.retry_later(partition, turn.now);
+        }
     }
     let (fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
     totals.add(&fetched, follower, turn.client.network.metrics());
@@ -434,7 +437,16 @@ impl RequestManager<ConsumerState> for Fetcher {
         };
         let may_pass = match &error {
             LeaderRequestError::Request(failure) => is_retriable_failure(failure),
-            LeaderRequestError::Refused(code) => is_retriable_read_error(*code),
+            LeaderRequestError::Refused(code) => {
+                if code.is_unknown() {
+                    tracing::warn!(node = id, %code, "a fetch failed and will be retried");
+                } else if !code.is_retriable() {
+                    for partition in node.session.partitions() {
+                        turn.state.report(partition, error.clone().into());
+                    }
+                }
+                true
+            }
             LeaderRequestError::Incomplete(_) | LeaderRequestError::NotAuthorized(_) => false,
         };
         if may_pass {

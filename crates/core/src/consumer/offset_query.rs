@@ -52,7 +52,7 @@ impl OffsetAnswer {
     }
 }
 
-/// The result for one partition. It is final, except for [`LeaderRequestError::NotAuthorized`].
+/// The result for one partition. After an error in a response, the query asks again. All other results are final.
 #[derive(Debug)]
 pub(super) struct QueriedOffset {
     pub(super) partition: TopicPartition,
@@ -156,7 +156,7 @@ impl OffsetQuery {
         check_again_at
     }
 
-    /// Handles the result of a request. Returns the partitions with a final result.
+    /// Handles the result of a request. Returns the partitions with an offset, or with an error for the application.
     pub(super) fn handle_completion(
         &mut self,
         completion: &Completion,
@@ -177,7 +177,7 @@ impl OffsetQuery {
         {
             client.metadata.request_update(RefreshReason::Requested);
         }
-        let (mut ended, mut denied) = (Vec::new(), Vec::new());
+        let (mut ended, mut refused) = (Vec::new(), Vec::new());
         for (partition, queried) in &mut self.partitions {
             let Some(asked) = queried.asked.take_if(|asked| asked.token == completion.token) else {
                 continue;
@@ -196,14 +196,23 @@ impl OffsetQuery {
             let error = match &answer {
                 Err(error @ LeaderRequestError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => {
                     let result = Err(LeaderRequestError::NotAuthorized(partition.clone()));
-                    denied.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
+                    refused.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
                     error.to_string()
                 }
-                Err(LeaderRequestError::Refused(code)) if is_retriable_read_error(*code) => {
+                // Like in Java, this includes an unexpected exception in the broker (consumer_91).
+                Err(LeaderRequestError::Refused(code)) if code.is_retriable() || code.is_unknown() => {
+                    if code.is_unknown() {
+                        tracing::warn!(%partition, %code, "the lookup of an offset failed and will be retried");
+                    }
                     if code.is_invalid_metadata() {
                         client.metadata.add_topic(&partition.topic, now);
                     }
                     format!("{code}: {}", code.message())
+                }
+                Err(error @ (LeaderRequestError::Refused(_) | LeaderRequestError::Incomplete(_))) => {
+                    let result = Err(error.clone());
+                    refused.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
+                    error.to_string()
                 }
                 Err(LeaderRequestError::Request(failure)) if is_retriable_failure(failure) => {
                     failure.to_string()
@@ -224,7 +233,7 @@ impl OffsetQuery {
         for queried in &ended {
             self.partitions.remove(&queried.partition);
         }
-        ended.append(&mut denied);
+        ended.append(&mut refused);
         ended
     }
 
@@ -268,11 +277,6 @@ fn leader_of(partition: &TopicPartition) -> Target {
 /// Whether a retry may help after this error.
 pub(super) fn is_retriable_failure(failure: &RequestFailure) -> bool {
     matches!(failure, RequestFailure::Disconnected { .. } | RequestFailure::TimedOut { .. })
-}
-
-/// Whether a read may succeed after this error. Like in Java, that includes an unexpected exception in the broker (consumer_26).
-pub(super) fn is_retriable_read_error(code: ErrorCode) -> bool {
-    code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR
 }
 
 /// Creates a request for partitions of one leader. All of them have the same kind of question.

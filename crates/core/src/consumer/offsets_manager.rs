@@ -194,6 +194,12 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                             PartitionError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
                         );
                     }
+                    _ if let Err(
+                        error @ (LeaderRequestError::Refused(_) | LeaderRequestError::Incomplete(_)),
+                    ) = &result =>
+                    {
+                        turn.state.report(&partition, error.clone().into());
+                    }
                     Purpose::Position => take_position(&partition, result, config, turn.state),
                     Purpose::Validation => validate(&partition, result, config, turn.state),
                 }

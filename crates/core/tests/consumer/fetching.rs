@@ -77,6 +77,72 @@ fn consumer_26_server_error_of_a_validation_is_retried() {
     assert_eq!((&consumer.read[&0], consumer.errors.len()), (&all(0..10), 0));
 }
 
+/// The places in which a leader can return an error to a consumer.
+#[derive(Clone, Copy, Debug)]
+enum ErrorPlace {
+    FetchedPartition,
+    WholeFetch,
+    Validation,
+    Reset,
+}
+
+/// Returns an error three times. Checks that the consumer continues, and returns the number of errors that the application got.
+fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
+    let mut consumer = Consumer::reading(&[]);
+    let (logs, mut codes) = (Arc::clone(&consumer.logs), vec![error_code; 3]);
+    let api = match place {
+        ErrorPlace::FetchedPartition => {
+            codes.drain(..).for_each(|code| consumer.refuse(code));
+            ApiKey::Fetch
+        }
+        ErrorPlace::WholeFetch => ApiKey::Fetch,
+        ErrorPlace::Validation => {
+            consumer.cluster().move_leader("t", 0, 2);
+            ApiKey::OffsetForLeaderEpoch
+        }
+        ErrorPlace::Reset => {
+            consumer.handle.seek(&partition(0), StartAt::Tail(5));
+            ApiKey::ListOffsets
+        }
+    };
+    consumer.harness.peer.script(api, move |request, cluster| {
+        let (mut logs, name) = (logs.lock().expect("no panic"), "t".to_owned());
+        match (api, codes.pop()) {
+            (ApiKey::Fetch, None) => logs.fetch(request, cluster),
+            (ApiKey::Fetch, Some(_)) => request.answer(&FetchResponse { error_code, ..Default::default() }),
+            (ApiKey::ListOffsets, None) => logs.list_offsets(request, cluster),
+            (ApiKey::ListOffsets, Some(_)) => {
+                let partitions = vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
+                let topics = vec![ListOffsetsTopicResponse { name, partitions }];
+                request.answer(&ListOffsetsResponse { topics, ..Default::default() })
+            }
+            (_, None) => logs.epoch_ends(request, cluster),
+            (_, Some(_)) => {
+                let partitions = vec![EpochEndOffset { error_code, ..Default::default() }];
+                let topics = vec![OffsetForLeaderTopicResult { topic: name, partitions }];
+                request.answer(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
+            }
+        }
+    });
+    consumer.append(0, 5);
+    consumer.run(secs(5));
+    assert_eq!(consumer.read[&0], all(0..10), "{error_code} in {place:?}");
+    consumer.errors.len()
+}
+
+const ERROR_PLACES: [ErrorPlace; 4] =
+    [ErrorPlace::FetchedPartition, ErrorPlace::WholeFetch, ErrorPlace::Validation, ErrorPlace::Reset];
+
+#[test]
+fn consumer_91_unknown_error_code_is_retried() {
+    assert_eq!(ERROR_PLACES.map(|place| errors_after(ErrorCode(5120), place)), [0; 4]);
+}
+
+#[test]
+fn consumer_91_unexpected_code_is_one_error_and_recovers() {
+    assert_eq!(ERROR_PLACES.map(|place| errors_after(ErrorCode::BROKER_NOT_AVAILABLE, place)), [1; 4]);
+}
+
 #[test]
 fn consumer_26_leader_hint_is_followed_without_a_refresh() {
     let mut consumer = Consumer::reading(&[]);

@@ -692,7 +692,7 @@ fn consumer_26_leader_with_an_older_epoch_is_ignored_for_a_time() {
 
 /// Each of these would fail again in the same way, however often it is sent.
 #[test]
-fn permanent_failure_of_a_fetch_ends_its_partitions() {
+fn permanent_failure_of_a_fetch_reaches_its_partitions() {
     let refuse = |request: &PeerRequest, _: &mut FakeCluster| {
         request.answer(&FetchResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() })
     };
@@ -702,7 +702,8 @@ fn permanent_failure_of_a_fetch_ends_its_partitions() {
     for id in 1..=2 {
         unsupported.harness.peer.broker(id).max_versions.insert(ApiKey::Fetch as i16, 3);
     }
-    for (mut consumer, reason) in [(refused, "INVALID_REQUEST"), (unsupported, "the broker speaks versions")]
+    for (mut consumer, reason, ends) in
+        [(refused, "INVALID_REQUEST", false), (unsupported, "the broker speaks versions", true)]
     {
         consumer.assign(&[(0, 0), (1, 0)]);
         consumer.run(secs(1));
@@ -712,7 +713,7 @@ fn permanent_failure_of_a_fetch_ends_its_partitions() {
             "{:?}",
             consumer.errors
         );
-        assert!(matches!(consumer.poll(), Poll::Ready(None)), "nothing is assigned any more");
+        assert_eq!(matches!(consumer.poll(), Poll::Ready(None)), ends, "a refusal is retried (consumer_91)");
     }
 }
 

@@ -193,7 +193,7 @@ impl ShareFetcher {
                 data.acquired_records,
             ));
         }
-        let may_pass = code.is_retriable() || ends_locks(code) || code == ErrorCode::UNKNOWN_SERVER_ERROR;
+        let may_pass = code.is_retriable() || ends_locks(code) || code.is_unknown();
         if may_pass && code != ErrorCode::CORRUPT_MESSAGE {
             tracing::debug!(%partition, %code, "the fetch failed and will be retried");
         } else {

@@ -148,3 +148,10 @@ fn poll_decodes_only_about_fetch_max_bytes() {
     assert_eq!([offsets(&records), offsets(&worker.poll().unwrap())], [[0], [1]]);
     assert_eq!(worker.script().acknowledged, [(0, 0, Accept)]);
 }
+
+#[test]
+fn share_41_unknown_error_code_is_retried() {
+    let mut worker = Worker::new(&[1], &[]);
+    worker.offer(1, PartitionData { error_code: ErrorCode(5120), ..Default::default() });
+    assert_eq!(offsets(&worker.receive(1, locked(0, 0..1))), [0]);
+}
