@@ -179,7 +179,7 @@ impl Member {
         Ok(())
     }
 
-    /// Returns `None` after [`CHECK_INTERVAL`], but not while the listener runs: the next poll would start it again.
+    /// Returns `None` after [`CHECK_INTERVAL`], but not while the listener runs: the caller must not commit or exit in the middle of it.
     async fn poll(&self, consumer: &mut GroupConsumer) -> Option<milena::Result<Option<ConsumerRecords>>> {
         let mut poll = pin!(consumer.poll());
         loop {

@@ -318,7 +318,7 @@ impl GroupConsumer {
     }
 
     /// Reads each partition in its own task. In a rebalance, the readers of revoked partitions end, so no callback is
-    /// needed.
+    /// needed. With a [`RebalanceListener`], [`Partitions::next`] returns an error.
     pub fn into_partitions(self) -> Partitions {
         Partitions::new(self)
     }

@@ -7,7 +7,7 @@ use milena_core::cluster::TopicPartition;
 use super::{GroupConsumer, GroupControl, PollGuard};
 use crate::{
     consumer::{ConsumerRecord, ConsumerRecords},
-    error::{Error, Result},
+    error::{Error, ErrorKind, Fault, Result},
 };
 
 /// Returns a reader for each partition that is assigned to a [`GroupConsumer`]. Run each reader in its own task, so that a slow
@@ -50,8 +50,13 @@ impl Partitions {
     /// If this future is dropped, no partition is lost.
     ///
     /// # Errors
-    /// The consumer has lost its membership. The next call joins the group again.
+    /// The consumer has lost its membership. The next call joins the group again. [`ErrorKind::Config`] if the consumer has a
+    /// [listener](super::RebalanceListener): readers replace its callbacks.
     pub async fn next(&mut self) -> Result<Option<PartitionReader>> {
+        if self.consumer.callbacks.has_listener() {
+            let text = "`into_partitions` never calls a rebalance listener: remove the listener, and do its work where a reader begins and ends";
+            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+        }
         self.consumer.check_source()?;
         let control = &self.consumer.control;
         let _poll = PollGuard::new(control, None);

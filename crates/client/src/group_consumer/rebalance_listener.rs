@@ -3,12 +3,14 @@
 use std::{
     future::{Future, poll_fn},
     pin::Pin,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll, ready},
 };
 
 use milena_core::{
     cluster::TopicPartition, consumer::group::RebalanceEvent, metrics::SensorId, time::Instant,
 };
+use tokio::{runtime::Handle, task::JoinHandle};
 
 use super::GroupControl;
 use crate::error::{Error, Result};
@@ -16,8 +18,10 @@ use crate::error::{Error, Result};
 /// Callbacks for a rebalance (Kafka: `ConsumerRebalanceListener`). [`poll`](super::GroupConsumer::poll) runs
 /// them, one at a time.
 ///
-/// If the future of `poll` is dropped while a method runs, the next `poll` calls the method again for the same partitions. An
-/// error does not stop the rebalance: `poll` returns the first one afterwards. With `group.protocol=consumer`, partitions
+/// If the future of `poll` is dropped while a method runs, the method continues in a task of the tokio runtime, and the next `poll`
+/// waits for it. Without a runtime, the next `poll` continues it. A method that takes max.poll.interval.ms ends the membership.
+///
+/// An error does not stop the rebalance: `poll` returns the first one afterwards. With `group.protocol=consumer`, partitions
 /// whose `assigned` has failed are not read, and `assigned` is called for them again.
 ///
 /// To return an error of your own, wrap it with [`Error::other`].
@@ -75,33 +79,121 @@ impl<L: RebalanceListener> AnyListener for L {
     }
 }
 
+/// The event of a callback, and its result.
+type CallbackOutcome = (RebalanceEvent, Result<()>);
+
+/// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll (consumer_92).
+enum RunningCallback {
+    /// The mutex is never locked. It makes the consumer `Sync`, so that its futures can move between threads.
+    InPoll(Mutex<Pin<Box<dyn Future<Output = CallbackOutcome> + Send>>>),
+    InTask(JoinHandle<CallbackOutcome>),
+}
+
+/// Waits for the running callback. Returns None if there is none, or if its runtime has ended: its event then comes again.
+struct CallbackWait<'a>(&'a mut Option<RunningCallback>);
+
+impl Future for CallbackWait<'_> {
+    type Output = Option<CallbackOutcome>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let outcome = match &mut *self.0 {
+            Some(RunningCallback::InPoll(callback)) => {
+                Ok(ready!(callback.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll(cx)))
+            }
+            Some(RunningCallback::InTask(task)) => ready!(Pin::new(task).poll(cx)),
+            None => return Poll::Ready(None),
+        };
+        *self.0 = None;
+        match outcome {
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            outcome => Poll::Ready(outcome.ok()),
+        }
+    }
+}
+
+impl Drop for CallbackWait<'_> {
+    /// Lets the callback continue between polls. It may hold a lock that the program needs before its next poll.
+    fn drop(&mut self) {
+        *self.0 = match (self.0.take(), Handle::try_current()) {
+            (Some(RunningCallback::InPoll(_)), _) if std::thread::panicking() => None,
+            (Some(RunningCallback::InPoll(callback)), Ok(runtime)) => {
+                let callback = callback.into_inner().unwrap_or_else(PoisonError::into_inner);
+                Some(RunningCallback::InTask(runtime.spawn(callback)))
+            }
+            (running, _) => running,
+        };
+    }
+}
+
+/// While this exists, the time counts for max.poll.interval.ms.
+struct CallbackGuard<'a>(&'a GroupControl);
+
+impl Drop for CallbackGuard<'_> {
+    fn drop(&mut self) {
+        self.0.handle.end_callback();
+    }
+}
+
+/// The running callback has the lock.
+type SharedListener = Arc<tokio::sync::Mutex<Box<dyn AnyListener>>>;
+
+async fn call(
+    listener: Option<SharedListener>,
+    control: GroupControl,
+    event: RebalanceEvent,
+) -> CallbackOutcome {
+    let _timer = control.meter().time(match event {
+        RebalanceEvent::Assigned(_) => SensorId::AssignedCallback,
+        RebalanceEvent::Revoked(_) => SensorId::RevokedCallback,
+        RebalanceEvent::Lost(_) => SensorId::LostCallback,
+    });
+    let Some(listener) = listener else { return (event, Ok(())) };
+    control.handle.begin_callback(control.clock.now());
+    let _guard = CallbackGuard(&control);
+    // A blocking consumer cannot yield to tokio.
+    let outcome = tokio::task::unconstrained(listener.lock()).await.handle(&control, &event).await;
+    (event, outcome)
+}
+
 /// Runs the listener, and keeps its first error until the rebalance is over.
 pub(super) struct Callbacks {
-    /// The mutex is never locked. It makes the consumer `Sync`, so that its futures can move between threads.
-    listener: Option<Mutex<Box<dyn AnyListener>>>,
+    listener: Option<SharedListener>,
+    running: Option<RunningCallback>,
     /// The error, and the time until which it waits for the end of the rebalance.
     error: Option<(Error, Instant)>,
 }
 
+impl Drop for Callbacks {
+    fn drop(&mut self) {
+        if let Some(RunningCallback::InTask(task)) = &self.running {
+            task.abort();
+        }
+    }
+}
+
 impl Callbacks {
     pub(super) fn new(listener: Option<Box<dyn AnyListener>>) -> Self {
-        Self { listener: listener.map(Mutex::new), error: None }
+        Self { listener: listener.map(|listener| Arc::new(listener.into())), running: None, error: None }
+    }
+
+    pub(super) fn has_listener(&self) -> bool {
+        self.listener.is_some()
     }
 
     /// Runs the listener for an event, and then lets the rebalance continue.
     pub(super) async fn run(&mut self, control: &GroupControl, event: &RebalanceEvent) {
-        let _timer = control.meter().time(match event {
-            RebalanceEvent::Assigned(_) => SensorId::AssignedCallback,
-            RebalanceEvent::Revoked(_) => SensorId::RevokedCallback,
-            RebalanceEvent::Lost(_) => SensorId::LostCallback,
-        });
-        let outcome = match &mut self.listener {
-            Some(listener) => {
-                listener.get_mut().unwrap_or_else(PoisonError::into_inner).handle(control, event).await
-            }
-            None => Ok(()),
-        };
-        control.handle.complete_rebalance_event(event, outcome.is_ok());
+        let callback = call(self.listener.clone(), control.clone(), event.clone());
+        self.running = Some(RunningCallback::InPoll(Mutex::new(Box::pin(callback))));
+        self.finish(control).await;
+    }
+
+    /// Waits for the running callback, which may be that of a dropped poll.
+    async fn finish(&mut self, control: &GroupControl) {
+        if self.running.is_none() {
+            return;
+        }
+        let Some((event, outcome)) = CallbackWait(&mut self.running).await else { return };
+        control.handle.complete_rebalance_event(&event, outcome.is_ok());
         if let Err(error) = outcome {
             self.error
                 .get_or_insert((error, control.clock.now() + control.handle.config().consumer.api_timeout));
@@ -111,8 +203,9 @@ impl Callbacks {
         }
     }
 
-    /// If a callback has failed, completes the rebalance and returns the error.
+    /// Waits for the callback of a dropped poll. If a callback has failed, completes the rebalance and returns the error.
     pub(super) async fn check(&mut self, control: &GroupControl) -> Result<()> {
+        self.finish(control).await;
         while let Some((_, until)) = self.error
             && control.clock.now() < until
         {
@@ -127,6 +220,7 @@ impl Callbacks {
 
     /// Runs the listener until the member has left its group. Returns the first error.
     pub(super) async fn run_until_left(&mut self, control: &GroupControl) -> Result<()> {
+        self.finish(control).await;
         while let Some(event) = poll_fn(|cx| control.handle.poll_rebalance(cx)).await {
             self.run(control, &event).await;
         }

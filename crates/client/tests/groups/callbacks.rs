@@ -1,5 +1,7 @@
 //! Callbacks that fail or hang, and a member that is fenced.
 
+use tokio::sync::{Semaphore, watch};
+
 use super::*;
 
 /// Fails in each callback, with an error whose topic is the name of the callback.
@@ -55,5 +57,83 @@ async fn consumer_73_timeout_of_close_says_what_it_waited_for() -> TestResult {
     let _reader = tokio::time::timeout(LIMIT, partitions.next()).await??;
     let error = partitions.close(Duration::from_millis(50)).await.expect_err("the reader is not dropped");
     assert!(error.to_string().contains("waiting for the readers"), "{error}");
+    Ok(broker.shutdown().await?)
+}
+
+/// Its `assigned` counts its calls, and then holds `work` until `gate` has a permit.
+#[derive(Clone)]
+struct SlowListener {
+    calls: Arc<watch::Sender<usize>>,
+    gate: Arc<Semaphore>,
+    work: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl RebalanceListener for SlowListener {
+    async fn assigned(&mut self, _: &GroupControl, _: &[TopicPartition]) -> milena::Result<()> {
+        let _work = self.work.lock().await;
+        self.calls.send_modify(|calls| *calls += 1);
+        self.gate.acquire().await.map(drop).map_err(milena::Error::other)
+    }
+}
+
+impl SlowListener {
+    fn new() -> Self {
+        Self { calls: Arc::default(), gate: Arc::new(Semaphore::new(0)), work: Arc::default() }
+    }
+
+    /// Returns a member whose poll was dropped in the middle of `assigned`.
+    async fn interrupt(&self, builder: milena::GroupConsumerBuilder) -> milena::Result<GroupConsumer> {
+        let mut consumer = builder.rebalance_listener(self.clone()).build()?;
+        consumer.subscribe(["t"])?;
+        let mut calls = self.calls.subscribe();
+        tokio::select! {
+            polled = consumer.poll() => panic!("the callback has not ended: {polled:?}"),
+            _ = calls.wait_for(|calls| *calls > 0) => {}
+        }
+        Ok(consumer)
+    }
+}
+
+#[tokio::test]
+async fn consumer_92_callback_outlives_a_dropped_poll() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let listener = SlowListener::new();
+    let mut consumer = listener.interrupt(member(&broker)).await?;
+    tokio::time::timeout(Duration::ZERO, consumer.poll()).await.expect_err("the callback has not ended");
+    listener.gate.add_permits(1);
+    // A callback that continued only in the next poll would keep its lock.
+    drop(tokio::time::timeout(LIMIT, listener.work.lock()).await?);
+    assert_eq!((read(&mut consumer, 1).await?, *listener.calls.borrow()), (vec![0], 1));
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test]
+async fn consumer_92_hanging_callback_loses_the_partitions() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let kip_848 = || member(&broker).set("group.protocol", "consumer");
+    let listener = SlowListener::new();
+    let mut hanging = listener.interrupt(kip_848().set("max.poll.interval.ms", "300")).await?;
+    let mut other = kip_848().build()?;
+    other.subscribe(["t"])?;
+    tokio::select! {
+        polled = hanging.poll() => panic!("the callback has not ended: {polled:?}"),
+        values = read(&mut other, 1) => assert_eq!(values?, [0]),
+    }
+    other.close(LIMIT).await?;
+    produce(&broker, 1, 1..2).await?;
+    listener.gate.add_permits(1);
+    assert!(!read(&mut hanging, 1).await?.is_empty(), "the member joins again");
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test]
+async fn consumer_93_partition_readers_refuse_a_listener() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let mut consumer = member(&broker).rebalance_listener(FailingListener).build()?;
+    consumer.subscribe(["t"])?;
+    let error = consumer.into_partitions().next().await.expect_err("the listener would never run");
+    assert!(error.kind() == ErrorKind::Config && error.to_string().contains("listener"), "{error}");
     Ok(broker.shutdown().await?)
 }

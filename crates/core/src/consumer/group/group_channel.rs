@@ -77,6 +77,8 @@ pub(super) struct PollActivity {
     pub(super) ended_at: Instant,
     /// The running poll, if it belongs to a stream.
     pub(super) stream: Option<StreamPoll>,
+    /// When the callback that runs now has begun. Its time counts for max.poll.interval.ms, also within a poll.
+    pub(super) callback_began_at: Option<Instant>,
     /// Whether a poll has begun since the last subscription or the end of the last membership.
     pub(super) has_begun: bool,
     /// Whether the next poll must wake the driver.
@@ -87,10 +89,10 @@ pub(super) struct PollActivity {
 
 impl PollActivity {
     fn idle_since(&self) -> Option<Instant> {
-        match self.stream {
+        self.callback_began_at.or(match self.stream {
             Some(StreamPoll::Woken(at)) => Some(at),
             _ => (self.running == 0).then_some(self.ended_at),
-        }
+        })
     }
 }
 
@@ -202,7 +204,8 @@ impl GroupChannel {
     /// Begins a membership if the application has polled since the last one. If not, its next poll wakes the driver.
     pub(super) fn begin_membership(&self) -> bool {
         let mut state = self.lock();
-        let has_polled = state.polls.has_begun || state.polls.idle_since().is_none();
+        let has_polled = state.polls.callback_began_at.is_none()
+            && (state.polls.has_begun || state.polls.idle_since().is_none());
         state.is_member = has_polled && state.errors.is_empty() && !state.subscription.is_new;
         state.polls.wakes_driver |= !state.is_member;
         state.is_member
@@ -220,7 +223,7 @@ impl GroupChannel {
         }
     }
 
-    /// Returns when the last poll ended. None while a poll waits.
+    /// Returns when the last poll ended, or the running callback began. None while a poll waits.
     pub(super) fn idle_since(&self) -> Option<Instant> {
         self.lock().polls.idle_since()
     }

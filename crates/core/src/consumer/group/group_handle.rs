@@ -236,6 +236,17 @@ impl GroupHandle {
         Poll::Pending
     }
 
+    /// Notes that a callback begins. If it takes max.poll.interval.ms, the member leaves its group.
+    pub fn begin_callback(&self, now: Instant) {
+        self.channel.lock().polls.callback_began_at = Some(now);
+    }
+
+    /// Notes that a callback has returned or was cancelled.
+    pub fn end_callback(&self) {
+        self.channel.lock().polls.callback_began_at = None;
+        self.driver().notify();
+    }
+
     /// Notes that the callback of an event has returned. Ignored if the event was withdrawn in the meantime.
     pub fn complete_rebalance_event(&self, event: &RebalanceEvent, has_succeeded: bool) {
         let mut state = self.channel.lock();
