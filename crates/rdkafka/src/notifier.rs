@@ -27,12 +27,17 @@ pub(crate) struct Notifier {
 impl Notifier {
     pub(crate) fn notify(&self) {
         self.is_notified.store(true, Ordering::SeqCst);
-        let waiters = std::mem::take(&mut *self.waiters.lock());
-        waiters.into_iter().for_each(Waker::wake);
+        self.wake_waiters();
         let callback = self.callback.lock().clone();
         if let Some(callback) = callback {
             callback();
         }
+    }
+
+    /// Wakes the waiters, but does not run the callback.
+    pub(crate) fn wake_waiters(&self) {
+        let waiters = std::mem::take(&mut *self.waiters.lock());
+        waiters.into_iter().for_each(Waker::wake);
     }
 
     #[inline]

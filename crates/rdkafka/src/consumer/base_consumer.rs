@@ -21,7 +21,7 @@ use crate::{
     ClientConfig, Offset, TopicPartitionList,
     background::{CLOSE_TIMEOUT, ExitDelay},
     client::{Client, ClientEvent},
-    config::{FromClientConfig, FromClientConfigAndContext},
+    config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel},
     error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
     message::BorrowedMessage,
     notifier::Notifier,
@@ -89,7 +89,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     /// Gives a partition its own queue, until that is dropped. The queue also serves later assignments of the partition.
     ///
-    /// Callbacks still run only in the polls of the consumer. Returns None if the partition is negative.
+    /// Callbacks still run only in the polls of the consumer, so a member must poll that too. If a rebalance waits for it, a poll of a
+    /// partition queue reports `PollExceeded` to the context. Returns None if the partition is negative.
     pub fn split_partition_queue(self: &Arc<Self>, topic: &str, partition: i32) -> Option<PartitionQueue<C>> {
         let name = (partition >= 0).then(|| TopicPartition::new(topic, partition))?;
         let notifier = self.core.queues.lock().split(&name);
@@ -168,6 +169,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         {
             return Some(Err(error));
         }
+        if split.is_some() && self.core.take_stalled_rebalance() && !self.callbacks.is_locked() {
+            self.report_stalled_rebalance();
+        }
         Some(match self.core.pop(split)? {
             Ok(record) => Ok(BorrowedMessage::new(record, None)),
             Err(ReadStop::End(partition)) => Err(KafkaError::PartitionEOF(partition)),
@@ -175,6 +179,15 @@ impl<C: ConsumerContext> BaseConsumer<C> {
                 Err(KafkaError::MessageConsumption(self.client.explain(error.into())))
             }
         })
+    }
+
+    /// A partition queue must not run the hooks instead: they often wait for the threads that read the partitions.
+    #[cold]
+    fn report_stalled_rebalance(&self) {
+        let reason = "a rebalance waits for a poll of the main queue, and the member loses its partitions without it: \
+                      poll the consumer itself, not only its partition queues";
+        self.client.log(RDKafkaLogLevel::Warning, "MAXPOLL", reason);
+        self.context().error(KafkaError::Global(RDKafkaErrorCode::PollExceeded), reason);
     }
 
     /// Runs the callbacks that are due, unless another poll does. Stops at an error for the program.

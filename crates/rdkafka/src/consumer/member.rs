@@ -5,7 +5,7 @@ use std::{
     future::poll_fn,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     task::{Context, Poll, Waker},
     time::Duration,
@@ -32,6 +32,9 @@ use crate::{
 /// While the queues are full, a partition that is not read for this time loses its records.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A rebalance that has waited for the main queue at this many checks is reported. That is half of max.poll.interval.ms at most.
+const STALLED_CHECKS: u32 = 2;
+
 pub(super) struct ConsumerCore {
     pub(super) control: GroupControl,
     metadata: MetadataWatch,
@@ -45,6 +48,8 @@ pub(super) struct ConsumerCore {
     pub(super) commits_automatically: bool,
     /// Whether the program has polled since the last check.
     has_polled: AtomicBool,
+    /// The number of consecutive checks at which a rebalance has waited for a poll of the main queue.
+    stalled_checks: AtomicU32,
     /// The member's identity at its last assignment.
     last_membership: Mutex<Option<GroupMetadata>>,
 }
@@ -64,6 +69,7 @@ impl ConsumerCore {
             has_group: config.given("group.id").is_some(),
             commits_automatically: config.flag("enable.auto.commit"),
             has_polled: AtomicBool::new(false),
+            stalled_checks: AtomicU32::new(0),
             last_membership: Mutex::default(),
         });
         _ = client.group.set(consumer.control());
@@ -118,7 +124,19 @@ impl ConsumerCore {
         if self.has_polled.swap(false, Ordering::Relaxed) {
             self.note_poll();
         }
+        if self.group().has_rebalance_event() {
+            self.stalled_checks.fetch_add(1, Ordering::Relaxed);
+        } else {
+            self.stalled_checks.store(0, Ordering::Relaxed);
+        }
         self.events.notifier.notify();
+        self.queues.lock().wake_partition_queues();
+    }
+
+    /// Returns whether a rebalance has waited long for a poll of the main queue. If so, the count begins again.
+    pub(super) fn take_stalled_rebalance(&self) -> bool {
+        self.stalled_checks.load(Ordering::Relaxed) >= STALLED_CHECKS
+            && self.stalled_checks.swap(0, Ordering::Relaxed) >= STALLED_CHECKS
     }
 
     /// Takes the next record of a partition queue, or of the main queue.
@@ -139,6 +157,7 @@ impl ConsumerCore {
 
     /// Returns the next rebalance or error of the group. Otherwise that will wake the main queue.
     pub(super) fn group_event(&self) -> Option<GroupEvent> {
+        self.stalled_checks.store(0, Ordering::Relaxed);
         let waker = Waker::from(Arc::clone(&self.events.notifier));
         let event = self.group().poll_membership(&mut Context::from_waker(&waker));
         self.note_poll();

@@ -247,6 +247,10 @@ impl FetchQueues {
         }
     }
 
+    pub(super) fn wake_partition_queues(&self) {
+        self.split.values().for_each(|(notifier, _)| notifier.wake_waiters());
+    }
+
     /// Adds a handle of a partition queue.
     pub(super) fn split(&mut self, name: &TopicPartition) -> Arc<Notifier> {
         let (notifier, handles) = self.split.entry(name.clone()).or_default();

@@ -10,7 +10,9 @@ use std::{
 
 use rdkafka::{
     ClientContext, Offset,
-    consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance},
+    consumer::{
+        BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance, base_consumer::PartitionQueue,
+    },
     error::{KafkaError, RDKafkaErrorCode},
     producer::Producer as _,
     types::{RDKafkaApiKey, RDKafkaRespErr},
@@ -153,6 +155,38 @@ fn rdkafka_26_member_without_polls_gets_poll_exceeded() {
         KafkaError::MessageConsumption(RDKafkaErrorCode::PollExceeded)
     );
     assert_eventually(is_assigned);
+}
+
+/// Returns a member that has its partition, and the queue of that partition.
+fn member_with_queue(cluster: &TestCluster) -> (Arc<BaseConsumer<Recorder>>, PartitionQueue<Recorder>) {
+    let consumer = Arc::new(member::<Recorder>(cluster, "t", &[("max.poll.interval.ms", "500")]));
+    let queue = consumer.split_partition_queue("t", 0).unwrap();
+    assert_eventually(|| {
+        _ = consumer.poll(SHORT);
+        consumer.assignment().unwrap().count() == 1
+    });
+    (consumer, queue)
+}
+
+#[test]
+fn rdkafka_65_waiting_partition_queue_keeps_the_member() {
+    let cluster = TestCluster::new(1, 1);
+    // A machine that stalls can make the member miss the interval, so the test may need another attempt.
+    assert_eventually(|| {
+        let (consumer, queue) = member_with_queue(&cluster);
+        queue.poll(Duration::from_millis(700)).is_none() && consumer.poll(Duration::ZERO).is_none()
+    });
+}
+
+#[test]
+fn rdkafka_65_context_learns_of_a_rebalance_without_polls() {
+    let cluster = TestCluster::new(1, 1);
+    let (consumer, queue) = member_with_queue(&cluster);
+    let other = member::<Recorder>(&cluster, "t", &[]);
+    assert_eventually(|| {
+        _ = (queue.poll(SHORT), other.poll(Duration::ZERO));
+        consumer.context().log.lock().contains("poll the consumer itself")
+    });
 }
 
 /// Another member may have processed the same records by now.

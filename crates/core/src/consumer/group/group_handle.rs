@@ -178,6 +178,11 @@ impl GroupHandle {
         std::mem::take(&mut self.channel.lock().polls.is_overdue)
     }
 
+    /// Whether a rebalance waits for the application to run a callback.
+    pub fn has_rebalance_event(&self) -> bool {
+        self.channel.has_events()
+    }
+
     /// Ends a poll. The application must poll again within max.poll.interval.ms.
     pub fn end_poll(&self, now: Instant) {
         let polls = &mut self.channel.lock().polls;
