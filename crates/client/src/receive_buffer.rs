@@ -9,12 +9,15 @@ use milena_protocol::frame::{FrameError, FrameReader};
 
 /// The minimum free space for a read. A larger frame gets a buffer of its own.
 const READ_CHUNK: usize = 64 << 10;
+/// The free space after a large frame. With less, [`FrameReader`] would grow the buffer just before the frame is complete.
+const READ_MARGIN: usize = 4 << 10;
 /// The number of buffers of large frames that a connection keeps.
 const RING_SIZE: usize = 4;
 
 /// The received bytes that are no complete frame yet.
 ///
 /// Large frames reuse a ring of buffers. Growing a new buffer for each would copy the frame, and cost a page fault for each 4 KiB.
+/// The limits of consumers count the bytes of frames, so a frame keeps at most about twice its size in memory (consumer_94).
 #[derive(Default)]
 pub(crate) struct ReceiveBuffer {
     bytes: BytesMut,
@@ -32,13 +35,15 @@ impl ReceiveBuffer {
     /// Returns the buffer for the next read.
     pub(crate) fn make_room(&mut self) -> &mut BytesMut {
         let length = self.bytes.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize);
-        let needed = length.saturating_add(2 * READ_CHUNK);
+        let needed = length.saturating_add(size_of::<u32>() + READ_MARGIN);
         if length > READ_CHUNK && length / 2 <= self.largest_frame && self.bytes.capacity() < needed {
             let mut buffer = self.take_buffer(needed);
             buffer.extend_from_slice(&self.bytes);
             self.bytes = buffer;
         }
-        self.bytes.reserve(READ_CHUNK);
+        if length <= READ_CHUNK || self.bytes.capacity() < needed {
+            self.bytes.reserve(READ_CHUNK);
+        }
         &mut self.bytes
     }
 
@@ -53,7 +58,8 @@ impl ReceiveBuffer {
         if frame.len() > READ_CHUNK && self.bytes.is_empty() {
             self.ring.push_back(mem::take(&mut self.bytes));
         }
-        Ok(Some(frame))
+        // A slice would keep the whole chunk, and the next read would need a new one.
+        Ok(Some(if frame.len() <= READ_CHUNK { Bytes::copy_from_slice(&frame) } else { frame }))
     }
 
     fn take_buffer(&mut self, capacity: usize) -> BytesMut {
@@ -61,7 +67,7 @@ impl ReceiveBuffer {
         let free = self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
         let free = free.and_then(|index| self.ring.remove(index));
         // With the surplus, the buffer also fits a slightly larger frame.
-        free.filter(|buffer| buffer.capacity() >= capacity)
+        free.filter(|buffer| (capacity..=capacity.saturating_mul(2)).contains(&buffer.capacity()))
             .unwrap_or_else(|| BytesMut::with_capacity(capacity + capacity / 4))
     }
 }
@@ -90,6 +96,14 @@ mod tests {
         let fourth = receive(&mut buffer, 4, LARGE + 1_000);
         assert_eq!((fourth.as_ptr(), buffer.ring.len()), (address, 3));
         assert!(first == vec![1; LARGE] && third == vec![3; LARGE] && fourth == vec![4; LARGE + 1_000]);
+    }
+
+    #[test]
+    fn consumer_94_frame_gets_no_much_larger_buffer() {
+        let mut buffer = ReceiveBuffer::default();
+        drop(receive(&mut buffer, 0, LARGE));
+        let _held = receive(&mut buffer, 0, LARGE / 10);
+        assert!(buffer.ring.iter().all(|unused_end| unused_end.capacity() < LARGE / 10));
     }
 
     #[test]

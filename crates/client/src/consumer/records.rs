@@ -43,7 +43,7 @@ pub struct ConsumerRecords {
     origin: BatchOrigin,
 }
 
-/// A record from a partition. Key, value and headers are slices of the fetch response, and keep the whole
+/// A record from a partition. Key, value and headers are slices of the fetch response, and can keep the whole
 /// response in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -10,7 +10,10 @@ use milena_protocol::{
 };
 use parking_lot::Mutex;
 
-use super::{BatchOrigin, ConsumerConfig, FetchPosition, PartitionError};
+use super::{
+    BatchOrigin, ConsumerConfig, FetchPosition, PartitionError,
+    shared_response::{COPIED_SLICE_MAX, SharedResponse},
+};
 use crate::cluster::TopicPartition;
 
 /// The maximum size of a decompressed batch in bytes.
@@ -36,8 +39,12 @@ pub struct FetchedBatches {
     pub batches: Vec<AnyRecordBatch>,
     /// The aborted transactions with their first offsets. Only with isolation.level=read_committed.
     aborted: Vec<AbortedTransaction>,
-    /// The memory of the batches in bytes. A [`part`](Self::part) has its share of it.
+    /// The bytes of the batches. A [`part`](Self::part) has its share of them.
     pub(super) size: usize,
+    /// The bytes of the whole fetch with its parsed headers, which are larger than a small batch. A part has all of them.
+    memory: usize,
+    /// The response that the batches keep in memory. None if they were copied.
+    pub(super) response: Option<SharedResponse>,
     /// The leader epochs of the positions `from` and `next_offset`.
     epochs: (Option<i32>, Option<i32>),
     /// Shared by all parts of a response.
@@ -86,6 +93,39 @@ impl FetchedBatches {
         self.size
     }
 
+    /// Returns the bytes that count for the limits of memory.
+    pub fn memory(&self) -> usize {
+        self.memory
+    }
+
+    /// Returns the batches from an offset on, without a decompressed one.
+    #[must_use]
+    pub fn rest_from(&self, offset: i64) -> Self {
+        Self { bookmark: Bookmark::default(), origin: self.origin.clone(), ..self.part(offset, i64::MAX) }
+    }
+
+    /// Notes the response that the batches are slices of. Small ones are copied.
+    pub(super) fn set_response(&mut self, response: SharedResponse) {
+        self.response = Some(response);
+        if self.size <= COPIED_SLICE_MAX {
+            self.leave_response();
+        }
+    }
+
+    /// Copies the batches, so that they no longer keep their response in memory.
+    pub(super) fn leave_response(&mut self) {
+        if self.response.take().is_none() || self.batches.is_empty() {
+            return;
+        }
+        let mut copy = Vec::with_capacity(self.batches.iter().map(|batch| batch.bytes().len()).sum());
+        self.batches.iter().for_each(|batch| copy.extend_from_slice(batch.bytes()));
+        // The same bytes were parsed before, so there is no error.
+        for (batch, copied) in self.batches.iter_mut().zip(AnyRecordBatches::new(copy.into()).flatten()) {
+            *batch = copied;
+        }
+        self.bookmark = Bookmark::default();
+    }
+
     /// No batches, at a position.
     pub(super) fn empty(partition: TopicPartition, topic_id: Uuid, position: FetchPosition) -> Self {
         Self {
@@ -98,6 +138,8 @@ impl FetchedBatches {
             batches: Vec::new(),
             aborted: Vec::new(),
             size: 0,
+            memory: 0,
+            response: None,
             epochs: (position.offset_epoch, position.offset_epoch),
             bookmark: Bookmark::default(),
             origin: BatchOrigin::default(),
@@ -123,6 +165,9 @@ impl FetchedBatches {
             ..Self::empty(partition, topic_id, from)
         };
         let error = fetched.read_batches(data.records.unwrap_or_default()).err();
+        fetched.batches.shrink_to_fit();
+        let bytes: usize = fetched.batches.iter().map(|batch| batch.bytes().len()).sum();
+        fetched.memory = bytes + size_of_val(&fetched.batches[..]) + size_of::<Self>();
         let offset = fetched.next_offset;
         (fetched, error.map(|source| PartitionError::Records { offset, source }))
     }
@@ -151,8 +196,11 @@ impl FetchedBatches {
             && self.size + next.size <= config.partition_limit()
     }
 
-    /// Adds the batches of the next response. Neither of the two is verified yet.
-    pub(super) fn append(&mut self, next: Self) {
+    /// Adds the batches of the next response, and copies both out of their responses. `next` is not verified yet.
+    pub(super) fn append(&mut self, mut next: Self) {
+        self.leave_response();
+        next.leave_response();
+        self.memory += next.memory;
         (self.next_offset, self.epochs.1) = (next.next_offset, next.epochs.1);
         self.high_watermark = next.high_watermark;
         self.size += next.size;

@@ -25,6 +25,7 @@ use super::{
     fetch_session_handler::{FetchSessionHandler, PartitionFetch},
     missing_topics::{MissingTopics, refused_topics},
     offset_query::is_retriable_failure,
+    shared_response::SharedResponse,
 };
 use crate::{
     backoff::ExponentialBackoff,
@@ -57,6 +58,8 @@ pub(super) struct Fetcher {
     name_rack_at: Instant,
     /// The version of the metadata whose topic errors were reported.
     metadata_version: u64,
+    /// The number of responses so far.
+    responses: u64,
     /// When the close stops waiting for the brokers. None before the close.
     close_at: Option<Instant>,
 }
@@ -92,6 +95,7 @@ impl Fetcher {
             touch_topics_at: Instant::ORIGIN,
             name_rack_at: Instant::ORIGIN,
             metadata_version: 0,
+            responses: 0,
             close_at: None,
         }
     }
@@ -244,7 +248,13 @@ impl Fetcher {
         }
     }
 
-    fn handle_response(&mut self, id: NodeId, response: FetchResponse, turn: &mut Turn<'_, ConsumerState>) {
+    fn handle_response(
+        &mut self,
+        shared: SharedResponse,
+        response: FetchResponse,
+        turn: &mut Turn<'_, ConsumerState>,
+    ) {
+        let id = shared.node;
         let endpoints: Vec<Node> = response.node_endpoints.into_iter().filter_map(node_of).collect();
         let mut totals = FetchTotals::default();
         for topic in response.responses {
@@ -270,7 +280,7 @@ impl Fetcher {
                         self.read_from_follower(&partition, data.preferred_read_replica, turn);
                         continue;
                     }
-                    handle_partition(id, &partition, topic.topic_id, data, &endpoints, &mut totals, turn);
+                    handle_partition(shared, &partition, topic.topic_id, data, &endpoints, &mut totals, turn);
                 }
             }
         }
@@ -289,7 +299,7 @@ impl Fetcher {
 
 /// Handles the part of a fetch response for one partition.
 fn handle_partition(
-    node: NodeId,
+    shared: SharedResponse,
     partition: &TopicPartition,
     topic_id: Uuid,
     data: PartitionData,
@@ -298,7 +308,7 @@ fn handle_partition(
     turn: &mut Turn<'_, ConsumerState>,
 ) {
     let Some(known) = turn.state.subscription.get(partition) else { return };
-    let (id, position) = (known.id, known.position);
+    let (node, id, position) = (shared.node, known.id, known.position);
     let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
     // A follower may not have the newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
@@ -339,7 +349,8 @@ fn handle_partition(
             return turn.state.subscription.retry_later(partition, turn.now);
         }
     }
-    let (fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
+    let (mut fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
+    fetched.set_response(shared);
     totals.add(&fetched, follower, turn.client.network.metrics());
     let end = fetched.end();
     if !turn.state.buffer.push(id, node, fetched) {
@@ -426,7 +437,10 @@ impl RequestManager<ConsumerState> for Fetcher {
             Ok(response) => match node.session.handle_response(&response) {
                 Ok(()) => {
                     node.failures = 0;
-                    return self.handle_response(id, response, turn);
+                    self.responses += 1;
+                    let size = completion.result.as_ref().map_or(0, |response| response.body.len());
+                    let shared = SharedResponse { number: self.responses, node: id, size };
+                    return self.handle_response(shared, response, turn);
                 }
                 Err(code) => LeaderRequestError::Refused(code),
             },

@@ -290,7 +290,7 @@ fn consumer_29_offline_replica_is_left_for_the_leader() {
 
 #[test]
 fn consumer_06_paused_records_make_room_for_other_partitions() {
-    let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", "8000"), ("max.poll.records", "3")]);
+    let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", "24000"), ("max.poll.records", "3")]);
     consumer.append(0, 100);
     consumer.assign(&[(0, 0), (1, 0)]);
     consumer.harness.advance(secs(1));

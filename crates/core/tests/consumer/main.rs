@@ -18,8 +18,8 @@ use milena_core::{
     admin::AdminError,
     cluster::TopicPartition,
     consumer::{
-        ConsumerConfig, ConsumerEngine, ConsumerHandle, FetchOutcome, LATEST_TIMESTAMP, LeaderRequestError,
-        Offsets, PartitionError, PendingOffsets, StartAt,
+        ConsumerConfig, ConsumerEngine, ConsumerHandle, FetchOutcome, FetchedBatches, LATEST_TIMESTAMP,
+        LeaderRequestError, Offsets, PartitionError, PendingOffsets, StartAt,
     },
     engine::Engine,
     network::RequestFailure,
@@ -439,7 +439,8 @@ fn consumer_33_new_leader_replaces_a_silent_broker() {
 /// One partition is busy, the other idle. The client prefetches a quarter of fetch.max.bytes.
 #[test]
 fn consumer_21_slow_application_stops_the_fetching() {
-    let limit = (4 * 80 * batch(0, 0).len()).to_string();
+    let fetch = 10 * (batch(0, 0).len() + size_of::<AnyRecordBatch>()) + size_of::<FetchedBatches>();
+    let limit = (4 * 8 * fetch).to_string();
     let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", &limit)]);
     consumer.append(0, 1_000);
     consumer.assign(&[(0, 0), (1, 0)]);

@@ -46,6 +46,14 @@ impl AnyRecordBatch {
         }
     }
 
+    /// The complete batch with its header.
+    pub fn bytes(&self) -> &Bytes {
+        match self {
+            Self::Current(batch) => batch.bytes(),
+            Self::Legacy(batch) => batch.bytes(),
+        }
+    }
+
     /// Checks the CRC of the batch.
     ///
     /// # Errors

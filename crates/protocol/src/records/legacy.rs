@@ -71,6 +71,11 @@ impl LegacyRecordBatch {
         Ok(Self { offset: i64::from_be_bytes(*offset), bytes: buf.split_to(size), message })
     }
 
+    /// Offset, length and message.
+    pub fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
     /// Checks the CRC-32 of the message.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, iter::Peekable};
 
 use milena::{ConsumerRecord, OffsetAndMetadata, engines::FetchedRecords};
-use milena_core::consumer::FetchedBatches;
+use milena_core::consumer::{FetchedBatches, SparseResponses};
 
 use crate::{Offset, statistics::Partition, topic_partition_list::NO_OFFSET};
 
@@ -20,10 +20,18 @@ enum UnreadItem {
 }
 
 struct UnreadFetch {
-    records: Peekable<FetchedRecords>,
+    fetched: FetchedBatches,
+    /// The decoder, with its decompressed batch. None before the first read, and in a pause.
+    records: Option<Peekable<FetchedRecords>>,
     from: i64,
     until: i64,
     bytes: usize,
+}
+
+impl UnreadFetch {
+    fn records(&mut self) -> &mut Peekable<FetchedRecords> {
+        self.records.get_or_insert_with(|| FetchedRecords::new(self.fetched.rest_from(self.from)).peekable())
+    }
 }
 
 #[derive(Default)]
@@ -75,10 +83,11 @@ impl ConsumedPartition {
     }
 
     pub(super) fn push_records(&mut self, fetched: FetchedBatches) {
-        let (from, until, bytes) = (fetched.from, fetched.next_offset, fetched.size());
+        let (from, until, bytes) = (fetched.from, fetched.next_offset, fetched.memory());
         self.unread_bytes += bytes;
         self.unread.push_back(UnreadItem::Records(Box::new(UnreadFetch {
-            records: FetchedRecords::new(fetched).peekable(),
+            fetched,
+            records: None,
             from,
             until,
             bytes,
@@ -100,7 +109,7 @@ impl ConsumedPartition {
     pub(super) fn pop(&mut self, stores_offsets: bool) -> Option<ReadResult> {
         self.was_read = true;
         while let UnreadItem::Records(fetch) = self.unread.front_mut()? {
-            let next = match fetch.records.next().transpose() {
+            let next = match fetch.records().next().transpose() {
                 Ok(next) => next,
                 Err(error) => {
                     // Milena's consumer has stopped at this record. Later ones would move the stored offset past it.
@@ -117,7 +126,7 @@ impl ConsumedPartition {
                 );
             }
             let mut position = fetch.from;
-            if fetch.records.peek().is_none() {
+            if fetch.records().peek().is_none() {
                 // The markers may be of a later leader.
                 leader_epoch = leader_epoch.filter(|_| position == fetch.until);
                 position = fetch.until;
@@ -141,6 +150,28 @@ impl ConsumedPartition {
             UnreadItem::Records(fetch) => Some(&**fetch),
             UnreadItem::Stop(_) => None,
         })
+    }
+
+    pub(super) fn held_batches(&self) -> impl Iterator<Item = &FetchedBatches> {
+        self.fetches().map(|fetch| &fetch.fetched)
+    }
+
+    /// Copies the unread records out of these responses.
+    pub(super) fn release_responses(&mut self, sparse: &SparseResponses) {
+        for item in &mut self.unread {
+            if let UnreadItem::Records(fetch) = item
+                && sparse.release(&mut fetch.fetched)
+            {
+                fetch.records = None;
+            }
+        }
+    }
+
+    /// Drops the decompressed batch. The next read decompresses it again.
+    pub(super) fn close_decoder(&mut self) {
+        if let Some(UnreadItem::Records(fetch)) = self.unread.front_mut() {
+            fetch.records = None;
+        }
     }
 
     /// Drops the unread records. Returns the offset of the first one.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use milena::{StartAt, TopicPartition, engines};
-use milena_core::consumer::{ConsumerHandle, PartitionError};
+use milena_core::consumer::{ConsumerHandle, PartitionError, ResponseCompactor, SparseResponses};
 
 use super::partition::{ConsumedPartition, ReadResult};
 use crate::{Offset, client::NativeClient, notifier::Notifier};
@@ -31,6 +31,7 @@ pub(super) struct FetchQueues {
     /// Half of queued.max.messages.kbytes. Milena's consumer has the other half.
     limit: usize,
     record_limit: Option<RecordLimit>,
+    compactor: ResponseCompactor,
     stores_offsets: bool,
     reports_ends: bool,
 }
@@ -77,6 +78,7 @@ impl FetchQueues {
             bytes: 0,
             limit,
             record_limit,
+            compactor: ResponseCompactor::default(),
             stores_offsets: client.config.flag("enable.auto.offset.store"),
             reports_ends,
         }
@@ -136,11 +138,16 @@ impl FetchQueues {
         let Poll::Ready(Some(outcome)) = self.core.poll_next(&mut cx) else { return false };
         let name = outcome.as_ref().map_or_else(|(name, _)| name, |fetched| &fetched.partition).clone();
         let count = self.partitions.len();
+        if outcome.as_ref().is_ok_and(|fetched| self.compactor.is_due(fetched, count)) {
+            let sparse =
+                SparseResponses::find(self.partitions.values().flat_map(ConsumedPartition::held_batches));
+            self.partitions.values_mut().for_each(|partition| partition.release_responses(&sparse));
+        }
         let Some(partition) = self.partitions.get_mut(&name) else { return true };
         let had_unread = partition.has_unread();
         match outcome {
             Ok(fetched) => {
-                self.bytes += fetched.size();
+                self.bytes += fetched.memory();
                 if let Some(limit) = &mut self.record_limit {
                     limit.fetched_bytes += fetched.size() as f64;
                     limit.fetched_records += (fetched.next_offset - fetched.from) as f64;
@@ -208,6 +215,7 @@ impl FetchQueues {
         let Some(partition) = self.partitions.get_mut(name).filter(|_| is_changed) else { return };
         partition.is_throttled = false;
         if is_paused {
+            partition.close_decoder();
             self.core.pause(name);
             if self.is_full() {
                 self.evict(name);

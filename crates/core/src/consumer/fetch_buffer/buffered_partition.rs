@@ -59,6 +59,8 @@ pub(super) struct BufferedPartition {
 pub(super) struct UnreadRecords {
     /// Verified batches. Polls return them in parts, from the position on.
     pub(super) current: Option<FetchedBatches>,
+    /// The broker that `current` came from.
+    pub(super) current_node: NodeId,
     /// Whether the reader verifies the next `current`, without the lock.
     pub(super) is_verifying: bool,
     pub(super) queue: VecDeque<Received>,

@@ -5,7 +5,7 @@ use milena_protocol::Uuid;
 use super::{BufferState, FetchBuffer, buffered_partition::PartitionHealth};
 use crate::{
     cluster::{NodeId, TopicPartition},
-    consumer::{FetchId, FetchPosition, FetchedBatches, PartitionError},
+    consumer::{FetchId, FetchPosition, FetchedBatches, PartitionError, SparseResponses},
 };
 
 /// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
@@ -22,6 +22,9 @@ impl FetchBuffer {
                 state.changed.insert(partition);
                 return false;
             }
+            if state.compactor.is_due(&fetched, state.partitions.len()) {
+                state.release_sparse_responses();
+            }
             let is_at_end = state.options.reports_ends && fetched.next_offset >= fetched.high_watermark;
             let buffered = state.current(id, &partition);
             let Some(buffered) = buffered.filter(|known| known.health != PartitionHealth::Failed) else {
@@ -33,10 +36,10 @@ impl FetchBuffer {
             let end =
                 (is_at_end && (is_new_end || !fetched.batches.is_empty())).then_some(fetched.next_offset);
             buffered.progress.log_start_offset = fetched.log_start_offset;
-            let size = fetched.size;
+            let memory = fetched.memory();
             if !fetched.batches.is_empty() {
                 buffered.unread.push(node, fetched, &self.config);
-                state.nodes.entry(node).or_default().bytes += size;
+                state.nodes.entry(node).or_default().bytes += memory;
                 state.wake_reader(&partition);
             }
             if let Some(offset) = end
@@ -137,5 +140,21 @@ impl FetchBuffer {
         buffered.reader.is_behind = buffered.unread.bytes >= self.config.partition_limit()
             || is_node_full && buffered.reader.waker.is_none();
         buffered.reader.is_behind
+    }
+}
+
+impl BufferState {
+    fn release_sparse_responses(&mut self) {
+        let sparse = SparseResponses::find(self.held_batches().map(|fetched| &*fetched));
+        for fetched in self.held_batches() {
+            sparse.release(fetched);
+        }
+    }
+
+    fn held_batches(&mut self) -> impl Iterator<Item = &mut FetchedBatches> {
+        self.partitions.values_mut().flat_map(|buffered| {
+            let queued = buffered.unread.queue.iter_mut().flatten().map(|(_, fetched)| fetched);
+            buffered.unread.current.iter_mut().chain(queued)
+        })
     }
 }

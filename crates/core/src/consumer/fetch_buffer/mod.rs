@@ -32,7 +32,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{ConsumerConfig, FetchId, FetchedBatches, PartitionError};
+use super::{ConsumerConfig, FetchId, FetchedBatches, PartitionError, ResponseCompactor};
 use crate::cluster::{NodeId, TopicPartition};
 use buffered_partition::{BufferedPartition, Received};
 
@@ -58,6 +58,7 @@ struct BufferState {
     /// Partitions whose changes the driver has not seen yet.
     changed: BTreeSet<TopicPartition>,
     nodes: BTreeMap<NodeId, NodeShare>,
+    compactor: ResponseCompactor,
     last_id: FetchId,
     /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
     lost: Option<TopicPartition>,
@@ -107,7 +108,7 @@ struct StreamLease {
     next_offset: Arc<AtomicI64>,
 }
 
-/// The unread records from one broker.
+/// The memory of the unread records from one broker.
 #[derive(Debug, Default)]
 struct NodeShare {
     bytes: usize,
@@ -174,7 +175,7 @@ impl BufferState {
     fn release(&mut self, received: &Received) {
         let Ok((node, fetched)) = received else { return };
         let share = self.nodes.entry(*node).or_default();
-        share.bytes = share.bytes.saturating_sub(fetched.size);
+        share.bytes = share.bytes.saturating_sub(fetched.memory());
         let bytes = share.bytes;
         self.wakes_driver |= share.wake_at_bytes.take_if(|wake_at_bytes| bytes <= *wake_at_bytes).is_some();
     }

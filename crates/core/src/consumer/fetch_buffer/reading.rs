@@ -10,7 +10,7 @@ use super::{
     buffered_partition::{BufferedPartition, Ownership, PartitionHealth, UnreadRecords},
 };
 use crate::{
-    cluster::TopicPartition,
+    cluster::{NodeId, TopicPartition},
     consumer::{
         ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError,
         batch_origin::StopPartition,
@@ -136,7 +136,11 @@ impl BufferState {
 
     /// Takes the next records of a partition. None if it has none, or if it is the turn of another partition.
     fn take_next(&mut self, partition: &TopicPartition, config: &ConsumerConfig) -> Option<NextRead> {
-        let buffered = self.partitions.get_mut(partition).filter(|known| known.is_readable())?;
+        let buffered = self.partitions.get_mut(partition)?;
+        if !buffered.is_readable() {
+            self.requeue_current(partition);
+            return None;
+        }
         if self.is_transactional && buffered.unsaved_start(config).is_some() {
             return None;
         }
@@ -157,11 +161,27 @@ impl BufferState {
         }
         let (id, received) = (buffered.id, buffered.unread.pop()?);
         buffered.unread.is_verifying = received.is_ok();
+        buffered.unread.current_node = received.as_ref().map_or(NodeId::MIN, |(node, _)| *node);
         self.release(&received);
         Some(match received {
             Ok((_, fetched)) => NextRead::Unverified(id, fetched),
             Err(error) => NextRead::Outcome(Err((partition.clone(), error))),
         })
+    }
+
+    /// Queues the rest of a paused partition's current batches again, where they count for the limits and can be evicted. Drops
+    /// a decompressed batch (consumer_95).
+    fn requeue_current(&mut self, partition: &TopicPartition) {
+        let buffered = self.partitions.get_mut(partition);
+        let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else { return };
+        let rest = buffered.rest().map(|(current, offset)| current.rest_from(offset));
+        let unread = &mut buffered.unread;
+        unread.current = None;
+        if let Some(rest) = rest {
+            self.nodes.entry(unread.current_node).or_default().bytes += rest.memory();
+            unread.bytes += rest.size;
+            unread.queue.push_front(Ok((unread.current_node, rest)));
+        }
     }
 
     /// Stores verified batches. If the next one is damaged, the application gets these, and then the error.

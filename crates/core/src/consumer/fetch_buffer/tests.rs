@@ -6,7 +6,10 @@ use milena_protocol::{Uuid, messages::fetch_response::PartitionData};
 
 use super::*;
 use crate::{
-    consumer::{BatchOrigin, FetchPosition, StartAt, fetched_batches::tests::batch_at},
+    consumer::{
+        BatchOrigin, FetchPosition, StartAt, fetched_batches::tests::batch_at,
+        shared_response::SharedResponse,
+    },
     signal::Signal,
 };
 
@@ -32,7 +35,7 @@ fn buffer_with(max_poll_records: i64) -> (FetchBuffer, [FetchId; 2]) {
     let size = i32::try_from(batch_at(0).len()).expect("a small batch");
     let config = ConsumerConfig {
         max_poll_records,
-        fetch_max_bytes: 16 * size,
+        fetch_max_bytes: 16 * i32::try_from(fetched(0, 0).memory()).expect("a small batch"),
         max_partition_fetch_bytes: 10 * size,
         ..Default::default()
     };
@@ -73,7 +76,7 @@ fn consumer_23_one_poll_returns_several_small_responses() {
 #[test]
 fn consumer_21_broker_with_much_unread_waits_until_half_is_read() {
     let (buffer, [id, _]) = buffer();
-    let (size, driver) = (batch_at(0).len(), Signal::default());
+    let (size, driver) = (fetched(0, 0).memory(), Signal::default());
     for (count, offset) in (0..4).enumerate() {
         assert_eq!(buffer.room(1, 1), Some((16 - count) * size));
         buffer.push(id, 1, fetched(0, offset));
@@ -117,6 +120,39 @@ fn consumer_05_kept_partition_keeps_records_and_pause() {
     assert_eq!(position(&buffer), Some(7), "another start is a seek");
     buffer.assign(BTreeMap::new());
     assert_eq!(take(&buffer), Poll::Ready(None));
+}
+
+/// Each response has 100 batches of each partition. The application is always in the middle of one.
+#[test]
+fn consumer_94_responses_are_not_copied_at_full_speed() {
+    let buffer = FetchBuffer::new(&Arc::new(ConsumerConfig { max_poll_records: 100, ..Default::default() }));
+    buffer.assign((0..4).map(|id| (partition(id), StartAt::Offset(0))).collect());
+    let (changes, mut addresses) = (buffer.take_changes(), VecDeque::new());
+    for (number, from) in (1..20).zip((0..).step_by(100)) {
+        for (name, wanted) in &changes {
+            let mut fetched = read(name.partition, from, (from..from + 100).flat_map(batch_at).collect());
+            addresses.push_back(fetched.batches[0].bytes().as_ptr());
+            fetched.set_response(SharedResponse { number, node: 1, size: 4 * fetched.size });
+            buffer.push(wanted.expect("assigned").id, 1, fetched);
+        }
+        while addresses.len() > 5 {
+            let Poll::Ready(Some(Ok(polled))) = poll(&buffer, &Signal::default()) else {
+                panic!("no records")
+            };
+            assert_eq!(Some(polled.batches[0].bytes().as_ptr()), addresses.pop_front());
+        }
+    }
+}
+
+#[test]
+fn consumer_95_rest_of_a_paused_fetch_counts_and_returns() {
+    let (buffer, [id, _]) = buffer();
+    let room = buffer.room(1, 1);
+    buffer.push(id, 1, read(0, 0, [batch_at(0), batch_at(1)].concat()));
+    assert!(take(&buffer).is_ready() && buffer.set_paused(&partition(0), true));
+    assert!(take(&buffer).is_pending() && buffer.room(1, 1) < room);
+    buffer.set_paused(&partition(0), false);
+    assert_eq!((take(&buffer), buffer.room(1, 1)), (Poll::Ready(Some((0, 1))), room));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use milena_protocol::{
     ErrorCode,
     messages::{ShareAcknowledgeRequest, ShareFetchRequest, share_fetch_response::PartitionData},
@@ -27,6 +28,7 @@ use crate::{
     cluster::{Node, NodeId, TopicPartition},
     consumer::{
         LeaderRequestError, PartitionError, group::RetrySchedule, offset_query::is_retriable_failure,
+        shared_response::COPIED_SLICE_MAX,
     },
     metadata::{LeaderHint, MetadataChange, RefreshReason},
     metrics::SensorId,
@@ -189,7 +191,12 @@ impl ShareFetcher {
             return Some(AcquiredBatches::new(
                 session.source(key, partition),
                 period,
-                data.records,
+                // A detached record must not keep the records of other partitions in memory (share_90).
+                if data.records.len() <= COPIED_SLICE_MAX {
+                    Bytes::copy_from_slice(&data.records)
+                } else {
+                    data.records
+                },
                 data.acquired_records,
             ));
         }
