@@ -51,7 +51,7 @@ pub use error::{ErrorKind, Result, StorageError};
 pub use leader_epoch::{EpochEntry, LEADER_EPOCH_FILE, LeaderEpochFileCache};
 pub use log::{
     AppendOrigin, CheckpointedOffsets, Cleanable, CleanedGroup, CompactionPass, FetchData, Log,
-    LogAppendInfo, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS, PendingFlush, SegmentsToRead,
+    LogAppendInfo, LogOptions, LogReader, LogView, PRODUCER_ID_EXPIRATION_MS, PendingFlush, SegmentsToRead,
     TimestampAndOffset, TransactionCheck, ValidatedRecords, VerificationGuard,
 };
 pub use log_dir_failure::LogDirFailureChannel;

@@ -85,10 +85,11 @@ impl EmbeddedCluster {
 
 /// Reads a log from its start to its high watermark. Blocking.
 fn read_log(replica: &Partition, partition: i32) -> Result<Vec<StoredRecord>, Box<dyn Error + Send + Sync>> {
-    let (start, end) = (replica.reader().log_start_offset(), replica.high_watermark());
+    let view = replica.view();
+    let (start, end) = (view.log.log_start_offset(), view.high_watermark);
     let (mut next_offset, mut records) = (start, Vec::new());
     while next_offset < end {
-        let read = replica.reader().read(next_offset, READ_BYTES, end, true)?;
+        let read = view.log.read(next_offset, READ_BYTES, end, true)?;
         if read.next_offset <= next_offset {
             return Err(format!("the log ends at offset {next_offset}, expected {end}").into());
         }
@@ -107,5 +108,6 @@ fn read_log(replica: &Partition, partition: i32) -> Result<Vec<StoredRecord>, Bo
             }
         }
     }
+    view.check().map_err(|_| "the leader changed during the read: try again")?;
     Ok(records)
 }

@@ -25,7 +25,7 @@ use milena_protocol::messages::fetch_response::{
 use milena_protocol::messages::{FetchRequest, FetchResponse, FetchableTopicResponse};
 use milena_protocol::{ErrorCode, Frame, Uuid, VersionRange};
 use milena_security::acl::AclOperation;
-use milena_storage::{FetchData, StorageError};
+use milena_storage::{FetchData, LogView, StorageError};
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
@@ -361,6 +361,7 @@ impl FetchParams {
             Err(code) => return refused(requested, *code, result),
         };
         let mocked = self.mocked(partition, requested);
+        let view = partition.view();
         let role = match partition.check_replica(requested.current_leader_epoch) {
             Ok(_) if mocked.is_leaderless => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             Ok(Role::Follower(_)) if mocked.follower_start > Some(requested.fetch_offset) => {
@@ -382,18 +383,20 @@ impl FetchParams {
             }
         };
         let limit = mocked.follower_end.filter(|_| role != Role::Leader).unwrap_or(i64::MAX);
-        let high_watermark = partition.high_watermark().min(limit);
         let mut data = PartitionData {
             partition_index: requested.partition,
-            high_watermark,
-            last_stable_offset: partition.reader().last_stable_offset(high_watermark),
-            log_start_offset: partition.reader().log_start_offset(),
+            high_watermark: view.high_watermark.min(limit),
+            last_stable_offset: view.last_stable_offset.min(limit),
+            log_start_offset: view.log.log_start_offset(),
             aborted_transactions: self.read_committed.then(Vec::new),
             preferred_read_replica: -1,
             records: Some(Bytes::new()),
             ..Default::default()
         };
         if let Some(end) = partition.diverging_epoch(requested.last_fetched_epoch, requested.fetch_offset) {
+            if let Err(code) = view.check() {
+                return refused(requested, code, result);
+            }
             data.diverging_epoch = end;
             result.must_respond = true;
             return data;
@@ -405,16 +408,23 @@ impl FetchParams {
             result.must_respond = true;
             return data;
         }
-        match self.read_records(partition, requested, self.max_offset(partition, &data), result) {
-            Ok(FetchData { records, next_offset, .. }) => {
-                if self.read_committed && !records.is_empty() {
-                    let aborted =
-                        partition.reader().aborted_transactions(requested.fetch_offset, next_offset);
-                    data.aborted_transactions = Some(each(&aborted, |aborted| AbortedTransaction {
-                        producer_id: aborted.producer_id,
-                        first_offset: aborted.first_offset,
-                    }));
-                }
+        let read =
+            self.read_records(partition, &view.log, requested, self.max_offset(partition, &data), result);
+        if let Ok(read) = &read
+            && self.read_committed
+            && !read.records.is_empty()
+        {
+            let aborted = view.log.aborted_transactions(requested.fetch_offset, read.next_offset);
+            data.aborted_transactions = Some(each(&aborted, |aborted| AbortedTransaction {
+                producer_id: aborted.producer_id,
+                first_offset: aborted.first_offset,
+            }));
+        }
+        if let Err(code) = view.check() {
+            return refused(requested, code, result);
+        }
+        match read {
+            Ok(FetchData { records, .. }) => {
                 if let Some(follower) = self.follower {
                     if let Err(code) = self.check_follower(partition, requested, follower, is_first_read) {
                         return refused(requested, code, result);
@@ -477,11 +487,11 @@ impl FetchParams {
     fn read_records(
         &self,
         partition: &Partition,
+        log: &LogView,
         requested: &FetchPartition,
         bound: i64,
         result: &mut PartitionReads,
     ) -> Result<FetchData, StorageError> {
-        let reader = partition.reader();
         let limit = usize::try_from(requested.partition_max_bytes).unwrap_or(0);
         let limit = limit.min(self.max_bytes.saturating_sub(result.bytes));
         let first = result.bytes == 0;
@@ -491,7 +501,7 @@ impl FetchParams {
                 .available(partition.name(), || self.replicas.now())
                 .filter(|_| !partition.is_in_sync(follower));
             let limit = allowed.map_or(limit, |allowed| allowed.min(limit));
-            let read = reader.read(requested.fetch_offset, limit, bound, first && allowed != Some(0))?;
+            let read = log.read(requested.fetch_offset, limit, bound, first && allowed != Some(0))?;
             if allowed.is_some() {
                 quota.record(read.records.len());
             }
@@ -499,7 +509,7 @@ impl FetchParams {
         }
         let memory = &self.node.fetch_memory;
         let mut reservation = memory.reserve_free(limit);
-        let mut read = reader.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
+        let mut read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
         if first && read.first_batch_bytes > reservation.bytes() {
             let first_batch_bytes_needed = read.first_batch_bytes;
             drop(reservation);
@@ -510,7 +520,7 @@ impl FetchParams {
                 return Ok(read);
             };
             reservation = reserved;
-            read = reader.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
+            read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
         }
         reservation.shrink_to(read.records.len());
         result.keep(reservation, &read.records);

@@ -99,16 +99,17 @@ fn partition_offset(
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
     let partition = context.node.partition(topic, requested.partition_index)?;
+    let view = partition.view();
     partition.check_leader(requested.current_leader_epoch)?;
-    let reader = partition.reader();
     let bound = match client {
-        Reader::Replica => reader.log_end_offset(),
-        Reader::Committed => partition.last_stable_offset(),
-        Reader::Uncommitted => partition.high_watermark(),
+        Reader::Replica => view.log.log_end_offset(),
+        Reader::Committed => view.last_stable_offset,
+        Reader::Uncommitted => view.high_watermark,
     };
     // The new leader's high watermark may still be lower than an offset that the previous leader returned (KIP-207).
     let asks_for_start = [EARLIEST, EARLIEST_LOCAL].contains(&requested.timestamp);
-    if client != Reader::Replica && !asks_for_start && !partition.knows_high_watermark() {
+    if client != Reader::Replica && !asks_for_start && !partition.is_known_high_watermark(view.high_watermark)
+    {
         return Err(if context.version() >= OFFSET_NOT_AVAILABLE_VERSION {
             ErrorCode::OFFSET_NOT_AVAILABLE
         } else {
@@ -119,13 +120,14 @@ fn partition_offset(
         // Return the epoch of the next record.
         LATEST => return Ok(position(bound, partition.leader_epoch())),
         EARLIEST | EARLIEST_LOCAL => {
-            let start = reader.log_start_offset();
+            let start = view.log.log_start_offset();
             return Ok(position(start, partition.epoch_for_offset(start)));
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(NOTHING),
-        MAX_TIMESTAMP => reader.offset_of_max_timestamp(),
-        time => reader.offset_for_timestamp(time),
+        MAX_TIMESTAMP => view.log.offset_of_max_timestamp(),
+        time => view.log.offset_for_timestamp(time),
     };
+    view.check()?;
     match found {
         Ok(found) => Ok(found.filter(|found| found.offset < bound).unwrap_or(NOTHING)),
         Err(error) => {

@@ -37,8 +37,10 @@ fn epoch_end(
 ) -> EpochEndOffset {
     let partition = topic.and_then(|topic| context.node.partition(topic, requested.partition));
     let found = partition.and_then(|partition| {
+        let view = partition.view();
         partition.check_leader(requested.current_leader_epoch)?;
-        Ok(partition.end_offset_for_epoch(requested.leader_epoch))
+        let end = partition.end_offset_for_epoch(requested.leader_epoch);
+        view.check().map(|()| end)
     });
     let (error_code, (leader_epoch, end_offset)) = match found {
         Ok(end) => (ErrorCode::NONE, end),

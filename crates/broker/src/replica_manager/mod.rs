@@ -19,6 +19,8 @@ mod replication_queues;
 mod replication_quota;
 #[cfg(test)]
 mod replication_tests;
+#[cfg(test)]
+pub(crate) mod view_tests;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::share_fetch_response::AcquiredRecords;
 use milena_protocol::records::{BatchHeader, RecordBatches};
-use milena_storage::{FetchData, StorageError};
+use milena_storage::{AbortedTxn, FetchData};
 use tokio::time::Instant;
 
 use super::in_flight::{AcquireLimit, suspect_limit};
@@ -57,16 +57,17 @@ impl ShareReader<'_> {
             let mut memory = reserved
                 .take()
                 .unwrap_or_else(|| self.memory.reserve_free(self.max_bytes.min(PARTITION_MAX_BYTES)));
-            let data =
-                read_log(share, wanted.clone(), share.readable_end(self.settings), memory.bytes()).await?;
+            let read = read_log(share, wanted.clone(), self.settings, memory.bytes()).await;
+            // The log was not truncated if this broker is still the leader.
             share.check()?;
+            let (data, aborted) = read?;
             if data.first_offset > wanted.start {
                 share.update(|state| state.records.skip(wanted.start..data.first_offset));
                 return Ok(ShareRead::Again);
             }
             if !data.records.is_empty() {
                 memory.shrink_to(data.records.len());
-                return Ok(self.acquire(share, &data, memory));
+                return Ok(self.acquire(share, &data, &aborted, memory));
             }
             if data.first_batch_bytes <= memory.bytes() || self.reservation.is_some() {
                 return Ok(ShareRead::Nothing);
@@ -77,14 +78,16 @@ impl ShareReader<'_> {
         }
     }
 
-    fn acquire(&mut self, share: &SharePartition, data: &FetchData, memory: MemoryReservation) -> ShareRead {
+    fn acquire(
+        &mut self,
+        share: &SharePartition,
+        data: &FetchData,
+        aborted: &[AbortedTxn],
+        memory: MemoryReservation,
+    ) -> ShareRead {
         let headers: Vec<_> =
             RecordBatches::new(data.records.clone()).map_while(|batch| Some(*batch.ok()?.header())).collect();
         let Some(end) = headers.last().map(BatchHeader::next_offset) else { return ShareRead::Nothing };
-        let aborted = match self.settings.is_read_committed {
-            true => share.log.reader().aborted_transactions(data.first_offset, end),
-            false => Vec::new(),
-        };
         let is_delivered = |batch: &&BatchHeader| {
             let mut of_producer = aborted.iter().filter(|aborted| aborted.producer_id == batch.producer_id);
             batch.record_count > 0
@@ -130,21 +133,29 @@ impl ShareReader<'_> {
 }
 
 /// Reads the batches with these offsets. If retention or compaction has removed the first ones, `first_offset` is after them.
+/// For `read_committed`, also returns the aborted transactions among them.
 async fn read_log(
     share: &SharePartition,
     wanted: Range<i64>,
-    readable_end: i64,
+    settings: &ShareGroupSettings,
     max_bytes: usize,
-) -> Result<FetchData, ErrorCode> {
-    let log = Arc::clone(&share.log);
+) -> Result<(FetchData, Vec<AbortedTxn>), ErrorCode> {
+    let (readable_end, is_read_committed) = (share.readable_end(settings), settings.is_read_committed);
+    let log = share.log.reader().view();
     let is_small =
-        log.reader().recent_bytes_from(wanted.start).is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
-    let read = move || match log.reader().read(wanted.start, max_bytes, wanted.end, false) {
-        Ok(data) if data.first_batch_bytes == 0 => log.reader().read(wanted.start, 0, readable_end, false),
-        Err(StorageError::OffsetOutOfRange { start, .. }) if wanted.start < start => {
-            log.reader().read(start, 0, start, false)
+        share.log.reader().recent_bytes_from(wanted.start).is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
+    let read = move || -> milena_storage::Result<_> {
+        let start = log.log_start_offset();
+        if wanted.start < start {
+            return Ok((log.read(start, 0, start, false)?, Vec::new()));
         }
-        read => read,
+        let mut data = log.read(wanted.start, max_bytes, wanted.end, false)?;
+        if data.first_batch_bytes == 0 {
+            data = log.read(wanted.start, 0, readable_end, false)?;
+        }
+        let aborted =
+            is_read_committed.then(|| log.aborted_transactions(data.first_offset, data.next_offset));
+        Ok((data, aborted.unwrap_or_default()))
     };
     let read =
         if is_small { read() } else { blocking(read).await.or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))? };
@@ -152,4 +163,37 @@ async fn read_log(
         tracing::warn!(partition = %share.log.name(), %error, "cannot read from the log");
         ErrorCode::KAFKA_STORAGE_ERROR
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use milena_storage::fs::{FaultyFileSystem, MemoryFileSystem};
+
+    use super::super::in_flight::ShareSessionId;
+    use super::*;
+    use crate::configs::{ShareConfig, SharedConfigs};
+    use crate::coordinator::share::SharePartitionKey;
+    use crate::replica_manager::view_tests::{append_aborted, during_next_read, expire_all, leader_on};
+
+    #[tokio::test]
+    async fn log_70_share_fetch_during_retention_skips_aborts() {
+        let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
+        let log = leader_on(&disk, &[]).partition("t", 0).unwrap();
+        append_aborted(&log);
+        let key = SharePartitionKey::new("g", (log.topic_id(), 0));
+        let share = Arc::new(SharePartition::new(key, Arc::clone(&log), 0));
+        let defaults = ShareConfig::default().of_group(&SharedConfigs::default(), "g");
+        let owner = ShareSessionId(1);
+        let mut reader = ShareReader {
+            session: &ShareSession::new(owner, ("g".to_owned(), "m".to_owned())),
+            settings: &ShareGroupSettings { is_read_committed: true, ..defaults },
+            memory: &ClientMemory::new(1 << 20),
+            limit: AcquireLimit { owner, max_records: 10, is_exact: false, has_records: false },
+            max_bytes: 1_000,
+            reservation: None,
+        };
+        during_next_read(&disk, move || expire_all(log));
+        let read = reader.read(&share).await;
+        assert!(matches!(read, Ok(ShareRead::Again)), "{read:?}");
+    }
 }

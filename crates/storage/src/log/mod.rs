@@ -33,7 +33,7 @@ use crate::segment::{LogSegment, RollParams};
 pub use self::append::LogAppendInfo;
 pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};
 pub use self::flush::PendingFlush;
-pub use self::reader::{FetchData, LogReader, TimestampAndOffset};
+pub use self::reader::{FetchData, LogReader, LogView, TimestampAndOffset};
 pub use self::swap::CleanedGroup;
 pub use self::transactions::{TransactionCheck, VerificationGuard};
 use self::unstable_transactions::UnstableTransactions;

@@ -18,6 +18,16 @@ pub struct LogReader {
     shared: Arc<SharedLog>,
 }
 
+/// A log at one moment. Appends, retention, compaction and DeleteRecords do not change it: it keeps the segments that they remove.
+///
+/// A truncation does change it, because it cuts a segment in place. Only followers truncate.
+#[derive(Debug, Clone)]
+pub struct LogView {
+    segments: Arc<[Arc<LogSegment>]>,
+    log_start_offset: i64,
+    log_end_offset: i64,
+}
+
 /// The result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchData {
@@ -86,25 +96,20 @@ impl LogReader {
         self.shared.unstable.advance(high_watermark);
     }
 
-    /// The aborted transactions that overlap the offsets `from..to`, sorted by first offset. Does not wait for the disk.
+    /// The log as it is now. Use one view for all parts of a response.
+    #[must_use]
+    pub fn view(&self) -> LogView {
+        // In this order, the segments contain all records from the start to the end.
+        let end = self.log_end_offset();
+        let segments = self.shared.segments();
+        let log_start_offset = self.log_start_offset();
+        LogView { segments, log_start_offset, log_end_offset: end.max(log_start_offset) }
+    }
+
+    /// [`LogView::aborted_transactions`] of a new view. For records that were read before, ask the view that they came from.
     #[must_use]
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
-        let mut found = Vec::new();
-        let segments = self.shared.segments();
-        let first = segments.partition_point(|segment| segment.next_offset() <= from);
-        'segments: for segment in &segments[first..] {
-            let entries = segment.txn_index.entries();
-            for entry in &entries[entries.partition_point(|entry| entry.last_offset < from)..] {
-                if entry.first_offset < to {
-                    found.push(*entry);
-                }
-                if entry.last_stable_offset >= to {
-                    break 'segments;
-                }
-            }
-        }
-        found.sort_unstable_by_key(|entry| entry.first_offset);
-        found
+        self.view().aborted_transactions(from, to)
     }
 
     /// Passes consistent values of leader epochs and log end offset to `inspect`. It must be fast: appends may wait for it.
@@ -125,6 +130,77 @@ impl LogReader {
         active.bytes_from(offset).ok()
     }
 
+    /// [`LogView::read`] of a new view.
+    ///
+    /// # Errors
+    /// Like [`LogView::read`].
+    pub fn read(
+        &self,
+        start_offset: i64,
+        max_bytes: usize,
+        upper_bound_offset: i64,
+        min_one_message: bool,
+    ) -> Result<FetchData> {
+        self.view().read(start_offset, max_bytes, upper_bound_offset, min_one_message)
+    }
+
+    /// [`LogView::offset_for_timestamp`] of a new view.
+    ///
+    /// # Errors
+    /// Like [`LogView::offset_for_timestamp`].
+    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>> {
+        self.view().offset_for_timestamp(timestamp)
+    }
+
+    /// [`LogView::offset_of_max_timestamp`] of a new view.
+    ///
+    /// # Errors
+    /// Like [`LogView::offset_for_timestamp`].
+    pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampAndOffset>> {
+        self.view().offset_of_max_timestamp()
+    }
+
+    /// Size of all segments in bytes.
+    #[must_use]
+    pub fn size(&self) -> u64 {
+        self.shared.segments().iter().map(|segment: &Arc<LogSegment>| segment.size()).sum()
+    }
+}
+
+impl LogView {
+    /// The first readable offset.
+    #[must_use]
+    pub fn log_start_offset(&self) -> i64 {
+        self.log_start_offset
+    }
+
+    /// Offset after the last record.
+    #[must_use]
+    pub fn log_end_offset(&self) -> i64 {
+        self.log_end_offset
+    }
+
+    /// The aborted transactions that overlap the offsets `from..to`, sorted by first offset. Does not wait for the disk.
+    #[must_use]
+    pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
+        let mut found = Vec::new();
+        let segments = &self.segments;
+        let first = segments.partition_point(|segment| segment.next_offset() <= from);
+        'segments: for segment in &segments[first..] {
+            let entries = segment.txn_index.entries();
+            for entry in &entries[entries.partition_point(|entry| entry.last_offset < from)..] {
+                if entry.first_offset < to {
+                    found.push(*entry);
+                }
+                if entry.last_stable_offset >= to {
+                    break 'segments;
+                }
+            }
+        }
+        found.sort_unstable_by_key(|entry| entry.first_offset);
+        found
+    }
+
     /// Reads complete batches, starting with the one that contains `start_offset`.
     ///
     /// Returns at most `max_bytes`, but with `min_one_message` at least one batch of any size. Returns no batch that starts at or after
@@ -139,8 +215,8 @@ impl LogReader {
         upper_bound_offset: i64,
         min_one_message: bool,
     ) -> Result<FetchData> {
-        let segments = self.shared.segments();
-        let (start, end) = (self.log_start_offset(), self.log_end_offset());
+        let segments = &self.segments;
+        let (start, end) = (self.log_start_offset, self.log_end_offset);
         if start_offset < start || start_offset > end {
             return Err(StorageError::OffsetOutOfRange { offset: start_offset, start, end });
         }
@@ -180,15 +256,15 @@ impl LogReader {
     /// # Errors
     /// A storage error, or a batch that cannot be decompressed.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>> {
-        let start = self.log_start_offset();
-        for segment in self.shared.segments().iter().filter(|segment| segment.max_timestamp() >= timestamp) {
+        let start = self.log_start_offset;
+        for segment in self.segments.iter().filter(|segment| segment.max_timestamp() >= timestamp) {
             let Some((mut scanner, scanned)) = segment.find_batch_by_timestamp(timestamp, start)? else {
                 continue;
             };
             let batch = scanner.read(&scanned)?;
             let found = find_record(&batch, |at, offset| at >= timestamp && offset >= start)?;
             if found.is_some() {
-                return Ok(found.filter(|found| found.offset < self.log_end_offset()));
+                return Ok(found.filter(|found| found.offset < self.log_end_offset));
             }
             // The matching records of this batch are before the log start offset. Continue with the next batches.
             while let Some(scanned) = scanner.next()? {
@@ -207,18 +283,12 @@ impl LogReader {
     /// # Errors
     /// Like [`offset_for_timestamp`](Self::offset_for_timestamp).
     pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampAndOffset>> {
-        let segments = self.shared.segments();
+        let segments = &self.segments;
         let newest = segments.iter().map(|segment| segment.max_timestamp()).max().unwrap_or(-1);
         if newest < 0 {
             return Ok(None);
         }
         self.offset_for_timestamp(newest)
-    }
-
-    /// Size of all segments in bytes.
-    #[must_use]
-    pub fn size(&self) -> u64 {
-        self.shared.segments().iter().map(|segment: &Arc<LogSegment>| segment.size()).sum()
     }
 }
 

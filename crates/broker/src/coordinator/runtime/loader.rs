@@ -26,11 +26,12 @@ pub(super) enum LoadError {
 
 /// Reads a partition's log to its end. Returns the state and the log end offset. Blocking.
 pub(super) fn load<S: CoordinatorShard>(partition: &Partition) -> Result<(S::State, i64), LoadError> {
-    let reader = partition.reader();
-    let (mut offset, end) = (reader.log_start_offset(), reader.log_end_offset());
+    // One view for all reads: compaction could otherwise remove the tombstone or the marker of a record that was read already.
+    let log = partition.reader().view();
+    let (mut offset, end) = (log.log_start_offset(), log.log_end_offset());
     let mut loading = Loading::<S>::default();
     while offset < end {
-        let read = reader.read(offset, READ_CHUNK_BYTES, end, true);
+        let read = log.read(offset, READ_CHUNK_BYTES, end, true);
         let read = read.map_err(|source| LoadError::Log { offset, source })?;
         if read.next_offset <= offset {
             return Err(LoadError::Short { offset, end });
@@ -84,5 +85,76 @@ impl<S: CoordinatorShard> Loading<S> {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use bytes::Bytes;
+    use milena_protocol::EncodeError;
+    use milena_protocol::records::{BatchBuilder, Seal};
+    use milena_storage::AppendOrigin;
+    use milena_storage::fs::{FaultyFileSystem, MemoryFileSystem};
+
+    use super::super::{EncodedRecord, ShardContext};
+    use super::*;
+    use crate::replica_manager::view_tests::{append, during_next_read, leader_on};
+
+    /// A shard whose state is the keys that have a value.
+    struct KeyShard;
+
+    impl CoordinatorRecord for (Bytes, bool) {
+        fn encode(&self) -> Result<EncodedRecord, EncodeError> {
+            Ok(EncodedRecord { key: self.0.to_vec(), value: self.1.then(Vec::new) })
+        }
+
+        fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
+            Ok(Some((key, value.is_some())))
+        }
+    }
+
+    impl CoordinatorShard for KeyShard {
+        const TOPIC: &'static str = "t";
+        type Record = (Bytes, bool);
+        type State = BTreeSet<Bytes>;
+        type Transient = ();
+        type Timer = ();
+        type Config = ();
+
+        fn replay(keys: &mut Self::State, (key, has_value): Self::Record) {
+            keys.remove(&key);
+            keys.extend(has_value.then_some(key));
+        }
+
+        fn on_loaded(_: &mut ShardContext<'_, Self>) {}
+
+        fn on_timer(_: &mut ShardContext<'_, Self>, (): ()) {}
+    }
+
+    #[test]
+    fn log_70_load_during_compaction_sees_the_tombstone() {
+        let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
+        let settings = [("cleanup.policy", "compact"), ("segment.ms", "1"), ("delete.retention.ms", "0")];
+        let manager = leader_on(&disk, &settings);
+        let partition = manager.partition("t", 0).unwrap();
+        // Each batch gets its own segment.
+        let write = |partition: &Partition, timestamp, key: &str, value: Option<&[u8]>| {
+            let mut batch = BatchBuilder::new(Vec::new());
+            batch.append(timestamp, Some(key.as_bytes()), value, &[]);
+            append(partition, batch.seal(Seal::default()).into(), AppendOrigin::Client);
+        };
+        write(&partition, 10, "deleted", Some(b"value"));
+        write(&partition, 20, "deleted", None);
+        write(&partition, 30, "kept", Some(b"value"));
+        during_next_read(&disk, move || {
+            for timestamp in [40, 50, 60] {
+                write(&manager.partition("t", 0).unwrap(), timestamp, "later", Some(&[0; 1_000]));
+                manager.clean_logs();
+            }
+        });
+        let (keys, _) = load::<KeyShard>(&partition).unwrap();
+        assert_eq!(keys, BTreeSet::from([Bytes::from("kept")]));
     }
 }

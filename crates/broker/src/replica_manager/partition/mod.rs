@@ -2,8 +2,9 @@
 
 mod append;
 mod progress;
+mod view;
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ pub(crate) struct Partition {
     high_watermark: AtomicI64,
     /// The leader epoch since which this broker leads without a break.
     led_since: AtomicI64,
+    /// Increases before and after each truncation, so it is odd during one.
+    truncation_steps: AtomicU64,
     progress: ProgressCounters,
     /// Set when this broker stops serving the partition: the error for requests that still hold a reference.
     gone: OnceLock<ErrorCode>,
@@ -71,6 +74,7 @@ impl Partition {
             high_watermark: AtomicI64::new(state.high_watermark()),
             state: Mutex::new(state),
             led_since: AtomicI64::new(-1),
+            truncation_steps: AtomicU64::new(0),
             progress: ProgressCounters::default(),
             gone: OnceLock::new(),
             closing: AtomicBool::new(false),
@@ -201,8 +205,12 @@ impl Partition {
 
     /// Whether this new leader's high watermark has reached the start of its epoch, so that it can answer ListOffsets (KIP-207).
     pub(crate) fn knows_high_watermark(&self) -> bool {
-        let state = self.state.lock();
-        state.high_watermark() >= state.epoch_start_offset()
+        self.is_known_high_watermark(self.high_watermark())
+    }
+
+    /// Like [`knows_high_watermark`](Self::knows_high_watermark), for the high watermark of a view.
+    pub(crate) fn is_known_high_watermark(&self, high_watermark: i64) -> bool {
+        high_watermark >= self.state.lock().epoch_start_offset()
     }
 
     /// Whether an append with acks=all is complete: `None` while it waits for followers (Kafka:
@@ -437,31 +445,15 @@ impl Partition {
         leader_end: &EpochEndOffset,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
-        let _files = self.log.change_files();
-        self.follow(leader_epoch, |log| {
+        self.cut(leader_epoch, |log| {
             let offset = truncation_offset(&log.leader_epochs(), log.log_end_offset(), leader_end);
-            let end = log.log_end_offset();
-            if offset < end {
-                tracing::info!(partition = %log.topic_partition(), leader_epoch, end, offset, "truncating the log to the leader's");
-            }
-            log.truncate_to(offset, now_ms)?;
-            self.state.lock().record_truncation(log.log_end_offset());
-            Ok(Changes::default())
-        })?;
-        self.wake_for_event();
-        Ok(())
+            log.truncate_to(offset, now_ms)
+        })
     }
 
     /// Truncates all records from `offset` on.
     pub(super) fn truncate_to(&self, leader_epoch: i32, offset: i64, now_ms: i64) -> Result<(), ErrorCode> {
-        let _files = self.log.change_files();
-        self.follow(leader_epoch, |log| {
-            log.truncate_to(offset, now_ms)?;
-            self.state.lock().record_truncation(log.log_end_offset());
-            Ok(Changes::default())
-        })?;
-        self.wake_for_event();
-        Ok(())
+        self.cut(leader_epoch, |log| log.truncate_to(offset, now_ms))
     }
 
     /// Deletes all records and restarts the log at `offset`.
@@ -471,13 +463,34 @@ impl Partition {
         offset: i64,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
+        self.cut(leader_epoch, |log| log.truncate_fully_and_start_at(offset, now_ms))
+    }
+
+    /// Runs a truncation as a follower. It ends all views of the partition.
+    fn cut(
+        &self,
+        leader_epoch: i32,
+        truncate: impl FnOnce(&mut Log) -> Result<(), StorageError>,
+    ) -> Result<(), ErrorCode> {
         let _files = self.log.change_files();
         self.follow(leader_epoch, |log| {
-            log.truncate_fully_and_start_at(offset, now_ms)?;
-            let mut state = self.state.lock();
-            state.record_truncation(offset);
-            state.record_log_start(offset);
-            Ok(Changes::default())
+            let (old_end, high_watermark) = (log.log_end_offset(), self.high_watermark());
+            self.truncation_steps.fetch_add(1, Ordering::SeqCst);
+            let truncated = truncate(log);
+            let (partition, end) = (self.name(), log.log_end_offset());
+            {
+                let mut state = self.state.lock();
+                state.record_truncation(end);
+                state.record_log_start(log.log_start_offset());
+                self.publish(&state, &Changes::default());
+            }
+            self.truncation_steps.fetch_add(1, Ordering::SeqCst);
+            if end < high_watermark {
+                tracing::warn!(%partition, leader_epoch, old_end, end, high_watermark, "truncating the log below its high watermark: committed records are lost unless the leader has them");
+            } else if end < old_end {
+                tracing::info!(%partition, leader_epoch, old_end, end, "truncating the log to the leader's");
+            }
+            truncated.map(|()| Changes::default())
         })?;
         self.wake_for_event();
         Ok(())
