@@ -145,6 +145,11 @@ impl PartitionRegistration {
     }
 }
 
+/// `min.insync.replicas`, but at most the number of replicas (Kafka: `Partition.effectiveMinIsr`).
+pub(crate) fn effective_min_isr(min_insync_replicas: i32, replicas: &[i32]) -> usize {
+    usize::try_from(min_insync_replicas).unwrap_or(0).min(replicas.len())
+}
+
 /// Returns the keys whose values differ, with the value in `new`. Comparing a shared `Arc` costs only its pointer.
 pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
     old: &'a BTreeMap<K, V>,

@@ -154,12 +154,11 @@ async fn acks_0_closes_the_connection_after_an_error() {
 }
 
 #[tokio::test]
-async fn acks_all_needs_min_insync_replicas() {
+async fn replication_71_min_isr_is_at_most_the_replica_count() {
     let (_dir, _broker, mut client) = broker_with_topic(&[("min.insync.replicas", "2")]).await;
     let answer = client.produce("t", 0, batch(&["a"])).await;
-    assert_eq!(answer.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
-    let response = client.call(9, &produce_request("t", 0, batch(&["a"]), 1)).await;
-    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(answer.error_code, ErrorCode::NONE);
+    assert_eq!(client.read_all("t", 0, 0).await, [(0, "a".to_owned())]);
 }
 
 #[tokio::test]

@@ -93,7 +93,7 @@ pub(super) fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
         _ => return topic,
     };
     let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
-    // With fewer replicas than min.insync.replicas, no coordinator could ever write. The creation then waits for more brokers.
+    // With fewer replicas than min.insync.replicas, commits would have too few copies. The creation then waits for more brokers.
     let min_insync_replicas =
         node.configs.broker_value("min.insync.replicas").unwrap_or(config.log.min_insync_replicas);
     let needed = i16::try_from(min_insync_replicas).unwrap_or(i16::MAX);

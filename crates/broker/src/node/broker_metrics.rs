@@ -9,6 +9,7 @@ use milena_metrics::Metrics;
 use tokio::time::timeout;
 
 use super::context::BrokerContext;
+use crate::cluster_state::effective_min_isr;
 use crate::metadata_cache::{MetadataSnapshot, NO_LEADER, PartitionMetadata};
 use crate::metrics::MetricsWriter;
 use crate::tasks::blocking;
@@ -64,7 +65,7 @@ impl BrokerContext {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
             for partition in topic.partitions().iter().filter(|partition| partition.leader == id) {
                 *by_min_isr
-                    .entry(partition.isr.len().cmp(&usize::try_from(min_isr).unwrap_or(0)))
+                    .entry(partition.isr.len().cmp(&effective_min_isr(min_isr, &partition.replicas)))
                     .or_insert(0) += 1;
             }
         }

@@ -194,9 +194,7 @@ impl ReplicaManager {
         let hosted = self.topics.load().get(topic).cloned();
         for hosted in hosted.iter().flat_map(|hosted| hosted.partitions.values()) {
             if let HostedPartition::Online(partition) = hosted {
-                // The settings are read with the lock, so that older ones never replace newer ones.
-                let mut log = partition.log().log().lock();
-                log.set_config(self.log_config(topic));
+                partition.update_config(|| self.log_config(topic), self.now());
             }
         }
     }
@@ -343,7 +341,6 @@ impl ReplicaManager {
             };
             let partition = match log {
                 Ok(log) => {
-                    log.log().lock().set_config(config.clone());
                     let end = log.reader().log_end_offset();
                     let known = self.high_watermarks.lock().get(&topic_partition).copied().unwrap_or(0);
                     // Records below the log's start offset were deleted, so they were below the high watermark.
@@ -351,6 +348,7 @@ impl ReplicaManager {
                     let own = ReplicationState::new(self.node_id, self.lag_time_max, end, known);
                     let (queues, disk_writes) = (self.queues.clone(), self.disk_writes.clone());
                     let partition = Partition::new(topic.id, log, own, queues, disk_writes);
+                    partition.update_config(|| config.clone(), self.now());
                     partition.update_roles(state, self.now());
                     HostedPartition::Online(Arc::new(partition))
                 }

@@ -268,3 +268,48 @@ async fn role_watch_is_notified_for_its_own_topic_only() {
         () = std::future::ready(()) => {}
     }
 }
+
+/// Returns a leader with three replicas, of which `isr` are in sync.
+fn leader_with_min_isr(min_isr: &str, isr: &[i32]) -> (ReplicaManager, Arc<Partition>) {
+    let manager = manager(&MemoryFileSystem::shared());
+    set_min_isr(&manager, min_isr);
+    lead_with_isr(&manager, 0, isr);
+    let partition = manager.partition("t", 0).unwrap();
+    (manager, partition)
+}
+
+fn lead_with_isr(manager: &ReplicaManager, leader_epoch: i32, isr: &[i32]) {
+    let mut roles = role(TOPIC, OWN, leader_epoch, &[OWN, OTHER, 3]);
+    roles.partitions[0].1.isr = isr.to_vec();
+    manager.become_leader_or_follower(&[roles]);
+}
+
+fn set_min_isr(manager: &ReplicaManager, min_isr: &str) {
+    manager.configs.set_topic("t", &[("min.insync.replicas".to_owned(), min_isr.to_owned())].into());
+    manager.topic_configs_changed("t");
+}
+
+#[test]
+fn replication_70_high_watermark_follows_the_setting() {
+    let (manager, partition) = leader_with_min_isr("2", &[OWN]);
+    append(&partition, Duration::ZERO);
+    assert_eq!(partition.high_watermark(), 0);
+    set_min_isr(&manager, "1");
+    assert_eq!(partition.high_watermark(), 3);
+    set_min_isr(&manager, "2");
+    append(&partition, Duration::ZERO);
+    assert_eq!(partition.high_watermark(), 3);
+}
+
+/// Coordinators answer by the same high watermark.
+#[test]
+fn replication_70_isr_shrink_acknowledges_no_single_copy() {
+    let (manager, partition) = leader_with_min_isr("2", &[OWN, OTHER]);
+    let appended = partition.append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+    lead_with_isr(&manager, 1, &[OWN]);
+    assert_eq!((partition.high_watermark(), partition.check_enough_replicas(&appended)), (0, None));
+    assert!(partition.knows_high_watermark(), "no other leader has returned a higher one");
+    lead_with_isr(&manager, 2, &[OWN, OTHER]);
+    partition.update_follower_fetch_state(fetch_from(3), 2, Duration::ZERO).unwrap();
+    assert_eq!(partition.check_enough_replicas(&appended), Some(Ok(())));
+}

@@ -227,7 +227,7 @@ async fn replication_26_small_isr_is_rejected_before_the_append() {
 }
 
 #[tokio::test]
-async fn replication_26_isr_shrink_after_the_append_is_an_error() {
+async fn replication_26_isr_shrink_after_the_append_is_a_timeout() {
     let mut trio = Trio::start().await;
     trio.set_min_isr("2");
     // Broker 2 never fetches, so the leader asks the controller to remove it from the ISR.
@@ -235,7 +235,7 @@ async fn replication_26_isr_shrink_after_the_append_is_an_error() {
     let mut client = trio.client(1).await;
     let manager = trio.brokers[&1].node().replica_manager.clone();
     let partition = manager.partition("t", 0).unwrap();
-    let (produced, ()) = tokio::join!(client.produce(batch("one"), -1), async {
+    let (produced, ()) = tokio::join!(client.produce_for(batch("one"), -1, 100), async {
         appended(&partition).await;
         let late = manager.now() + DEFAULT_REPLICA_LAG_TIME_MAX * 2;
         partition.maybe_shrink_isr(late);
@@ -244,7 +244,7 @@ async fn replication_26_isr_shrink_after_the_append_is_an_error() {
         let altered = AlterPartitionResult::Altered { leader_epoch: 1, partition_epoch: 2, isr: vec![1] };
         partition.handle_alter_partition_response(&request, altered, late);
     });
-    assert_eq!(produced.error_code, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND);
+    assert_eq!(produced.responses[0].partition_responses[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
     assert_eq!(client.produce(batch("two"), -1).await.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
 }
 

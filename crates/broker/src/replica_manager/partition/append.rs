@@ -11,7 +11,7 @@ use milena_storage::{
     ValidatedRecords,
 };
 
-use super::{Partition, error_code, min_in_sync};
+use super::{Partition, error_code};
 use crate::tasks::blocking;
 
 /// Records for the leader to append.
@@ -37,7 +37,6 @@ pub(crate) struct Appended {
     pub(crate) info: LogAppendInfo,
     /// The leader epoch since which this broker leads without a break.
     pub(crate) led_since: i32,
-    pub(super) min_in_sync: usize,
 }
 
 /// The error response for a request that a partition refuses.
@@ -151,11 +150,10 @@ impl Partition {
         if append.led_since.is_some_and(|decided_in| decided_in != led_since) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
-        let (leader_epoch, in_sync) = {
+        let (leader_epoch, in_sync, min_in_sync) = {
             let state = self.state.lock();
-            (state.roles().leader_epoch, state.isr().len())
+            (state.roles().leader_epoch, state.isr().len(), state.min_isr())
         };
-        let min_in_sync = min_in_sync(&log);
         if append.acks_all && in_sync < min_in_sync {
             let message = format!(
                 "The size of the current ISR is {in_sync}, insufficient for min.insync.replicas={min_in_sync}"
@@ -193,7 +191,7 @@ impl Partition {
             drop((state, log));
             self.waiting.wake();
         }
-        Ok(Appended { info, led_since, min_in_sync })
+        Ok(Appended { info, led_since })
     }
 }
 

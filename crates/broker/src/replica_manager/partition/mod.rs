@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::{ErrorKind, Log, LogHandle, LogReader, StorageError, TopicPartition};
+use milena_storage::{ErrorKind, Log, LogConfig, LogHandle, LogReader, StorageError, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -141,6 +141,15 @@ impl Partition {
         self.wake_for_event();
     }
 
+    /// Applies the topic's settings. `config` runs with the lock of the log, so that older settings never replace newer ones. Blocking.
+    pub(super) fn update_config(&self, config: impl FnOnce() -> LogConfig, now: Duration) {
+        let mut log = self.log.log().lock();
+        log.set_config(config());
+        let mut state = self.state.lock();
+        let changes = state.set_min_insync_replicas(log.config().min_insync_replicas, now);
+        self.apply_changes(&state, changes);
+    }
+
     pub(crate) fn topic_id(&self) -> Uuid {
         self.topic_id
     }
@@ -203,14 +212,14 @@ impl Partition {
         self.reader().last_stable_offset(self.high_watermark())
     }
 
-    /// Whether this new leader's high watermark has reached the start of its epoch, so that it can answer ListOffsets (KIP-207).
+    /// Whether this new leader's high watermark has reached the log end offset of its election, so that it can answer ListOffsets (KIP-207).
     pub(crate) fn knows_high_watermark(&self) -> bool {
         self.is_known_high_watermark(self.high_watermark())
     }
 
     /// Like [`knows_high_watermark`](Self::knows_high_watermark), for the high watermark of a view.
     pub(crate) fn is_known_high_watermark(&self, high_watermark: i64) -> bool {
-        high_watermark >= self.state.lock().epoch_start_offset()
+        high_watermark >= self.state.lock().takeover_offset()
     }
 
     /// Whether an append with acks=all is complete: `None` while it waits for followers (Kafka:
@@ -229,7 +238,7 @@ impl Partition {
         if state.high_watermark() <= appended.info.last_offset {
             return None;
         }
-        let enough = state.maximal_isr_len() >= appended.min_in_sync;
+        let enough = state.maximal_isr_len() >= state.min_isr();
         Some(if enough { Ok(()) } else { Err(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) })
     }
 
@@ -570,10 +579,6 @@ fn roles(state: &cluster_state::PartitionRegistration) -> Roles {
         isr: state.isr.clone(),
         replicas: state.replicas.clone(),
     }
-}
-
-fn min_in_sync(log: &Log) -> usize {
-    usize::try_from(log.config().min_insync_replicas).unwrap_or(0)
 }
 
 /// Maps an error of the log to Kafka's error code.

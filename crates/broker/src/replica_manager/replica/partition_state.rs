@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
+use crate::cluster_state::effective_min_isr;
+
 /// The log end offset of a follower that has not fetched in this leader epoch.
 const UNKNOWN_OFFSET: i64 = -1;
 
@@ -89,10 +91,13 @@ pub struct Changes {
 /// - The high watermark is at most the smallest log end offset of all replicas in the ISR, or that may be in it soon (Kafka: `maximalIsr`),
 ///   whether or not a pending change succeeds.
 /// - The high watermark never decreases within a leader epoch.
+/// - The high watermark does not advance while the ISR is smaller than the minimum (KIP-966).
 #[derive(Debug, Clone)]
 pub struct ReplicationState {
     node_id: i32,
     lag_time_max: Duration,
+    /// `min.insync.replicas`.
+    min_insync_replicas: i32,
     roles: Roles,
     role: Role,
     /// Log end offset of this replica.
@@ -100,6 +105,8 @@ pub struct ReplicationState {
     high_watermark: i64,
     /// Start offset of this leader's epoch. A follower whose log ends before it may have different records.
     epoch_start_offset: i64,
+    /// The log end offset when this broker took over from another leader.
+    takeover_offset: i64,
     /// The in-sync replicas that the controller has confirmed.
     isr: BTreeSet<i32>,
     /// The requested ISR change, until the controller responds.
@@ -168,11 +175,13 @@ impl ReplicationState {
         Self {
             node_id,
             lag_time_max,
+            min_insync_replicas: 1,
             roles: Roles { leader: -1, leader_epoch: -1, partition_epoch: -1, ..Roles::default() },
             role: Role::Follower(-1),
             log_end_offset,
             high_watermark: high_watermark.clamp(0, log_end_offset.max(0)),
             epoch_start_offset: log_end_offset,
+            takeover_offset: log_end_offset,
             isr: BTreeSet::new(),
             pending_isr: None,
             followers: BTreeMap::new(),
@@ -184,6 +193,9 @@ impl ReplicationState {
     pub fn update_roles(&mut self, roles: Roles, log_end_offset: i64, now: Duration) -> Option<Changes> {
         if roles.leader_epoch <= self.roles.leader_epoch {
             return None;
+        }
+        if self.role != Role::Leader || roles.leader_epoch - 1 != self.roles.leader_epoch {
+            self.takeover_offset = log_end_offset;
         }
         self.roles = roles;
         self.pending_isr = None;
@@ -216,6 +228,24 @@ impl ReplicationState {
         };
         self.followers = others.map(|id| (*id, follower(id))).collect();
         Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
+    }
+
+    /// Sets `min.insync.replicas`. A lower value may let the high watermark advance.
+    pub fn set_min_insync_replicas(&mut self, count: i32, now: Duration) -> Changes {
+        self.min_insync_replicas = count;
+        Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
+    }
+
+    /// The size of the ISR that acks=all and the high watermark need.
+    #[must_use]
+    pub fn min_isr(&self) -> usize {
+        effective_min_isr(self.min_insync_replicas, &self.roles.replicas)
+    }
+
+    /// No earlier leader has had a high watermark above this offset. Valid on a leader only.
+    #[must_use]
+    pub fn takeover_offset(&self) -> i64 {
+        self.takeover_offset
     }
 
     /// Records an append on the leader, up to `log_end_offset`.
@@ -472,7 +502,7 @@ impl ReplicationState {
 
     /// Advances the high watermark, if possible (Kafka: `Partition.maybeIncrementLeaderHW`).
     fn maybe_increment_high_watermark(&mut self, now: Duration) -> Option<i64> {
-        if self.role != Role::Leader {
+        if self.role != Role::Leader || self.isr.len() < self.min_isr() {
             return None;
         }
         let mut least = self.log_end_offset;
