@@ -287,9 +287,7 @@ impl Broker {
             if is_member {
                 unregister(&node);
             }
-            node.replica_manager.checkpoint_high_watermarks();
-            let logs = node.replica_manager.logs();
-            logs.shutdown().map_err(|error| BrokerError::Log(error.to_string()))
+            node.replica_manager.close_logs().map_err(|error| BrokerError::Log(error.to_string()))
         })
         .await;
         tracing::info!("the broker is stopped");

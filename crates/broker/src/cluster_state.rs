@@ -15,8 +15,8 @@ pub struct ClusterState {
     pub cluster_id: String,
     /// Increases with each election of a controller.
     pub controller_epoch: i32,
-    /// The live brokers that the controller knew, with their broker epochs. The next controller uses it to find brokers that restarted
-    /// while there was none.
+    /// The last epoch of each broker that a controller has seen. It shows which brokers restarted while there was no controller, and
+    /// whether a broker returns with the logs that it had then.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub broker_epochs: BTreeMap<i32, i64>,
     /// The topics by name.
@@ -82,7 +82,7 @@ pub struct PartitionRegistration {
     /// All replicas; the first one is the preferred leader. During a reassignment: the target replicas, followed by those that will be
     /// removed.
     pub replicas: Vec<i32>,
-    /// The in-sync replicas: a subset of `replicas`, never empty.
+    /// The in-sync replicas: a subset of `replicas`. Empty if the last ones may have lost records.
     pub isr: Vec<i32>,
     /// The leader: a member of `isr`, or −1.
     pub leader: i32,
@@ -98,6 +98,13 @@ pub struct PartitionRegistration {
     /// The replicas that a reassignment removes; a subset of `replicas`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removing_replicas: Vec<i32>,
+    /// The eligible leader replicas (KIP-966): they have left the ISR, but the high watermark has not advanced since. Only the controller
+    /// uses this list and the next one, so their changes need no new epoch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elr: Vec<i32>,
+    /// The replicas that would be in `isr` or `elr`, but may have lost records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub last_known_elr: Vec<i32>,
 }
 
 impl PartitionRegistration {
@@ -113,6 +120,8 @@ impl PartitionRegistration {
             partition_epoch: 0,
             adding_replicas: Vec::new(),
             removing_replicas: Vec::new(),
+            elr: Vec::new(),
+            last_known_elr: Vec::new(),
         }
     }
 

@@ -80,8 +80,8 @@ pub mod engines {
     };
     pub use crate::replica_manager::replica;
     pub use crate::replica_manager::{
-        EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica, StopReplicaPartition,
-        StopReplicaTopic,
+        EPOCH_DURING_DELETE, IntactLogs, LeaderAndIsr, LeaderAndIsrTopic, LeaderlessLog, LeaderlessLogs,
+        LiveLeader, StopReplica, StopReplicaPartition, StopReplicaTopic,
     };
 }
 

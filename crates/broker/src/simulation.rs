@@ -228,8 +228,7 @@ impl SimulatedBroker {
             node.replica_manager.complete_waiting_requests();
             // Ignore the error: the session may have timed out.
             let _left = node.registry.unregister(node.config.node_id, node.control_requests.broker_epoch());
-            node.replica_manager.checkpoint_high_watermarks();
-            if let Err(error) = node.replica_manager.logs().shutdown() {
+            if let Err(error) = node.replica_manager.close_logs() {
                 tracing::warn!(%error, "cannot close the logs: the next start recovers them");
             }
         }

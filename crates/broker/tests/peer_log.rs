@@ -115,6 +115,55 @@ fn security_55_both_brokers_log_a_wrong_password() {
     }
 }
 
+/// Blocking threads recover and truncate logs, so this test needs the subscriber of the process.
+#[tokio::test]
+async fn replication_72_lost_records_are_a_warning() {
+    let written = Arc::new(Mutex::new(Vec::new()));
+    tracing::subscriber::set_global_default(Lines(Arc::clone(&written))).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let builder = EmbeddedCluster::builder().brokers(2).data_dir(dir.path()).session_timeout(support::SOON);
+    let cluster = builder.start().await.unwrap();
+    let topics = ["missing", "shortened"];
+    for topic in topics {
+        cluster.create_topic_with(topic, 1, 2, &[("unclean.leader.election.enable", "true")]).await.unwrap();
+    }
+    cluster.stop(2).await.unwrap();
+    let address = cluster.bootstrap().split(',').next().unwrap().parse().unwrap();
+    for topic in topics {
+        cluster.wait("a leader", |cluster| cluster.leader(topic, 0) == Some(1)).await.unwrap();
+        cluster.records(topic).await.unwrap();
+        assert!(
+            Client::connect(address).await.produce(topic, 0, support::batch(&["a"])).await.error_code.is_ok()
+        );
+    }
+    cluster.restart(2).await.unwrap();
+    cluster
+        .wait("full ISRs", |cluster| topics.iter().all(|topic| cluster.isr(topic, 0).len() == 2))
+        .await
+        .unwrap();
+    cluster.stop(2).await.unwrap();
+    cluster.stop(1).await.unwrap();
+    let logs = dir.path().join("broker-1/logs");
+    std::fs::remove_dir_all(logs.join("missing-0")).unwrap();
+    std::fs::write(logs.join("shortened-0/00000000000000000000.log"), []).unwrap();
+    cluster.restart(1).await.unwrap();
+    cluster.wait("an unclean election", |cluster| cluster.controller() == Some(1)).await.unwrap();
+    cluster.records("missing").await.unwrap();
+    cluster.restart(2).await.unwrap();
+    cluster.wait("a full ISR", |cluster| cluster.isr("missing", 0).len() == 2).await.unwrap();
+    let written = written.lock().unwrap().clone();
+    for (text, partition) in [
+        ("logs are missing", "missing-0"),
+        ("ends below its high watermark", "shortened-0"),
+        ("truncating the log below its high watermark", "missing-0"),
+    ] {
+        assert!(
+            written.iter().any(|line| line.contains(text) && line.contains(partition)),
+            "{text}: {written:?}"
+        );
+    }
+}
+
 /// Collects the log lines of level WARN and higher.
 struct Lines(Arc<Mutex<Vec<String>>>);
 

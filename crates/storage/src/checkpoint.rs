@@ -103,6 +103,49 @@ pub(crate) fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<Option<Strin
     Ok(Some(text))
 }
 
+/// The content of the clean shutdown file: Kafka's line of JSON, then one line `topic partition size aborted_transactions` for each log.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct CleanShutdown {
+    pub(crate) broker_epoch: Option<i64>,
+    pub(crate) logs: BTreeMap<TopicPartition, ClosedLog>,
+}
+
+/// What a log contained at a clean shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClosedLog {
+    /// Size of all segments in bytes.
+    pub size: u64,
+    /// Number of entries in all transaction indexes.
+    pub aborted_transactions: usize,
+}
+
+impl CleanShutdown {
+    const BEFORE_EPOCH: &str = r#"{"version":0,"brokerEpoch":"#;
+
+    /// Ignores what is invalid: the logs then count as unverified.
+    pub(crate) fn parse(text: &str) -> Self {
+        let mut lines = text.lines();
+        let epoch = lines
+            .next()
+            .and_then(|line| line.strip_prefix(Self::BEFORE_EPOCH)?.strip_suffix('}')?.parse().ok());
+        let log = |line: &str| {
+            let mut words = line.split(' ');
+            let name = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
+            let (size, aborted_transactions) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            Some((name, ClosedLog { size, aborted_transactions }))
+        };
+        Self { broker_epoch: epoch.filter(|epoch| *epoch >= 0), logs: lines.filter_map(log).collect() }
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        let mut text = format!("{}{}}}\n", Self::BEFORE_EPOCH, self.broker_epoch.unwrap_or(-1));
+        for (TopicPartition { topic, partition }, log) in &self.logs {
+            let _ = writeln!(text, "{topic} {partition} {} {}", log.size, log.aborted_transactions);
+        }
+        text
+    }
+}
+
 /// `meta.properties`: the cluster and the node that a log directory belongs to (KIP-631; version 1).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaProperties {

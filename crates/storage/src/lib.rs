@@ -51,8 +51,8 @@ pub use error::{ErrorKind, Result, StorageError};
 pub use leader_epoch::{EpochEntry, LEADER_EPOCH_FILE, LeaderEpochFileCache};
 pub use log::{
     AppendOrigin, CheckpointedOffsets, Cleanable, CleanedGroup, CompactionPass, FetchData, Log,
-    LogAppendInfo, LogOptions, LogReader, LogView, PRODUCER_ID_EXPIRATION_MS, PendingFlush, SegmentsToRead,
-    TimestampAndOffset, TransactionCheck, ValidatedRecords, VerificationGuard,
+    LogAppendInfo, LogIntegrity, LogOptions, LogReader, LogView, PRODUCER_ID_EXPIRATION_MS, PendingFlush,
+    SegmentsToRead, TimestampAndOffset, TransactionCheck, ValidatedRecords, VerificationGuard,
 };
 pub use log_dir_failure::LogDirFailureChannel;
 pub use log_manager::{

@@ -13,8 +13,8 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use self::topic_ids::TopicIdJournal;
 use crate::TopicPartition;
 use crate::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, read_offsets, write_offsets,
+    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, CleanShutdown, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE,
+    META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, read_offsets, read_text, write_offsets,
 };
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{ErrorKind, IoContext, Result, StorageError};
@@ -103,6 +103,7 @@ pub struct LogManager {
     dir: PathBuf,
     options: LogManagerOptions,
     meta_properties: MetaProperties,
+    clean_shutdown_epoch: Option<i64>,
     logs: RwLock<Logs>,
     /// Locked while logs are created or recovered.
     topic_ids: Mutex<TopicIdJournal>,
@@ -190,7 +191,7 @@ impl LogManager {
         let meta_properties = check_meta_properties(&fs, dir, &options.meta_properties)?;
         let failures = LogDirFailureChannel::default();
         let watched_fs = failures.watch(Arc::clone(&fs));
-        let manager = Self {
+        let mut manager = Self {
             topic_ids: Mutex::new(TopicIdJournal::open(Arc::clone(&watched_fs), dir)),
             fs: watched_fs,
             raw_fs: fs,
@@ -198,6 +199,7 @@ impl LogManager {
             dir: dir.to_owned(),
             options,
             meta_properties,
+            clean_shutdown_epoch: None,
             logs: RwLock::default(),
             checkpoint_lock: Mutex::new(()),
             deleted_logs: Mutex::default(),
@@ -206,8 +208,9 @@ impl LogManager {
             dir_lock: Arc::from(lock),
         };
         let clean_shutdown = manager.remove_clean_shutdown_file()?;
+        manager.clean_shutdown_epoch = clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
         let logs = manager.open_logs(
-            clean_shutdown,
+            clean_shutdown.as_ref(),
             &BTreeMap::new(),
             &manager.topic_ids.lock(),
             config_of,
@@ -229,7 +232,7 @@ impl LogManager {
     /// Opens all logs in the directory. `known` has offsets from memory for logs that were truncated since their last checkpoint.
     fn open_logs(
         &self,
-        clean_shutdown: bool,
+        clean_shutdown: Option<&CleanShutdown>,
         known: &BTreeMap<TopicPartition, CheckpointedOffsets>,
         topic_ids: &TopicIdJournal,
         config_of: impl Fn(&str) -> LogConfig + Sync,
@@ -255,7 +258,8 @@ impl LogManager {
                 log_start_offset: offsets.log_start_offset,
                 first_dirty_offset: offsets.first_dirty_offset,
                 high_watermark: written(&high_watermarks),
-                clean_shutdown,
+                clean_shutdown: clean_shutdown.is_some(),
+                closed: clean_shutdown.and_then(|shutdown| shutdown.logs.get(&topic_partition).copied()),
                 topic_id: topic_ids.get(&topic_partition),
                 ..self.log_options()
             };
@@ -313,7 +317,7 @@ impl LogManager {
             known.insert(handle.topic_partition().clone(), log.checkpointed_offsets());
         }
         self.failures.clear();
-        let logs = self.open_logs(false, &known, &topic_ids, config_of, now_ms)?;
+        let logs = self.open_logs(None, &known, &topic_ids, config_of, now_ms)?;
         *self.logs.write() = logs;
         Ok(())
     }
@@ -334,6 +338,12 @@ impl LogManager {
     #[must_use]
     pub fn meta_properties(&self) -> &MetaProperties {
         &self.meta_properties
+    }
+
+    /// The broker epoch of the clean shutdown before the directory was opened. `None` after a crash, and for a new directory.
+    #[must_use]
+    pub fn clean_shutdown_epoch(&self) -> Option<i64> {
+        self.clean_shutdown_epoch
     }
 
     /// The log of a partition.
@@ -522,15 +532,29 @@ impl LogManager {
     /// # Errors
     /// The first error. The next start then recovers the logs.
     pub fn shutdown(&self) -> Result<()> {
+        self.shutdown_in_epoch(None)
+    }
+
+    /// Like [`shutdown`](Self::shutdown), and saves the broker epoch for [`clean_shutdown_epoch`](Self::clean_shutdown_epoch) (KIP-966).
+    ///
+    /// # Errors
+    /// Like [`shutdown`](Self::shutdown).
+    pub fn shutdown_in_epoch(&self, broker_epoch: Option<i64>) -> Result<()> {
         // Sync the directory once for all logs.
         let synced = self.fs.sync_dir(&self.dir).at(&self.dir);
         // Close the other logs even if one fails.
-        let close = |handle: Arc<LogHandle>| Ok(handle.log().lock().close_in_synced_dir());
+        let close = |handle: Arc<LogHandle>| {
+            // Wait for a compaction that replaces segments: it changes the size of the log.
+            let _files = handle.change_files();
+            let mut log = handle.log().lock();
+            Ok(log.close_in_synced_dir().map(|()| (handle.topic_partition().clone(), log.to_closed())))
+        };
         let closed = in_parallel(self.logs(), self.options.sync_threads(), close)?;
-        closed.into_iter().fold(synced, Result::and)?;
+        synced?;
+        let shutdown = CleanShutdown { broker_epoch, logs: closed.into_iter().collect::<Result<_>>()? };
         self.checkpoint_recovery_points()?;
         let marker = self.dir.join(CLEAN_SHUTDOWN_FILE);
-        write_file_atomically(&*self.fs, &marker, b"{\"version\":0,\"brokerEpoch\":-1}").at(&marker)
+        write_file_atomically(&*self.fs, &marker, shutdown.to_text().as_bytes()).at(&marker)
     }
 
     fn log_options(&self) -> LogOptions {
@@ -550,14 +574,18 @@ impl LogManager {
         })
     }
 
-    fn remove_clean_shutdown_file(&self) -> Result<bool> {
+    fn remove_clean_shutdown_file(&self) -> Result<Option<CleanShutdown>> {
         let marker = self.dir.join(CLEAN_SHUTDOWN_FILE);
         if !self.fs.exists(&marker) {
-            return Ok(false);
+            return Ok(None);
         }
+        let text = match read_text(&*self.fs, &marker) {
+            Err(StorageError::CorruptFile { .. }) => None,
+            text => text?,
+        };
         self.fs.remove_file(&marker).at(&marker)?;
         self.fs.sync_dir(&self.dir).at(&self.dir)?;
-        Ok(true)
+        Ok(text.as_deref().map(CleanShutdown::parse))
     }
 
     /// Finds all logs in the directory, and completes deletions that a crash interrupted.

@@ -1,6 +1,8 @@
 //! [`EmbeddedCluster`]: several brokers in one process. They communicate over real sockets, and tests can kill them.
 
 mod builder;
+#[cfg(test)]
+mod data_loss_tests;
 mod error;
 mod faults;
 #[cfg(test)]
@@ -32,7 +34,9 @@ pub use self::records::StoredRecord;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 pub use self::status::{BrokerState, BrokerStatus};
 use crate::control_plane::controller::{Controller, CreateTopic};
-use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, SINGLE_BROKER_REGISTRY_FILE};
+use crate::control_plane::registry::{
+    CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryStore, SINGLE_BROKER_REGISTRY_FILE,
+};
 use crate::faults::{BrokerFaults, ClientTable, FaultyNetwork, Intercepts};
 use crate::node::{BrokerContext, DataDir, RunningBroker};
 use crate::tasks::{TaskGate, random_uuid};
@@ -126,9 +130,16 @@ impl EmbeddedCluster {
     /// The number of brokers of the cluster whose data is in `dir`; `None` if there is no cluster's data. The cluster does not have to be
     /// running.
     pub fn broker_count_in(dir: &Path) -> Option<i32> {
-        let fs = RealFileSystem;
-        fs.exists(&dir.join(CLUSTER_REGISTRY_FILE))
-            .then(|| i32::try_from(count_brokers(&fs, dir)).unwrap_or(i32::MAX))
+        let fs = RealFileSystem::shared();
+        if !fs.exists(&dir.join(CLUSTER_REGISTRY_FILE)) {
+            return None;
+        }
+        let with_dir = i32::try_from(count_brokers(&*fs, dir)).unwrap_or(i32::MAX);
+        // A broker whose directory is lost still has replicas. The start reports a state that cannot be read.
+        let state = RegistryStore::new(fs, dir, CLUSTER_REGISTRY_FILE).load().ok().flatten();
+        let partitions =
+            state.iter().flat_map(|state| state.cluster.topics.values()).flat_map(|topic| &topic.partitions);
+        Some(partitions.flat_map(|partition| &partition.replicas).copied().fold(with_dir, i32::max))
     }
 
     async fn start_brokers(prepared: PreparedCluster) -> Result<Self, ClusterError> {
@@ -316,6 +327,9 @@ impl EmbeddedCluster {
 
     /// Kills a broker like kill −9 kills a process: its tasks end, its connections are closed, and nothing is flushed. The other brokers
     /// notice it when its session times out.
+    ///
+    /// A killed broker may have lost records. If it was the last in-sync replica of a partition, the partition may have no leader until
+    /// all of its replicas run again.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`], [`ClusterError::NotRunning`].

@@ -9,9 +9,12 @@ use parking_lot::{Mutex, MutexGuard};
 use super::controller::{ControlBody, ControlFence, ControlRequest, ControlStamp, LocalBroker};
 use crate::cluster_state::ClusterState;
 use crate::control_plane::registry::{ClusterRegistry, ClusterRegistryError, Registration};
-use crate::metadata_cache::{BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, TopicUpdate};
+use crate::metadata_cache::{
+    BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, NO_LEADER, TopicUpdate,
+};
 use crate::replica_manager::{
-    LeaderAndIsr, LeaderAndIsrTopic, ReplicaManager, StopReplica, StopReplicaPartition, StopReplicaTopic,
+    IntactLogs, LeaderAndIsr, LeaderAndIsrTopic, ReplicaManager, StopReplica, StopReplicaPartition,
+    StopReplicaTopic,
 };
 
 /// The result for each partition of a topic in a request.
@@ -25,6 +28,8 @@ pub(crate) struct TopicOutcomes {
 #[derive(Debug)]
 pub(crate) struct ControlRequestHandler {
     fence: Mutex<ControlFence>,
+    /// For the next registration. Locked after `fence`.
+    intact_logs: Mutex<IntactLogs>,
     node_id: i32,
     registry: Arc<ClusterRegistry>,
     replica_manager: Arc<ReplicaManager>,
@@ -34,6 +39,7 @@ pub(crate) struct ControlRequestHandler {
 impl ControlRequestHandler {
     pub(crate) fn new(
         registration: Registration,
+        intact_logs: IntactLogs,
         registry: Arc<ClusterRegistry>,
         replica_manager: Arc<ReplicaManager>,
         metadata_cache: Arc<MetadataCache>,
@@ -41,7 +47,9 @@ impl ControlRequestHandler {
         replica_manager.set_broker_epoch(registration.broker_epoch);
         let node_id = replica_manager.node_id();
         let fence = Mutex::new(ControlFence::new(registration));
-        Self { fence, node_id, registry, replica_manager, metadata_cache }
+        let intact_logs =
+            Mutex::new(IntactLogs { open_since: Some(registration.broker_epoch), ..intact_logs });
+        Self { fence, intact_logs, node_id, registry, replica_manager, metadata_cache }
     }
 
     /// The broker epoch. Does not block, so that heartbeats continue during a long request.
@@ -51,12 +59,13 @@ impl ControlRequestHandler {
 
     /// Registers the broker again after its session has timed out.
     pub(crate) fn register_again(&self, info: BrokerInfo) -> Result<(), ClusterRegistryError> {
-        self.register(info, |_| {})
+        self.register(info, |_| {}, |_| {})
     }
 
-    /// Registers the broker again after its log directory was recovered, and serves partitions again.
+    /// Registers the broker again after its log directory was recovered, and serves partitions again. Each log may have lost
+    /// records.
     pub(crate) fn register_recovered(&self, info: BrokerInfo) -> Result<(), ClusterRegistryError> {
-        self.register(info, ReplicaManager::go_online)
+        self.register(info, |intact_logs| *intact_logs = IntactLogs::default(), ReplicaManager::go_online)
     }
 
     /// Keeps the fence locked: no request for the old broker epoch may change a recovered log, and no request for the new one may come
@@ -64,10 +73,14 @@ impl ControlRequestHandler {
     fn register(
         &self,
         info: BrokerInfo,
+        update_intact_logs: impl FnOnce(&mut IntactLogs),
         then: impl FnOnce(&ReplicaManager),
     ) -> Result<(), ClusterRegistryError> {
         let mut fence = self.fence.lock();
-        let registration = self.registry.register(info)?;
+        let mut intact_logs = self.intact_logs.lock();
+        update_intact_logs(&mut intact_logs);
+        let registration = self.registry.register(info, intact_logs.clone())?;
+        intact_logs.open_since.get_or_insert(registration.broker_epoch);
         fence.update_epochs(registration);
         self.replica_manager.set_broker_epoch(registration.broker_epoch);
         then(&self.replica_manager);
@@ -95,6 +108,14 @@ impl ControlRequestHandler {
                 let now = self.replica_manager.partition(topic, *number);
                 (*number, now.err().unwrap_or(ErrorCode::NONE))
             }));
+        }
+        let mut states = request.topics.iter().flat_map(|topic| &topic.partitions);
+        if states.any(|(_, state)| state.leader == NO_LEADER) {
+            let logs = self.replica_manager.leaderless_logs();
+            if let Err(error) = self.registry.report_leaderless_logs(self.node_id, self.broker_epoch(), logs)
+            {
+                tracing::debug!(%error, "the logs without a leader are reported after the next registration");
+            }
         }
         Ok(outcomes)
     }

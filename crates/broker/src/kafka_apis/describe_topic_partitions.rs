@@ -15,6 +15,7 @@ use milena_security::acl::AclOperation;
 
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
+use crate::cluster_state::PartitionRegistration;
 use crate::control_plane::controller::validate_topic_name;
 use crate::metadata_cache::{
     MetadataSnapshot, NO_LEADER, PartitionMetadata, TopicMetadata, is_internal_topic,
@@ -28,6 +29,7 @@ pub(super) fn handle(
     rights: Rights,
 ) -> DescribeTopicPartitionsResponse {
     let snapshot = context.node.metadata_cache.snapshot();
+    let saved = context.node.registry.cluster_state();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) =
         request.cursor.as_ref().map_or(("", 0), |at| (at.topic_name.as_str(), at.partition_index));
@@ -57,8 +59,16 @@ pub(super) fn handle(
             .filter(|partition| name != first_topic || partition.partition >= first_partition);
         if room > 0 {
             let page = rest.by_ref().take(room);
-            let partitions: Vec<_> =
-                page.map(|partition| describe(&snapshot, &context.session.listener, partition)).collect();
+            let partitions: Vec<_> = page
+                .map(|partition| {
+                    describe(
+                        &snapshot,
+                        &context.session.listener,
+                        partition,
+                        saved.partition(name, partition.partition),
+                    )
+                })
+                .collect();
             room -= partitions.len();
             response.topics.push(DescribedTopic {
                 error_code: ErrorCode::NONE,
@@ -92,6 +102,7 @@ fn describe(
     snapshot: &MetadataSnapshot,
     listener: &str,
     partition: &PartitionMetadata,
+    saved: Option<&PartitionRegistration>,
 ) -> DescribedPartition {
     let leader = snapshot.broker(partition.leader).filter(|leader| leader.endpoint(listener).is_some());
     DescribedPartition {
@@ -101,8 +112,8 @@ fn describe(
         leader_epoch: partition.leader_epoch,
         replica_nodes: partition.replicas.clone(),
         isr_nodes: partition.isr.clone(),
-        eligible_leader_replicas: Some(Vec::new()),
-        last_known_elr: Some(Vec::new()),
+        eligible_leader_replicas: Some(saved.map(|saved| saved.elr.clone()).unwrap_or_default()),
+        last_known_elr: Some(saved.map(|saved| saved.last_known_elr.clone()).unwrap_or_default()),
         offline_replicas: partition.offline_replicas(snapshot, listener),
     }
 }

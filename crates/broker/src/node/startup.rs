@@ -84,9 +84,11 @@ pub(crate) fn create_context(
             .with_lag_time_max(config.replica_lag_time_max)
             .with_disk_faults(faults.machine.disk.clone());
     let replica_manager = Arc::new(replica_manager);
-    let registration = registry.register(info.clone()).map_err(to_broker_error)?;
+    let intact_logs = replica_manager.find_intact_logs(state);
+    let registration = registry.register(info.clone(), intact_logs.clone()).map_err(to_broker_error)?;
     let control_requests = Arc::new(ControlRequestHandler::new(
         registration,
+        intact_logs,
         registry.clone(),
         replica_manager.clone(),
         metadata_cache.clone(),
@@ -95,7 +97,12 @@ pub(crate) fn create_context(
         RegistryOwner::Alone => ControlTransport::Local(control_requests.clone()),
         RegistryOwner::Shared(_) => ControlTransport::Wire(gate.clone(), connector.clone()),
     };
-    let controller = Controller::new(controller_config(&config), registry.clone(), delivery);
+    let controller = Controller::new(
+        controller_config(&config),
+        config.log.min_insync_replicas,
+        registry.clone(),
+        delivery,
+    );
     listen_to_configs(&registry, &replica_manager, &controller);
     if matches!(cluster, RegistryOwner::Alone) {
         let view = registry.watch().borrow().clone();

@@ -7,6 +7,7 @@ pub(crate) mod fetch_session;
 mod leader_and_isr;
 mod local_logs;
 mod log_dir;
+mod log_reports;
 mod partition;
 #[cfg(test)]
 mod partition_tests;
@@ -45,6 +46,7 @@ pub use leader_and_isr::{
     StopReplicaTopic,
 };
 pub(crate) use log_dir::rename_stray_logs;
+pub use log_reports::{IntactLogs, LeaderlessLog, LeaderlessLogs};
 pub(crate) use partition::{
     AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, error_code,
 };
@@ -331,6 +333,7 @@ impl ReplicaManager {
         let config = self.log_config(&topic.name);
         for (number, state) in &topic.partitions {
             if let Some(HostedPartition::Online(partition)) = hosted.partitions.get(number) {
+                self.repair_damage(partition, state);
                 partition.update_roles(state, self.now());
                 continue;
             }
@@ -349,6 +352,7 @@ impl ReplicaManager {
                     let (queues, disk_writes) = (self.queues.clone(), self.disk_writes.clone());
                     let partition = Partition::new(topic.id, log, own, queues, disk_writes);
                     partition.update_config(|| config.clone(), self.now());
+                    self.repair_damage(&partition, state);
                     partition.update_roles(state, self.now());
                     HostedPartition::Online(Arc::new(partition))
                 }

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use super::local_logs::LocalLogs;
 use super::purgatory::Waiter;
 use super::recreation_tests::{OTHER, OWN, leader_append, manager, records, role};
+use super::view_tests::append_aborted;
 use super::{LeaderAppend, Partition, ReplicaManager};
 use crate::configs::DEFAULT_REPLICA_LAG_TIME_MAX;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerFetch, FollowerLogs};
@@ -267,6 +268,21 @@ async fn role_watch_is_notified_for_its_own_topic_only() {
         () = other.notified() => panic!("no role of `u` has changed"),
         () = std::future::ready(()) => {}
     }
+}
+
+#[test]
+fn transactions_45_index_without_its_count_is_rebuilt() {
+    let fs = MemoryFileSystem::shared();
+    let first = manager(&fs);
+    first.become_leader_or_follower(&[role(TOPIC, OWN, 0, &[OWN])]);
+    append_aborted(&first.partition("t", 0).unwrap());
+    first.checkpoint_high_watermarks();
+    first.logs().shutdown().unwrap();
+    drop(first);
+    for suffix in ["txnindex", "hasaborts"] {
+        fs.remove_file(&Path::new("logs/t-0/00000000000000000000").with_extension(suffix)).unwrap();
+    }
+    assert_eq!(manager(&fs).logs().logs()[0].reader().aborted_transactions(0, 2).len(), 1);
 }
 
 /// Returns a leader with three replicas, of which `isr` are in sync.

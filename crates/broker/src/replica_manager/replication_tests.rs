@@ -94,6 +94,8 @@ impl Trio {
             partition_epoch: leader_epoch,
             adding_replicas: Vec::new(),
             removing_replicas: Vec::new(),
+            elr: Vec::new(),
+            last_known_elr: Vec::new(),
         };
         let roles = LeaderAndIsrTopic { name: "t".into(), id: TOPIC, partitions: vec![(0, state)] };
         for id in recipients {

@@ -21,7 +21,7 @@ use milena_protocol::Uuid;
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::TopicPartition;
-use crate::checkpoint::{PARTITION_METADATA_FILE, write_partition_metadata};
+use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, write_partition_metadata};
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{Result, StorageError};
 use crate::fs::SharedFileSystem;
@@ -61,6 +61,8 @@ pub struct LogOptions {
     pub high_watermark: i64,
     /// Whether the log was closed properly. If not, it is recovered.
     pub clean_shutdown: bool,
+    /// What the log contained when it was closed, if that is known.
+    pub closed: Option<ClosedLog>,
     /// The topic id for a log that has none yet. The log writes it to a file without a sync. So the caller must store it, and pass it again
     /// if a power cut has removed it from the file.
     pub topic_id: Option<Uuid>,
@@ -79,10 +81,25 @@ impl Default for LogOptions {
             first_dirty_offset: 0,
             high_watermark: 0,
             clean_shutdown: false,
+            closed: None,
             topic_id: None,
             failures: LogDirFailureChannel::default(),
         }
     }
+}
+
+/// Whether a log had all of its records when it was opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogIntegrity {
+    /// It has the size and the end that it had at a clean shutdown.
+    Intact,
+    /// Records may be missing at its end, as after a crash.
+    Unverified,
+    /// Records are missing, and later ones may exist.
+    Damaged {
+        /// No record is missing before this offset.
+        from_offset: i64,
+    },
 }
 
 /// The log of one partition, for appends and changes. Readers use [`LogReader`], and never wait for an append.
@@ -115,6 +132,7 @@ pub struct Log {
     truncations: u64,
     /// The reason why the log accepts no appends.
     poisoned: Option<String>,
+    integrity: LogIntegrity,
 }
 
 /// What is on disk, and when it was synced.
@@ -175,6 +193,15 @@ struct SharedLog {
     unstable: UnstableTransactions,
 }
 
+impl ClosedLog {
+    fn of(segments: &[Arc<LogSegment>]) -> Self {
+        Self {
+            size: segments.iter().map(|segment| segment.size()).sum(),
+            aborted_transactions: segments.iter().map(|segment| segment.txn_index.entries().len()).sum(),
+        }
+    }
+}
+
 impl SharedLog {
     fn segments(&self) -> Arc<[Arc<LogSegment>]> {
         Arc::clone(&self.segments.read())
@@ -229,6 +256,23 @@ impl Log {
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// Whether the log had all of its records when it was opened.
+    #[must_use]
+    pub fn integrity(&self) -> LogIntegrity {
+        self.integrity
+    }
+
+    /// Returns the offset from which the log is damaged, once. The caller repairs the log, or accepts it as it is.
+    pub fn take_damage(&mut self) -> Option<i64> {
+        let LogIntegrity::Damaged { from_offset } = self.integrity else { return None };
+        self.integrity = LogIntegrity::Unverified;
+        Some(from_offset)
+    }
+
+    pub(crate) fn to_closed(&self) -> ClosedLog {
+        ClosedLog::of(&self.shared.segments())
     }
 
     /// The settings.

@@ -12,9 +12,9 @@ use parking_lot::RwLock;
 
 use super::append::MAX_GAP_IN_SEGMENT;
 use super::swap::finish_swaps;
-use super::{CompactionState, FlushState, Log, LogOptions, SharedLog, UnstableTransactions};
+use super::{CompactionState, FlushState, Log, LogIntegrity, LogOptions, SharedLog, UnstableTransactions};
 use crate::TopicPartition;
-use crate::checkpoint::{PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};
+use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
@@ -53,14 +53,21 @@ impl Log {
         let topic_id = open_topic_id(&*fs, &dir.join(PARTITION_METADATA_FILE), options.topic_id)?;
         let (epochs_file, mut leader_epochs) = LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
         let opened = open_segments(&fs, &dir, files.segments.clone(), &options, &mut leader_epochs, now_ms)?;
-        let damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
+        let mut damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
+        let found = ClosedLog::of(&opened.segments);
+        if options.closed.is_some_and(|closed| found.aborted_transactions < closed.aborted_transactions) {
+            tracing::warn!(dir = %dir.display(), "rebuilding the transaction indexes: entries are missing since the shutdown");
+            damaged_from = Some(first);
+        }
         let active = match opened.segments.last() {
             Some(segment) => Arc::clone(segment),
             None => return Err(StorageError::InvalidState(format!("{} has no segment", dir.display()))),
         };
         active.activate()?;
         let log_end_offset = active.next_offset();
+        let integrity =
+            check_integrity(&topic_partition, &options, found.size, log_end_offset, opened.first_gap);
         let recovery_point = if options.clean_shutdown { log_end_offset } else { options.recovery_point };
         let mut log = Self {
             shared: Arc::new(SharedLog {
@@ -97,6 +104,7 @@ impl Log {
             truncations: 0,
             last_expiry_check_offset: 0,
             poisoned: None,
+            integrity,
         };
         log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
         for segment in log.shared.segments().iter() {
@@ -236,6 +244,32 @@ impl Log {
     }
 }
 
+/// Compares an opened log with what the checkpoints say about it, and warns of lost records.
+fn check_integrity(
+    partition: &TopicPartition,
+    options: &LogOptions,
+    size: u64,
+    end: i64,
+    first_gap: Option<i64>,
+) -> LogIntegrity {
+    let high_watermark = options.high_watermark;
+    if end < high_watermark {
+        tracing::warn!(%partition, end, high_watermark, "the log ends below its high watermark: committed records are lost unless another replica has them");
+    }
+    match (options.closed, first_gap) {
+        (Some(closed), _) if closed.size == size && end >= options.recovery_point => LogIntegrity::Intact,
+        (Some(closed), _) => {
+            tracing::warn!(%partition, size, expected = closed.size, "the log has changed since the shutdown: records are lost unless another replica has them");
+            LogIntegrity::Damaged { from_offset: 0 }
+        }
+        (None, Some(from_offset)) => {
+            tracing::warn!(%partition, from_offset, "the log has a gap: records are lost unless another replica has them");
+            LogIntegrity::Damaged { from_offset }
+        }
+        (None, None) => LogIntegrity::Unverified,
+    }
+}
+
 /// The topic id from `partition.metadata`. If the file has none, writes `known` to it.
 fn open_topic_id(fs: &dyn FileSystem, path: &Path, known: Option<Uuid>) -> Result<Option<Uuid>> {
     match (read_partition_metadata(fs, path), known) {
@@ -277,6 +311,8 @@ struct OpenedSegments {
     segments: Vec<Arc<LogSegment>>,
     /// The segments that were recovered because the log was not closed properly.
     recovered: Vec<Arc<LogSegment>>,
+    /// The first offset that is missing between two segments, unless compaction may have removed it.
+    first_gap: Option<i64>,
 }
 
 /// The files in a log's directory, by the offsets in their names.
@@ -356,7 +392,7 @@ fn open_segments(
     epochs: &mut LeaderEpochFileCache,
     now_ms: i64,
 ) -> Result<OpenedSegments> {
-    let mut opened = OpenedSegments { segments: Vec::new(), recovered: Vec::new() };
+    let mut opened = OpenedSegments { segments: Vec::new(), recovered: Vec::new(), first_gap: None };
     let interval = u64::try_from(options.config.index_interval_bytes).unwrap_or(0);
     let mut bases = bases.into_iter().peekable();
     while let Some(base) = bases.next() {
@@ -384,7 +420,13 @@ fn open_segments(
         let is_cut = |next| unflushed && (cut > 0 || is_lost_tail(end, next));
         match next_base {
             Some(next) if next < end || is_cut(next) => break,
-            Some(_) => segment.seal()?,
+            Some(next) => {
+                let is_gap = end.max(options.log_start_offset) < next;
+                if is_gap && (cut > 0 || !options.config.cleanup_policy.compact) {
+                    opened.first_gap.get_or_insert(end);
+                }
+                segment.seal()?;
+            }
             None => {}
         }
     }

@@ -13,7 +13,7 @@ use super::{
 use crate::cluster_state::{ClusterState, PartitionRegistration};
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo, MetadataUpdate, NO_LEADER};
-use crate::replica_manager::{LeaderAndIsr, StopReplica};
+use crate::replica_manager::{IntactLogs, LeaderAndIsr, LeaderlessLog, StopReplica};
 
 const TOPIC: &str = "t";
 const ID: Uuid = Uuid([b't'; 16]);
@@ -59,7 +59,8 @@ impl Cluster {
         let endpoint = BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "host".to_owned(), port };
         let info = BrokerInfo { id, rack: None, endpoints: vec![endpoint] };
         let epoch = self.next_epoch;
-        self.brokers.insert(id, RegisteredBroker { epoch, info, log_dir_failed: false });
+        let intact_logs = Arc::new(IntactLogs { open_since: Some(0), ..IntactLogs::default() });
+        self.brokers.insert(id, RegisteredBroker::new(epoch, info, intact_logs));
         self.next_epoch += 1;
     }
 
@@ -69,6 +70,20 @@ impl Cluster {
         }
         self.engine.handle_brokers(&self.brokers);
         self.requests()
+    }
+
+    fn join_with(&mut self, id: i32, intact_logs: IntactLogs) {
+        self.register(id);
+        self.brokers.get_mut(&id).unwrap().intact_logs = Arc::new(intact_logs);
+        self.join([]);
+    }
+
+    /// Reports the end of a broker's log in the current leader epoch.
+    fn report(&mut self, id: i32, end_offset: i64) {
+        let log =
+            LeaderlessLog { leader_epoch: self.partition().leader_epoch, end_offset, ..Default::default() };
+        self.brokers.get_mut(&id).unwrap().leaderless_logs = Arc::new([((ID, 0), log)].into());
+        self.join([]);
     }
 
     fn fail(&mut self, ids: &[i32]) -> Vec<ControlRequest> {
@@ -458,6 +473,61 @@ fn elections_21_preferred_election_needs_an_in_sync_replica() {
     let named = Some(vec![(TOPIC.to_owned(), 0)]);
     let again = cluster.engine.handle_elect_leaders(ElectionKind::Preferred, named).remove(0).1;
     assert_eq!(again.unwrap_err().code, ErrorCode::ELECTION_NOT_NEEDED);
+}
+
+#[test]
+fn elections_70_clean_shutdown_counts_only_in_the_known_epoch() {
+    for (epochs_ago, leader) in [(0, 2), (1, NO_LEADER)] {
+        let mut cluster = Cluster::with_partition([1, 2, 3], &[2, 3]);
+        let clean_shutdown_epoch = Some(cluster.epoch(2) - epochs_ago);
+        cluster.fail(&[3]);
+        cluster.fail(&[2]);
+        cluster
+            .join_with(2, IntactLogs { open_since: None, clean_shutdown_epoch, unchanged: [(ID, 0)].into() });
+        assert_eq!(cluster.partition().leader, leader);
+    }
+}
+
+#[test]
+fn elections_71_lower_min_isr_clears_the_elr() {
+    let set_for_topic = |engine: &mut ControllerEngine| {
+        let change = ConfigChange {
+            name: "min.insync.replicas".to_owned(),
+            op: ConfigOp::Set,
+            value: Some("1".to_owned()),
+        };
+        engine.handle_incremental_alter_configs(TOPIC, vec![change], false).unwrap();
+    };
+    for lower in [set_for_topic, |engine: &mut ControllerEngine| engine.set_default_min_insync_replicas(1)] {
+        let mut cluster = Cluster::with_partition([1, 2, 3], &[1, 2, 3]);
+        cluster.engine.set_default_min_insync_replicas(2);
+        cluster.fail(&[3]);
+        cluster.alter_partition(&[1]).unwrap();
+        assert_eq!(cluster.partition().elr, [2]);
+        lower(&mut cluster.engine);
+        assert!(cluster.partition().elr.is_empty());
+    }
+}
+
+#[test]
+fn elections_72_partition_waits_for_all_logs() {
+    for is_forced in [false, true] {
+        let mut cluster = Cluster::with_partition([1, 2, 3, 4], &[1, 2, 3]);
+        cluster.fail(&[1, 2, 3]);
+        for id in [1, 2] {
+            cluster.join_with(id, IntactLogs::default());
+        }
+        cluster.report(1, 10);
+        cluster.report(2, 90);
+        assert_eq!(cluster.partition().leader, NO_LEADER);
+        if is_forced {
+            cluster.allow_unclean_election();
+        } else {
+            cluster.join_with(3, IntactLogs::default());
+            cluster.report(3, 100);
+        }
+        assert_eq!(cluster.partition().isr, [if is_forced { 2 } else { 3 }]);
+    }
 }
 
 /// A cluster in which broker 2 leads all partitions. Broker 1 is the preferred leader of partition 0, broker 2 of all others.

@@ -61,6 +61,8 @@ pub(crate) enum ControlTransport {
 #[derive(Debug)]
 pub(crate) struct Controller {
     config: ControllerConfig,
+    /// `min.insync.replicas` from the start of this broker.
+    min_insync_replicas: i32,
     registry: Arc<ClusterRegistry>,
     delivery: ControlTransport,
     /// Locked while the state is saved.
@@ -101,11 +103,13 @@ impl Drop for IsActive {
 impl Controller {
     pub(crate) fn new(
         config: ControllerConfig,
+        min_insync_replicas: i32,
         registry: Arc<ClusterRegistry>,
         delivery: ControlTransport,
     ) -> Arc<Self> {
         Arc::new_cyclic(|own| Self {
             config,
+            min_insync_replicas,
             registry,
             delivery,
             active: Mutex::new(None),
@@ -452,6 +456,12 @@ impl Controller {
             .for_broker(self.config.node_id)
             .broker_value("unclean.leader.election.enable");
         engine.set_unclean_default(dynamic.unwrap_or(self.config.unclean_leader_election));
+        let min_insync_replicas = engine.live.keys().chain([&self.config.node_id]).map(|id| {
+            let dynamic = self.registry.configs().for_broker(*id).broker_value("min.insync.replicas");
+            dynamic.unwrap_or(self.min_insync_replicas)
+        });
+        let lowest = min_insync_replicas.min().unwrap_or(self.min_insync_replicas);
+        engine.set_default_min_insync_replicas(lowest);
         let answer = handle(engine);
         let mut saved = before.state().clone();
         let mut nothing_done = true;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::batch::Batch;
-use super::{Effect, RequestId};
-use super::{ElectionKind, elect};
+use super::{Effect, ElectionKind, RequestId};
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::{BrokerInfo, NO_LEADER};
+use crate::replica_manager::{IntactLogs, LeaderlessLogs};
 
 /// Settings of the controller.
 #[derive(Debug, Clone)]
@@ -55,6 +55,8 @@ pub struct ControllerEngine {
     pub(super) collected: Option<Batch>,
     /// Time of the next leader rebalance. `None` before the first call of [`handle_time`](Self::handle_time).
     pub(super) next_rebalance: Option<Duration>,
+    /// The lowest `min.insync.replicas` of the live brokers. `None` before the driver has set it.
+    pub(super) default_min_insync_replicas: Option<i32>,
 }
 
 #[derive(Debug, Clone)]
@@ -66,6 +68,8 @@ pub(super) struct LiveBroker {
     pub(super) log_dir_failed: bool,
     /// Partitions whose log it cannot use, by topic.
     pub(super) offline: BTreeMap<String, BTreeSet<i32>>,
+    pub(super) intact_logs: Arc<IntactLogs>,
+    pub(super) leaderless_logs: Arc<LeaderlessLogs>,
 }
 
 #[derive(Debug, Clone)]
@@ -89,6 +93,7 @@ impl ControllerEngine {
             effects: VecDeque::new(),
             collected: None,
             next_rebalance: None,
+            default_min_insync_replicas: None,
         }
     }
 
@@ -128,6 +133,7 @@ impl ControllerEngine {
         let live = &self.live;
         self.in_flight.retain(|_, request| live.contains_key(&request.broker));
         let failed = self.record_failed_log_dirs(registered);
+        let has_reports = self.record_leaderless_logs(registered);
         if failed || self.live.len() < before {
             self.update_partitions(&BTreeSet::new(), BTreeSet::new());
         }
@@ -135,15 +141,27 @@ impl ControllerEngine {
             registered.keys().copied().filter(|id| !self.live.contains_key(id)).collect();
         if !joined.is_empty() {
             for id in &joined {
-                let RegisteredBroker { epoch, info, log_dir_failed } = registered[id].clone();
+                let RegisteredBroker { epoch, info, log_dir_failed, intact_logs, leaderless_logs } =
+                    registered[id].clone();
                 let offline = BTreeMap::new();
-                let broker = LiveBroker { epoch, info, shutting_down: false, log_dir_failed, offline };
+                let broker = LiveBroker {
+                    epoch,
+                    info,
+                    shutting_down: false,
+                    log_dir_failed,
+                    offline,
+                    intact_logs,
+                    leaderless_logs,
+                };
                 self.live.insert(*id, broker);
             }
-            // A broker that restarted while there was no controller may have lost records that were not flushed.
-            let suspects =
+            // A broker that restarted while there was no controller has lost its roles, and needs a new leader epoch.
+            let restarted =
                 if is_elected_just_now { self.restarted_without_controller() } else { BTreeSet::new() };
-            self.update_partitions(&suspects, joined);
+            self.update_partitions(&restarted, joined);
+        }
+        if has_reports {
+            self.elect_by_reported_logs();
         }
         self.complete_deletions();
         self.complete_reassignments();
@@ -157,6 +175,18 @@ impl ControllerEngine {
             let has_failed = registered.get(id).is_some_and(|registered| registered.log_dir_failed);
             any |= has_failed && !broker.log_dir_failed;
             broker.log_dir_failed |= has_failed;
+        }
+        any
+    }
+
+    /// Records new reports about logs without a leader. Returns whether there are any.
+    fn record_leaderless_logs(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) -> bool {
+        let mut any = false;
+        for (id, broker) in &mut self.live {
+            if let Some(registered) = registered.get(id) {
+                any |= broker.leaderless_logs != registered.leaderless_logs;
+                broker.leaderless_logs = Arc::clone(&registered.leaderless_logs);
+            }
         }
         any
     }
@@ -177,24 +207,44 @@ impl ControllerEngine {
         self.complete_deletions();
     }
 
-    /// Checks all partitions: removes dead brokers and `suspects` from the ISRs, and elects missing leaders. Sends the changes to all
-    /// brokers, and everything to the brokers in `joined`.
-    fn update_partitions(&mut self, suspects: &BTreeSet<i32>, joined: BTreeSet<i32>) {
+    /// Checks all partitions: removes dead brokers, `restarted` ones and replicas that may have lost records from the ISRs, and elects
+    /// missing leaders. Sends the changes to all brokers, and everything to the brokers in `joined`.
+    fn update_partitions(&mut self, restarted: &BTreeSet<i32>, joined: BTreeSet<i32>) {
         let mut changes = Vec::new();
         for (name, topic) in &self.state.topics {
             let unclean = self.allows_unclean_election(topic);
             for (number, partition) in (0i32..).zip(&topic.partitions) {
-                let next = self.next_partition_state((name, number), partition, unclean, suspects);
-                changes.extend(next.map(|next| (name.clone(), number, next)));
+                let demoted = demote(partition, |id| {
+                    joined.contains(&id) && !self.has_intact_log(id, (topic.id, number))
+                });
+                let current = demoted.as_ref().unwrap_or(partition);
+                let next =
+                    self.next_partition_state((name, number), current, unclean, restarted).or_else(|| {
+                        (current.isr != partition.isr)
+                            .then(|| current.with_leader(current.leader, current.isr.clone()))
+                    });
+                let has_new_epoch = next.is_some();
+                changes.extend(next.or(demoted).map(|next| (name.clone(), number, next, has_new_epoch)));
             }
         }
-        let epochs = self.live.iter().map(|(id, broker)| (*id, broker.epoch)).collect();
         let mut batch = Batch { joined, brokers_changed: true, ..Batch::default() };
         let state = Arc::make_mut(&mut self.state);
-        state.broker_epochs = epochs;
-        for (name, number, next) in changes {
+        for (id, broker) in &self.live {
+            let seen = state.broker_epochs.entry(*id).or_insert(broker.epoch);
+            *seen = broker.epoch.max(*seen);
+        }
+        let mut absent = BTreeSet::new();
+        for (name, number, next, has_new_epoch) in changes {
+            if next.isr.is_empty() && has_new_epoch {
+                absent.extend(next.replicas.iter().copied().filter(|id| !self.is_online(*id, &name, number)));
+            }
             self.set_partition(&name, number, next);
-            batch.change(&name, number);
+            if has_new_epoch {
+                batch.change(&name, number);
+            }
+        }
+        if !absent.is_empty() {
+            tracing::warn!(brokers = ?absent, "the last in-sync replicas of partitions may have lost records: the partitions have no leader until these brokers return. If they never will, set unclean.leader.election.enable");
         }
         self.commit(&batch);
     }
@@ -205,23 +255,30 @@ impl ControllerEngine {
         (topic, number): (&str, i32),
         partition: &PartitionRegistration,
         unclean: bool,
-        suspects: &BTreeSet<i32>,
+        restarted: &BTreeSet<i32>,
     ) -> Option<PartitionRegistration> {
         let online: Vec<i32> =
             partition.isr.iter().copied().filter(|id| self.is_online(*id, topic, number)).collect();
-        let trusted: Vec<i32> = online.iter().copied().filter(|id| !suspects.contains(id)).collect();
-        // If only suspects are left, keep them: all of them were in sync.
+        let trusted: Vec<i32> = online.iter().copied().filter(|id| !restarted.contains(id)).collect();
+        // If only restarted replicas are left, keep them: all of them were in sync.
         let isr = if trusted.is_empty() { online } else { trusted };
-        let leads_on = isr.contains(&partition.leader) && !suspects.contains(&partition.leader);
+        let leads_on = isr.contains(&partition.leader) && !restarted.contains(&partition.leader);
         if leads_on {
             return (isr.len() < partition.isr.len()).then(|| partition.with_leader(partition.leader, isr));
         }
         let kind = if unclean { ElectionKind::Unclean } else { ElectionKind::Clean };
-        let eligible = |id| self.is_eligible(id, topic, number);
-        match elect(kind, &partition.replicas, &isr, eligible) {
+        // If the last leader may have lost records, no dead member of the ISR is better than the others: all become eligible.
+        if isr.is_empty() && partition.leader != NO_LEADER && !partition.isr.contains(&partition.leader) {
+            let emptied = partition.with_leader(NO_LEADER, isr);
+            let election = self.elect_leader(kind, (topic, number), &emptied, &[]);
+            return Some(
+                election.map_or(emptied, |election| partition.with_leader(election.leader, election.isr)),
+            );
+        }
+        match self.elect_leader(kind, (topic, number), partition, &isr) {
             Some(election) => Some(partition.with_leader(election.leader, election.isr)),
             None => {
-                let isr = if isr.is_empty() { vec![last_in_sync(partition)] } else { isr };
+                let isr = if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
                 let is_news = partition.leader != NO_LEADER || isr != partition.isr;
                 is_news.then(|| partition.with_leader(NO_LEADER, isr))
             }
@@ -262,7 +319,10 @@ impl ControllerEngine {
         self.is_online(broker, topic, partition) && !self.live[&broker].shutting_down
     }
 
-    pub(super) fn set_partition(&mut self, topic: &str, number: i32, next: PartitionRegistration) {
+    pub(super) fn set_partition(&mut self, topic: &str, number: i32, mut next: PartitionRegistration) {
+        if let Some(before) = self.state.partition(topic, number) {
+            self.update_elr(topic, before, &mut next);
+        }
         let topic = Arc::make_mut(&mut self.state).topic_mut(topic);
         let index = usize::try_from(number).unwrap_or(usize::MAX);
         if let Some(partition) = topic.and_then(|topic| topic.partitions.get_mut(index)) {
@@ -287,8 +347,25 @@ impl ControllerEngine {
     }
 }
 
+/// Returns the partition after some of its replicas may have lost records. `None` if none of them is in the ISR or the ELR.
+fn demote(
+    partition: &PartitionRegistration,
+    may_have_lost: impl Fn(i32) -> bool,
+) -> Option<PartitionRegistration> {
+    let lost: Vec<i32> =
+        partition.isr.iter().chain(&partition.elr).copied().filter(|id| may_have_lost(*id)).collect();
+    if lost.is_empty() {
+        return None;
+    }
+    let mut next = partition.clone();
+    next.isr.retain(|id| !lost.contains(id));
+    next.elr.retain(|id| !lost.contains(id));
+    next.last_known_elr.extend(lost);
+    Some(next)
+}
+
 /// The replica that stays in the ISR when all in-sync replicas are dead. The partition waits for its return.
-fn last_in_sync(partition: &PartitionRegistration) -> i32 {
+fn last_in_sync(partition: &PartitionRegistration) -> Option<i32> {
     let leader = Some(partition.leader).filter(|leader| partition.isr.contains(leader));
-    leader.or(partition.isr.first().copied()).unwrap_or(NO_LEADER)
+    leader.or(partition.isr.first().copied())
 }

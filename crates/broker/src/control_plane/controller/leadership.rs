@@ -190,8 +190,7 @@ impl ControllerEngine {
         if not_needed {
             return refuse(ErrorCode::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.");
         }
-        let eligible = |id| self.is_eligible(id, topic, number);
-        match elect(kind, &partition.replicas, &partition.isr, eligible) {
+        match self.elect_leader(kind, (topic, number), partition, &partition.isr) {
             Some(election) => Ok(partition.with_leader(election.leader, election.isr)),
             None if kind == ElectionKind::Preferred => refuse(
                 ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,

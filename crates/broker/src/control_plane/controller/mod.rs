@@ -10,6 +10,7 @@
 //! - `topics`, `reassignment`, `rebalance`: topics, moving replicas, and the automatic leader rebalance.
 //! - `batch`, `commit`: collect the changes of an event, and create the requests.
 //! - `election`, `topic_name`: the choice of a leader, and the rules for names.
+//! - `eligibility`: replicas that may have lost records, and elections without an in-sync replica.
 //! - `requests`, `wire`: the controller's operations and requests, and their Kafka messages.
 //! - `fence`: how brokers reject outdated requests.
 //!
@@ -21,6 +22,7 @@ mod cluster_tests;
 mod commit;
 mod driver;
 mod election;
+mod eligibility;
 mod engine;
 mod fence;
 mod leadership;

@@ -17,6 +17,7 @@ use crate::control_plane::registry::{RegistryConfig, RegistryEngine, RegistrySta
 use crate::metadata_cache::{
     BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, NO_LEADER, TopicUpdate,
 };
+use crate::replica_manager::IntactLogs;
 
 const BROKERS: i32 = 4;
 const SEEDS: u64 = 150;
@@ -159,7 +160,7 @@ impl World {
 
     fn start(&mut self, id: i32) {
         self.kill(id);
-        let registration = self.registry.register(info(id), self.now);
+        let registration = self.registry.register(info(id), intact_logs(), self.now);
         self.check_saved_state();
         let process = Process {
             broker_epoch: registration.broker_epoch,
@@ -192,7 +193,7 @@ impl World {
         if self.registry.heartbeat(id, process.broker_epoch, self.now).is_ok() {
             return;
         }
-        let registration = self.registry.register(info(id), self.now);
+        let registration = self.registry.register(info(id), intact_logs(), self.now);
         process.broker_epoch = registration.broker_epoch;
         process.fence.update_epochs(registration);
         process.remove_strays(id, &self.registry.state().cluster);
@@ -569,6 +570,10 @@ impl Process {
             }
         }
     }
+}
+
+fn intact_logs() -> Arc<IntactLogs> {
+    Arc::new(IntactLogs { open_since: Some(0), ..IntactLogs::default() })
 }
 
 fn info(id: i32) -> BrokerInfo {

@@ -18,10 +18,8 @@ use crate::metadata_cache::{BrokerInfo, LEADER_DURING_DELETE, MetadataUpdate};
 use crate::{Broker, BrokerConfig};
 
 fn registered(ids: impl IntoIterator<Item = i32>, epoch: i64) -> BTreeMap<i32, RegisteredBroker> {
-    let broker = |id| RegisteredBroker {
-        epoch,
-        info: BrokerInfo { id, rack: None, endpoints: Vec::new() },
-        log_dir_failed: false,
+    let broker = |id| {
+        RegisteredBroker::new(epoch, BrokerInfo { id, rack: None, endpoints: Vec::new() }, Arc::default())
     };
     ids.into_iter().map(|id| (id, broker(id))).collect()
 }

@@ -209,6 +209,7 @@ impl ControllerEngine {
         if let Some(topic) = Arc::make_mut(&mut self.state).topic_mut(name) {
             topic.configs = configs;
         }
+        self.apply_min_insync_replicas(name);
         self.commit(&Batch { configs_changed: true, ..Batch::default() });
         let is_unclean = self.state.topics.get(name).is_some_and(|topic| self.allows_unclean_election(topic));
         if was_clean && is_unclean {

@@ -75,6 +75,8 @@ pub(crate) fn leader_and_isr(request: LeaderAndIsrRequest) -> (ControlStamp, Lea
         partition_epoch: state.partition_epoch,
         adding_replicas: state.adding_replicas,
         removing_replicas: state.removing_replicas,
+        elr: Vec::new(),
+        last_known_elr: Vec::new(),
     };
     let topic = |topic: LeaderAndIsrTopicState| LeaderAndIsrTopic {
         name: topic.topic_name.into(),

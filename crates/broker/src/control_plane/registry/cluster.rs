@@ -18,6 +18,7 @@ use crate::BrokerError;
 use crate::cluster_state::{ClusterState, changed_entries};
 use crate::configs::{DynamicSettings, SettingResource, SharedConfigs};
 use crate::metadata_cache::BrokerInfo;
+use crate::replica_manager::{IntactLogs, LeaderlessLogs};
 use crate::tasks::random_uuid;
 
 /// Why a request to the registry failed.
@@ -115,12 +116,16 @@ impl ClusterRegistry {
     }
 
     /// Registers a broker. Blocking.
-    pub(crate) fn register(&self, info: BrokerInfo) -> Result<Registration, ClusterRegistryError> {
+    pub(crate) fn register(
+        &self,
+        info: BrokerInfo,
+        intact_logs: IntactLogs,
+    ) -> Result<Registration, ClusterRegistryError> {
         let now = self.started.elapsed();
         self.transaction(|engine| {
             self.extend_sessions_after_stop(engine, now);
             self.known_brokers.lock().insert(info.id, info.clone());
-            Ok(engine.register(info, now))
+            Ok(engine.register(info, Arc::new(intact_logs), now))
         })
     }
 
@@ -161,6 +166,16 @@ impl ClusterRegistry {
     /// Records that the log directory of a broker has failed.
     pub(crate) fn log_dir_failed(&self, broker: i32, epoch: i64) -> Result<(), ClusterRegistryError> {
         self.transaction(|engine| engine.log_dir_failed(broker, epoch))
+    }
+
+    /// Passes a broker's logs without a leader to the controller.
+    pub(crate) fn report_leaderless_logs(
+        &self,
+        broker: i32,
+        epoch: i64,
+        logs: LeaderlessLogs,
+    ) -> Result<(), ClusterRegistryError> {
+        self.transaction(|engine| engine.report_leaderless_logs(broker, epoch, logs))
     }
 
     /// Elects a broker as the controller. Blocking.

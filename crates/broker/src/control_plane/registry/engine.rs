@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::cluster_state::ClusterState;
 use crate::configs::DynamicSettings;
 use crate::metadata_cache::BrokerInfo;
+use crate::replica_manager::{IntactLogs, LeaderlessLogs};
 
 /// Number of producer ids that a broker gets at a time (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 const PRODUCER_ID_BLOCK: i64 = 1_000;
@@ -65,6 +66,18 @@ pub struct RegisteredBroker {
     pub info: BrokerInfo,
     /// Whether the log directory of the broker has failed.
     pub log_dir_failed: bool,
+    /// The logs that had lost nothing when the broker registered.
+    pub intact_logs: Arc<IntactLogs>,
+    /// The last report of the broker about its partitions without a leader.
+    pub leaderless_logs: Arc<LeaderlessLogs>,
+}
+
+impl RegisteredBroker {
+    /// Creates a broker that has just registered.
+    #[must_use]
+    pub fn new(epoch: i64, info: BrokerInfo, intact_logs: Arc<IntactLogs>) -> Self {
+        Self { epoch, info, log_dir_failed: false, intact_logs, leaderless_logs: Arc::default() }
+    }
 }
 
 /// The current controller.
@@ -167,7 +180,12 @@ impl RegistryEngine {
     }
 
     /// Registers a broker. Ends its earlier session, and the controller on it: a broker registers when it starts.
-    pub fn register(&mut self, info: BrokerInfo, now: Duration) -> Registration {
+    pub fn register(
+        &mut self,
+        info: BrokerInfo,
+        intact_logs: Arc<IntactLogs>,
+        now: Duration,
+    ) -> Registration {
         let id = info.id;
         self.end_session(id);
         let epoch = self.next_broker_epoch;
@@ -176,7 +194,7 @@ impl RegistryEngine {
             self.state.next_broker_epoch = epoch + BROKER_EPOCH_BLOCK;
             self.needs_persist = true;
         }
-        let broker = RegisteredBroker { epoch, info, log_dir_failed: false };
+        let broker = RegisteredBroker::new(epoch, info, intact_logs);
         let expires_at = now.saturating_add(self.config.session_timeout);
         self.sessions.insert(id, Session { broker, expires_at });
         Registration { broker_epoch: epoch, controller_epoch: self.state.cluster.controller_epoch }
@@ -211,6 +229,24 @@ impl RegistryEngine {
     /// [`RegistryError::NoSession`].
     pub fn log_dir_failed(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
         self.session_mut(broker, epoch)?.broker.log_dir_failed = true;
+        Ok(())
+    }
+
+    /// Replaces the report of a broker about its partitions without a leader.
+    ///
+    /// # Errors
+    /// [`RegistryError::NoSession`].
+    pub fn report_leaderless_logs(
+        &mut self,
+        broker: i32,
+        epoch: i64,
+        logs: LeaderlessLogs,
+    ) -> Result<(), RegistryError> {
+        let reported = &mut self.session_mut(broker, epoch)?.broker.leaderless_logs;
+        // Views are compared after each heartbeat, which is quick only for the same `Arc`.
+        if **reported != logs {
+            *reported = Arc::new(logs);
+        }
         Ok(())
     }
 

@@ -30,8 +30,8 @@ fn new_registry() -> RegistryEngine {
 #[test]
 fn session_times_out_without_heartbeats() {
     let mut registry = new_registry();
-    let one = registry.register(broker(1), at(0)).broker_epoch;
-    let two = registry.register(broker(2), at(0)).broker_epoch;
+    let one = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
+    let two = registry.register(broker(2), Arc::default(), at(0)).broker_epoch;
     assert_eq!(registry.next_expiry(), Some(at(9)));
     registry.heartbeat(1, one, at(8)).unwrap();
     registry.expire_sessions(at(9));
@@ -45,8 +45,8 @@ fn session_times_out_without_heartbeats() {
 #[test]
 fn sessions_survive_a_stop_of_the_whole_process() {
     let mut registry = new_registry();
-    let one = registry.register(broker(1), at(0)).broker_epoch;
-    registry.register(broker(2), at(5));
+    let one = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
+    registry.register(broker(2), Arc::default(), at(5));
     registry.extend_sessions(at(20));
     registry.heartbeat(1, one, at(28)).unwrap();
     assert_eq!(registry.next_expiry(), Some(at(34)), "broker 2 would time out at 14 s without the extension");
@@ -58,7 +58,7 @@ fn sessions_survive_a_stop_of_the_whole_process() {
 fn session_timeout_can_be_infinite() {
     let config = RegistryConfig { session_timeout: Duration::MAX };
     let mut registry = RegistryEngine::new(config, RegistryState::new("c".to_owned()));
-    let one = registry.register(broker(1), at(1)).broker_epoch;
+    let one = registry.register(broker(1), Arc::default(), at(1)).broker_epoch;
     registry.extend_sessions(at(1));
     registry.heartbeat(1, one, at(2)).unwrap();
     registry.expire_sessions(at(1_000_000));
@@ -76,7 +76,7 @@ fn large_state_can_be_loaded() {
 #[test]
 fn log_dir_failure_ends_with_the_next_registration() {
     let mut registry = new_registry();
-    let first = registry.register(broker(1), at(0)).broker_epoch;
+    let first = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
     registry.elect(1, first).unwrap();
     registry.log_dir_failed(1, first).unwrap();
     let failed = |registry: &RegistryEngine| registry.view().brokers[&1].log_dir_failed;
@@ -85,7 +85,7 @@ fn log_dir_failure_ends_with_the_next_registration() {
     registry.heartbeat(1, first, at(8)).unwrap();
     registry.expire_sessions(at(9));
     assert!(failed(&registry));
-    let second = registry.register(broker(1), at(10)).broker_epoch;
+    let second = registry.register(broker(1), Arc::default(), at(10)).broker_epoch;
     assert!(!failed(&registry));
     assert_eq!(
         registry.log_dir_failed(1, first),
@@ -97,9 +97,9 @@ fn log_dir_failure_ends_with_the_next_registration() {
 #[test]
 fn controller_15_quick_restart_gets_a_new_broker_epoch() {
     let mut registry = new_registry();
-    let first = registry.register(broker(1), at(0)).broker_epoch;
+    let first = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
     let (controller, _) = registry.elect(1, first).unwrap();
-    let second = registry.register(broker(1), at(1)).broker_epoch;
+    let second = registry.register(broker(1), Arc::default(), at(1)).broker_epoch;
     assert!(second > first);
     let view = registry.view();
     assert_eq!(view.brokers[&1].epoch, second);
@@ -114,21 +114,21 @@ fn controller_15_quick_restart_gets_a_new_broker_epoch() {
 #[test]
 fn only_first_registration_needs_a_write() {
     let mut registry = new_registry();
-    let first = registry.register(broker(1), at(0)).broker_epoch;
+    let first = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
     assert!(registry.take_needs_persist());
     let durable = registry.state().clone();
-    let second = registry.register(broker(2), at(0)).broker_epoch;
+    let second = registry.register(broker(2), Arc::default(), at(0)).broker_epoch;
     assert!(!registry.take_needs_persist());
     assert!(second > first);
-    let restarted = self::registry(durable).register(broker(1), at(0)).broker_epoch;
+    let restarted = self::registry(durable).register(broker(1), Arc::default(), at(0)).broker_epoch;
     assert!(restarted > second, "an epoch was given out twice");
 }
 
 #[test]
 fn controller_16_controller_epoch_survives_a_total_outage() {
     let mut registry = new_registry();
-    let one = registry.register(broker(1), at(0)).broker_epoch;
-    let two = registry.register(broker(2), at(5)).broker_epoch;
+    let one = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
+    let two = registry.register(broker(2), Arc::default(), at(5)).broker_epoch;
     let (first, state) = registry.elect(1, one).unwrap();
     assert_eq!((first.epoch, state.controller_epoch), (1, 1));
     assert_eq!(registry.elect(2, two), Err(RegistryError::ControllerExists(first)));
@@ -143,7 +143,7 @@ fn controller_16_controller_epoch_survives_a_total_outage() {
     // After a total outage, only the saved state is left.
     assert!(registry.take_needs_persist());
     let mut registry = self::registry(registry.state().clone());
-    let again = registry.register(broker(1), at(100));
+    let again = registry.register(broker(1), Arc::default(), at(100));
     assert!(again.broker_epoch > two, "broker epochs are never reused");
     assert_eq!(again.controller_epoch, 2, "the broker must reject requests of earlier controllers");
     assert_eq!(registry.elect(1, again.broker_epoch).unwrap().0.epoch, 3);
@@ -152,9 +152,9 @@ fn controller_16_controller_epoch_survives_a_total_outage() {
 #[test]
 fn fencing_08_replaced_controller_cannot_write() {
     let mut registry = new_registry();
-    let one = registry.register(broker(1), at(0)).broker_epoch;
+    let one = registry.register(broker(1), Arc::default(), at(0)).broker_epoch;
     let (_, old) = registry.elect(1, one).unwrap();
-    let two = registry.register(broker(2), at(9)).broker_epoch;
+    let two = registry.register(broker(2), Arc::default(), at(9)).broker_epoch;
     registry.expire_sessions(at(9));
     let (_, new) = registry.elect(2, two).unwrap();
     assert!(registry.take_needs_persist());

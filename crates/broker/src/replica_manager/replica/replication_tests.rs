@@ -28,6 +28,7 @@ use crate::control_plane::controller::{
 };
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::BrokerInfo;
+use crate::replica_manager::IntactLogs;
 
 const TOPIC: Uuid = Uuid([7; 16]);
 const LAG: Duration = Duration::from_secs(30);
@@ -320,7 +321,8 @@ impl Cluster {
     fn report_live_brokers(&mut self) {
         let registered = |broker: &Broker| {
             let info = BrokerInfo { id: broker.id, rack: None, endpoints: Vec::new() };
-            (broker.id, RegisteredBroker { epoch: broker.broker_epoch, info, log_dir_failed: false })
+            let intact_logs = IntactLogs { open_since: Some(0), ..IntactLogs::default() };
+            (broker.id, RegisteredBroker::new(broker.broker_epoch, info, intact_logs.into()))
         };
         let alive = self.brokers.values().filter(|broker| broker.local.is_some());
         let alive = alive.map(registered).collect();

@@ -1,0 +1,225 @@
+//! Which replica may lead when no in-sync replica can (KIP-966).
+//!
+//! A replica that returns from a crash, or with a missing or changed log, may have lost records. It leaves the ISR and the ELR, also as
+//! their last member. A partition with an empty ISR gets as its leader:
+//!
+//! 1. an eligible leader replica, or else
+//! 2. the replica with the most complete log, when all replicas have reported their logs.
+//!
+//! Kafka elects the last known leader in the second case, whatever it has lost. Kafka also elects an eligible leader replica while the last
+//! leader is down, which loses that leader's records of acks=1.
+
+use std::sync::Arc;
+
+use milena_protocol::Uuid;
+
+use super::batch::Batch;
+use super::engine::ControllerEngine;
+use super::{Election, ElectionKind, elect};
+use crate::cluster_state::{PartitionRegistration, effective_min_isr};
+use crate::metadata_cache::NO_LEADER;
+use crate::replica_manager::LeaderlessLog;
+
+impl ControllerEngine {
+    /// Whether a broker that joins has all records of a partition that it had when a controller last saw it.
+    pub(super) fn has_intact_log(&self, broker: i32, partition: (Uuid, i32)) -> bool {
+        let known = self.live.get(&broker).zip(self.state.broker_epochs.get(&broker));
+        known.is_some_and(|(live, seen)| *seen >= live.epoch || live.intact_logs.contains(partition, *seen))
+    }
+
+    /// Elects a leader of a partition from the replicas in `isr`, or else as this module describes.
+    pub(super) fn elect_leader(
+        &self,
+        kind: ElectionKind,
+        (topic, number): (&str, i32),
+        partition: &PartitionRegistration,
+        isr: &[i32],
+    ) -> Option<Election> {
+        let (replicas, is_eligible) = (&partition.replicas, |id| self.is_eligible(id, topic, number));
+        if kind == ElectionKind::Preferred {
+            return elect(kind, replicas, isr, is_eligible);
+        }
+        let is_unclean = kind == ElectionKind::Unclean;
+        let outside_isr = || {
+            if !is_unclean && !partition.isr.is_empty() {
+                return None;
+            }
+            let is_complete = |id: &i32| partition.elr.contains(id) || replicas.len() == 1;
+            let leader =
+                replicas.iter().copied().find(|id| is_eligible(*id) && is_complete(id)).or_else(|| {
+                    let logs = self.reported_logs((topic, number), partition);
+                    most_complete(&logs, &partition.last_known_elr)
+                        .filter(|_| is_unclean || logs.len() == replicas.len())
+                })?;
+            Some(Election { leader, isr: vec![leader] })
+        };
+        elect(ElectionKind::Clean, replicas, isr, is_eligible)
+            .or_else(outside_isr)
+            .or_else(|| elect(kind, replicas, isr, is_eligible))
+    }
+
+    /// The logs of the eligible replicas, as reported in the current leader epoch.
+    fn reported_logs(
+        &self,
+        (topic, number): (&str, i32),
+        partition: &PartitionRegistration,
+    ) -> Vec<ReportedLog<'_>> {
+        let eligible = partition.replicas.iter().filter(|id| self.is_eligible(**id, topic, number));
+        let reported = eligible.filter_map(|id| {
+            let log = self.live.get(id)?.leaderless_logs.get(&(self.state.topics.get(topic)?.id, number))?;
+            (log.leader_epoch == partition.leader_epoch).then_some((*id, log))
+        });
+        reported.collect()
+    }
+
+    /// Elects the leaders of partitions that have waited for the reports of their replicas.
+    pub(super) fn elect_by_reported_logs(&mut self) {
+        let mut batch = Batch::default();
+        for (name, topic) in &Arc::clone(&self.state).topics {
+            for (number, partition) in (0..).zip(&topic.partitions).filter(|(_, state)| state.isr.is_empty())
+            {
+                if let Some(Election { leader, isr }) =
+                    self.elect_leader(ElectionKind::Clean, (name, number), partition, &[])
+                {
+                    tracing::info!(
+                        topic = name,
+                        number,
+                        leader,
+                        "elected the replica with the most complete log"
+                    );
+                    self.set_partition(name, number, partition.with_leader(leader, isr));
+                    batch.change(name, number);
+                }
+            }
+        }
+        if !batch.is_empty() {
+            self.commit(&batch);
+        }
+    }
+
+    /// Updates the ELR for a change of a partition (Kafka: `PartitionChangeBuilder.maybePopulateTargetElr`).
+    pub(super) fn update_elr(
+        &self,
+        topic: &str,
+        before: &PartitionRegistration,
+        next: &mut PartitionRegistration,
+    ) {
+        let was_complete = |id: &i32| before.isr.contains(id) || before.elr.contains(id);
+        let may_commit = next.isr.len() >= effective_min_isr(self.min_insync_replicas(topic), &next.replicas);
+        if next.leader != NO_LEADER && (may_commit || !was_complete(&next.leader)) {
+            (next.elr, next.last_known_elr) = (Vec::new(), Vec::new());
+            return;
+        }
+        let outside_isr = next.replicas.iter().copied().filter(|id| !next.isr.contains(id));
+        let (last_known_elr, others): (Vec<_>, Vec<_>) =
+            outside_isr.partition(|id| next.last_known_elr.contains(id));
+        next.last_known_elr = last_known_elr;
+        next.elr = others.into_iter().filter(was_complete).collect();
+    }
+
+    fn min_insync_replicas(&self, topic: &str) -> i32 {
+        let own = self.state.topics.get(topic).and_then(|topic| topic.configs.get("min.insync.replicas"));
+        own.map_or(self.default_min_insync_replicas, |value| value.trim().parse().ok()).unwrap_or(1)
+    }
+
+    /// Sets the default of `min.insync.replicas`.
+    pub(super) fn set_default_min_insync_replicas(&mut self, count: i32) {
+        if self.default_min_insync_replicas.replace(count) == Some(count) {
+            return;
+        }
+        let before = Arc::clone(&self.state);
+        before.topics.keys().for_each(|topic| self.apply_min_insync_replicas(topic));
+        if !Arc::ptr_eq(&before, &self.state) {
+            self.commit(&Batch { configs_changed: true, ..Batch::default() });
+        }
+    }
+
+    /// Clears the ELRs of partitions whose high watermark can advance after a change of the setting.
+    pub(super) fn apply_min_insync_replicas(&mut self, name: &str) {
+        let Some(topic) = self.state.topics.get(name).cloned() else { return };
+        for (number, partition) in (0..).zip(&topic.partitions) {
+            if !partition.elr.is_empty() || !partition.last_known_elr.is_empty() {
+                self.set_partition(name, number, partition.clone());
+            }
+        }
+    }
+}
+
+/// A broker id, and the log of its replica.
+type ReportedLog<'a> = (i32, &'a LeaderlessLog);
+
+/// The replica with the most committed records.
+///
+/// The replicas in `last_known_elr` had all of them, so the longest of their logs is the base. Another log counts only if it contains the
+/// base: it may end with records that a later leader has replaced, even in a higher epoch.
+fn most_complete(logs: &[ReportedLog<'_>], last_known_elr: &[i32]) -> Option<i32> {
+    let base = longest(logs, |(id, _)| last_known_elr.contains(id));
+    let best = longest(logs, |(_, log)| base.is_none_or(|(_, base)| contains(log, base)))?;
+    let fills_gap = |(_, log): &ReportedLog<'_>| {
+        let reaches_gap = best.1.damaged_from.is_some_and(|from| log.end_offset > from);
+        reaches_gap && log.damaged_from.is_none() && log.end_offset >= best.1.high_watermark
+    };
+    Some(longest(logs, fills_gap).unwrap_or(best).0)
+}
+
+/// The longest of the selected logs; the first one among equals.
+fn longest<'a>(
+    logs: &[ReportedLog<'a>],
+    is_selected: impl Fn(&ReportedLog<'a>) -> bool,
+) -> Option<ReportedLog<'a>> {
+    let selected = || logs.iter().copied().filter(&is_selected);
+    // A log that retention has emptied has no epoch, but may still be ahead.
+    let committed = selected().map(|(_, log)| log.high_watermark).max()?;
+    selected().rev().max_by_key(|(_, log)| {
+        let end = log.end_offset;
+        (end >= committed, epoch_before(log, end), end, log.size, log.start_offset)
+    })
+}
+
+/// Whether `log` has the records of `base`, or has deleted them.
+fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
+    let (end, last_epoch) = (base.end_offset, epoch_before(base, base.end_offset));
+    // A follower that fetched compacted records may have other start offsets for their epochs.
+    let has_committed_more = log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;
+    let has_same_end = last_epoch.is_none() || epoch_before(log, end) == last_epoch;
+    log.end_offset >= end && (has_same_end || has_committed_more || log.start_offset >= end)
+}
+
+/// The leader epoch of the last record before `offset`.
+fn epoch_before(log: &LeaderlessLog, offset: i64) -> Option<i32> {
+    log.epochs.iter().rev().find(|entry| entry.start_offset < offset).map(|entry| entry.epoch)
+}
+
+#[cfg(test)]
+mod tests {
+    use milena_storage::EpochEntry;
+
+    use super::*;
+
+    /// A log with one record for each digit, which is its leader epoch.
+    fn log(records: &str) -> LeaderlessLog {
+        let entry = |(start_offset, digit)| EpochEntry { epoch: i32::from(digit), start_offset };
+        let mut epochs: Vec<_> = (0..).zip(records.bytes()).map(entry).collect();
+        epochs.dedup_by_key(|entry| entry.epoch);
+        LeaderlessLog { end_offset: records.len() as i64, epochs, ..LeaderlessLog::default() }
+    }
+
+    #[test]
+    fn elections_72_most_complete_log_wins() {
+        let emptied = LeaderlessLog { start_offset: 5, end_offset: 5, high_watermark: 5, ..log("") };
+        let with_gap = LeaderlessLog { damaged_from: Some(1), high_watermark: 3, ..log("0000") };
+        for (case, first, second, last_known_elr, leader) in [
+            ("equal", log("001"), log("001"), &[1, 2][..], 1),
+            ("empty", log(""), log("001"), &[1], 2),
+            ("shortened", log("00"), log("001"), &[1], 2),
+            ("later epoch", log("0000"), log("001"), &[1, 2], 2),
+            ("replaced records", log("001"), log("0000"), &[1], 1),
+            ("replaced records of a later epoch", log("00"), log("011"), &[1], 1),
+            ("emptied by retention", log("001"), emptied, &[1, 2], 2),
+            ("gap", with_gap.clone(), log("000"), &[1], 2),
+            ("gap, but the other log is far behind", with_gap, log("00"), &[1], 1),
+        ] {
+            assert_eq!(most_complete(&[(1, &first), (2, &second)], last_known_elr), Some(leader), "{case}");
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! What a broker reports about its logs, so that the controller elects no replica that has lost records (KIP-966).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milena_protocol::Uuid;
+use milena_storage::{EpochEntry, LogIntegrity, StorageError, TopicPartition};
+
+use super::{Partition, ReplicaManager};
+use crate::cluster_state::{ClusterState, PartitionRegistration};
+use crate::metadata_cache::NO_LEADER;
+
+/// Maximum number of partitions in a warning.
+const MAX_NAMED_PARTITIONS: usize = 10;
+
+/// The logs of a broker that have lost nothing. By default, there are none.
+///
+/// The claim is relative to a broker epoch. So it does not hold for a directory from a backup, nor for one that had lost records before
+/// its last clean shutdown without the controller noticing.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct IntactLogs {
+    /// The broker epoch since which all logs are open. `None` for the first registration after they were opened.
+    pub open_since: Option<i64>,
+    /// The broker epoch of the last clean shutdown.
+    pub clean_shutdown_epoch: Option<i64>,
+    /// The partitions whose logs were opened as that shutdown left them, by topic id and number.
+    pub unchanged: BTreeSet<(Uuid, i32)>,
+}
+
+impl IntactLogs {
+    /// Whether the log has all records that it had in `broker_epoch`.
+    pub(crate) fn contains(&self, partition: (Uuid, i32), broker_epoch: i64) -> bool {
+        self.open_since.is_some_and(|since| since <= broker_epoch)
+            || (self.clean_shutdown_epoch == Some(broker_epoch) && self.unchanged.contains(&partition))
+    }
+}
+
+/// The logs of a broker's partitions without a leader, by topic id and number.
+pub type LeaderlessLogs = BTreeMap<(Uuid, i32), LeaderlessLog>;
+
+/// The log of a replica without a leader. Its end does not change within the leader epoch.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LeaderlessLog {
+    /// The leader epoch without a leader.
+    pub leader_epoch: i32,
+    /// The log start offset.
+    pub start_offset: i64,
+    /// The log end offset.
+    pub end_offset: i64,
+    /// The high watermark. After a crash, it is that of the last checkpoint.
+    pub high_watermark: i64,
+    /// Size of all segments in bytes.
+    pub size: u64,
+    /// The offset from which records are known to be missing.
+    pub damaged_from: Option<i64>,
+    /// The leader epochs of the records, oldest first.
+    pub epochs: Vec<EpochEntry>,
+}
+
+impl ReplicaManager {
+    /// The logs that were opened as the last clean shutdown left them. Warns of replicas without a log. Call it at the start. Blocking.
+    pub(crate) fn find_intact_logs(&self, state: &ClusterState) -> IntactLogs {
+        let (mut unchanged, mut missing) = (BTreeSet::new(), Vec::new());
+        for (name, topic) in &state.topics {
+            let own =
+                (0..).zip(&topic.partitions).filter(|(_, state)| state.replicas.contains(&self.node_id));
+            for (number, _) in own {
+                let name = TopicPartition::new(name.as_str(), number);
+                match self.logs.get(&name).map(|log| log.log().lock().integrity()) {
+                    Some(LogIntegrity::Intact) => drop(unchanged.insert((topic.id, number))),
+                    Some(_) => {}
+                    None => missing.push(name.to_string()),
+                }
+            }
+        }
+        if !missing.is_empty() {
+            let (dir, count) = (self.logs.dir().display(), missing.len());
+            missing.truncate(MAX_NAMED_PARTITIONS);
+            tracing::warn!(%dir, count, first = missing.join(" "), "logs are missing: their records are lost unless another replica has them");
+        }
+        IntactLogs { open_since: None, clean_shutdown_epoch: self.logs.clean_shutdown_epoch(), unchanged }
+    }
+
+    /// Blocking.
+    pub(crate) fn leaderless_logs(&self) -> LeaderlessLogs {
+        let partitions = self.partitions();
+        let leaderless = partitions.iter().filter(|partition| partition.leader().0 == NO_LEADER);
+        let described = leaderless.map(|partition| {
+            let log = partition.log().log().lock();
+            let described = LeaderlessLog {
+                leader_epoch: partition.leader_epoch(),
+                start_offset: log.log_start_offset(),
+                end_offset: log.log_end_offset(),
+                high_watermark: partition.high_watermark(),
+                size: log.size(),
+                damaged_from: match log.integrity() {
+                    LogIntegrity::Damaged { from_offset } => Some(from_offset),
+                    LogIntegrity::Intact | LogIntegrity::Unverified => None,
+                },
+                epochs: log.leader_epochs().entries().to_vec(),
+            };
+            ((partition.topic_id(), partition.name().partition), described)
+        });
+        described.collect()
+    }
+
+    /// Truncates a damaged log before it follows its first leader, so that it fetches the missing records. It would otherwise join the ISR
+    /// without them. Blocking.
+    pub(super) fn repair_damage(&self, partition: &Partition, next: &PartitionRegistration) {
+        if next.leader == NO_LEADER {
+            return;
+        }
+        let (damage, before) = {
+            let mut log = partition.log().log().lock();
+            (log.take_damage(), log.checkpointed_offsets())
+        };
+        let Some(offset) = damage.filter(|_| !next.isr.contains(&self.node_id)) else { return };
+        // The log reports a failure of the disk itself, and its directory goes offline.
+        if partition.truncate_to(partition.leader_epoch(), offset, self.clock.now_ms()).is_ok()
+            && let Err(error) = self.logs.checkpoint_truncation(partition.log(), before)
+        {
+            tracing::error!(partition = %partition.name(), %error, "cannot write the checkpoints after a truncation");
+        }
+    }
+
+    /// Closes all logs, so that the next start finds them intact. Blocking.
+    pub(crate) fn close_logs(&self) -> Result<(), StorageError> {
+        self.checkpoint_high_watermarks();
+        // The recovery of a failed directory may have truncated logs in this broker epoch.
+        self.logs.shutdown_in_epoch((!self.is_offline()).then(|| self.broker_epoch()))
+    }
+}
