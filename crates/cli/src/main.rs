@@ -158,10 +158,13 @@ fn init_log(cli: &Cli) {
         (_, Global { verbose: true, .. }) => "info,milena=debug,milena_core=debug,milena_broker=debug",
         (Command::Broker(_), _) => "info",
         // The page reports unreachable brokers.
-        (Command::Ui(_), _) => "error,milena::security=warn,milena_storage=warn",
+        (Command::Ui(_), _) => {
+            "error,milena::security=warn,milena_storage=warn,milena_broker::node::remembered_settings=warn"
+        }
         // Only the log reports truncated logs of the embedded broker, unreachable brokers and missing topics.
         _ => {
-            "error,milena::security=warn,milena_storage=warn,milena_core::network=warn,milena_core::consumer=warn"
+            "error,milena::security=warn,milena_storage=warn,milena_core::network=warn,milena_core::consumer=warn,\
+             milena_broker::node::remembered_settings=warn"
         }
     };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));

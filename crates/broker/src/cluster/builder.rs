@@ -9,11 +9,11 @@ use milena_protocol::host_port::bare_host;
 use milena_storage::fs::{MemoryFileSystem, RealFileSystem, SharedFileSystem};
 
 use super::secured::{SecuredSetup, create_private_dir};
-use super::{BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, check_data_dir};
+use super::{BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, check_data_dir, count_brokers};
 use crate::broker::lock_with_retries;
 use crate::configs::SecurityConfig;
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
-use crate::node::DataDir;
+use crate::node::{DataDir, apply_remembered_settings};
 use crate::tasks::open_files::{log_files, max_connections_of};
 use crate::{BrokerConfig, BrokerError, ListenerConfig};
 
@@ -73,7 +73,7 @@ impl EmbeddedClusterBuilder {
     }
 
     /// Stores all data in `dir`, which is created if it does not exist, and not deleted at the end. A cluster that starts on the directory
-    /// of an earlier one continues with its data, on other ports.
+    /// of an earlier one continues with its data and its [retention](BrokerConfig#retention), on other ports.
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(dir.into());
         self
@@ -164,6 +164,7 @@ impl EmbeddedClusterBuilder {
         check_data_dir(&data_dir, self.brokers.try_into().unwrap_or(0))?;
         let store =
             RegistryStore::new(data_dir.file_system().clone(), data_dir.path(), CLUSTER_REGISTRY_FILE);
+        let (reserve, has_data) = (store.reserve().clone(), count_brokers(&**fs, data_dir.path()) > 0);
         let registry =
             ClusterRegistry::open(store, RegistryConfig { session_timeout: self.session_timeout })?;
         let host = self
@@ -186,6 +187,7 @@ impl EmbeddedClusterBuilder {
             }
             configs.push(config);
         }
+        apply_remembered_settings(&data_dir, &reserve, has_data, &mut configs)?;
         Ok(PreparedCluster { configs, registry, secured, data_dir })
     }
 

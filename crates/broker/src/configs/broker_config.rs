@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZero;
 use std::path::PathBuf;
@@ -25,6 +25,11 @@ pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
 pub(crate) const DEFAULT_REPLICA_LAG_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The configuration of a broker. Names and defaults are those of Kafka's `server.properties`, except where a comment says otherwise.
+///
+/// # Retention
+/// A data directory remembers the settings that decide what it keeps: those of retention, compaction and segments, the expiry of offsets
+/// and producers, and `delete.topic.enable`. A later start uses them in place of the defaults. To return to a default, name it with
+/// [`set`](Self::set): a field that has its default value counts as not set.
 #[derive(Debug, Clone)]
 pub struct BrokerConfig {
     /// `node.id`: the broker id, unique in the cluster and not negative.
@@ -69,6 +74,9 @@ pub struct BrokerConfig {
     pub max_request_partition_size_limit: usize,
     /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
     pub stored: BTreeMap<String, String>,
+    /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
+    #[doc(hidden)]
+    pub explicit_settings: BTreeSet<&'static str>,
     /// `auto.leader.rebalance.enable`: whether the controller moves leaderships back to the preferred replicas.
     pub auto_leader_rebalance: bool,
     /// `leader.imbalance.check.interval.seconds`: interval of this check.
@@ -141,6 +149,7 @@ impl BrokerConfig {
             delete_topics: true,
             max_request_partition_size_limit: 2_000,
             stored: BTreeMap::new(),
+            explicit_settings: BTreeSet::new(),
             auto_leader_rebalance: true,
             leader_imbalance_check_interval: Duration::from_mins(5),
             leader_imbalance_per_broker_percentage: 10,

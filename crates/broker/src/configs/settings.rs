@@ -70,7 +70,9 @@ impl BrokerConfig {
         };
         (setting.set)(self, value.trim()).ok_or_else(|| {
             BrokerError::InvalidConfig(format!("`{name}={value}`: expected {}", setting.allowed))
-        })
+        })?;
+        self.explicit_settings.insert(setting.name);
+        Ok(())
     }
 }
 
@@ -100,7 +102,9 @@ fn set_for_topics(config: &mut BrokerConfig, name: &str, value: &str) -> Result<
     };
     // The error of the storage crate would contain the topic's name of the setting.
     let expected = || BrokerError::InvalidConfig(format!("`{name}={value}`: expected {}", key.allowed));
-    config.log.set(key.name, &scaled).map_err(|_| expected())
+    config.log.set(key.name, &scaled).map_err(|_| expected())?;
+    config.explicit_settings.insert(broker_name(key.name));
+    Ok(())
 }
 
 /// The class names in Kafka.

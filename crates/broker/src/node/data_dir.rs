@@ -5,6 +5,7 @@
 //! milena.json       the broker's address; written when it is ready, removed when it stops
 //! controller.json   the cluster state of a single broker, see `registry::store`; controller.json.copy is a copy
 //! controller.log    the changes since controller.json was written
+//! retention.json    the settings that decide which data is kept, see `remembered_settings`
 //! logs/             one directory TOPIC-PARTITION for each log, in Kafka's format
 //! ```
 

@@ -22,6 +22,7 @@ mod data_dir;
 mod log_dir_failure;
 mod membership;
 mod reconfiguration;
+mod remembered_settings;
 pub(crate) mod share_groups;
 mod startup;
 pub(crate) mod transactions;
@@ -36,4 +37,5 @@ pub use data_dir::{DataDirState, RunningBroker, running};
 pub(crate) use membership::Membership;
 #[cfg(feature = "simulation")]
 pub(crate) use membership::{HeartbeatOutcome, RegistrySession};
+pub(crate) use remembered_settings::apply_remembered_settings;
 pub(crate) use startup::{RegistryOwner, create_context, to_broker_error};

@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::context::{BrokerContext, LARGE_READS, TransactionChannels};
 use super::data_dir::{DataDir, LOGS};
+use super::remembered_settings::apply_remembered_settings;
 use crate::BrokerError;
 use crate::authorizer::Authorizer;
 use crate::configs::{BrokerConfig, GroupConfigs, ShareConfig, SharedConfigs};
@@ -47,7 +48,7 @@ pub(crate) enum RegistryOwner {
 /// Recovers the data on disk and registers the broker. A single broker becomes the controller and assigns itself its partitions; in a
 /// cluster, the controller does that. Blocking.
 pub(crate) fn create_context(
-    config: BrokerConfig,
+    mut config: BrokerConfig,
     data_dir: DataDir,
     info: BrokerInfo,
     cluster: &RegistryOwner,
@@ -64,6 +65,8 @@ pub(crate) fn create_context(
         RegistryOwner::Alone => {
             reject_cluster_dir(&data_dir)?;
             reject_orphaned_logs(&data_dir)?;
+            let has_data = data_dir.file_system().exists(&data_dir.path().join(LOGS));
+            apply_remembered_settings(&data_dir, &disk_reserve, has_data, std::slice::from_mut(&mut config))?;
             let store = RegistryStore::new(
                 data_dir.file_system().clone(),
                 data_dir.path(),

@@ -21,6 +21,9 @@ Examples:
 /// When the broker is ready, it prints its address to standard output (several addresses separated by commas). Its log goes to standard
 /// error. Ctrl-C, SIGTERM and SIGHUP (unless it was started with nohup) shut it down cleanly. While it runs, every `milena` command on the
 /// same data directory uses it.
+///
+/// The data directory remembers the settings that decide what it keeps, such as log.retention.ms, log.cleanup.policy and
+/// offsets.retention.minutes. Each later start uses them, also that of another command. To change one, name it with -X again.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct BrokerArgs {

@@ -4,7 +4,7 @@ use std::{fs, io::Write as _, net::TcpListener, process::Command, thread};
 
 use rustix::process::Signal;
 
-use crate::support::{Sandbox, earthquake_lines};
+use crate::support::{Sandbox, earthquake_lines, words};
 
 /// The number at the start of the totals.
 fn acknowledged(totals: &str) -> usize {
@@ -183,4 +183,66 @@ fn metrics_09_page_has_the_metrics_of_all_brokers() {
             "{page}"
         );
     }
+}
+
+/// Runs `milena broker` with these options until it is ready. Returns its settings.
+fn settings_of_a_start(sandbox: &Sandbox, options: &str) -> String {
+    let mut broker = sandbox.start(&words(format!("broker --port 0 {options}").trim_end()));
+    broker.first_line();
+    let settings = broker_settings(sandbox);
+    broker.signal(Signal::TERM);
+    broker.finish().ok();
+    settings
+}
+
+/// Returns the settings of broker 1, with single spaces between the columns.
+fn broker_settings(sandbox: &Sandbox) -> String {
+    sandbox.ok(&words("configs describe --broker 1 --all")).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn assert_settings(settings: &str, expected: &[&str]) {
+    for setting in expected {
+        assert!(settings.contains(&format!(" {} ", setting.replace('=', " "))), "{setting} in {settings}");
+    }
+}
+
+#[test]
+fn command_01_other_commands_use_the_retention_of_the_directory() {
+    let sandbox = Sandbox::new();
+    let kept = [
+        "log.cleanup.policy=compact",
+        "log.cleaner.delete.retention.ms=999999999",
+        "log.cleaner.min.compaction.lag.ms=999999999",
+        "log.retention.bytes=999999999",
+        "offsets.retention.minutes=999999",
+    ];
+    settings_of_a_start(&sandbox, &format!("-X log.retention.hours=-1 -X {}", kept.join(" -X ")));
+    assert_settings(&broker_settings(&sandbox), &[&kept[..], &["log.retention.ms=-1"]].concat());
+    // A default that the user names replaces the remembered value.
+    settings_of_a_start(&sandbox, "-X log.retention.hours=168");
+    assert_settings(&broker_settings(&sandbox), &[&kept[..], &["log.retention.ms=604800000"]].concat());
+}
+
+#[test]
+fn command_01_cluster_remembers_its_retention() {
+    let sandbox = Sandbox::new();
+    settings_of_a_start(&sandbox, "--brokers 1 -X log.retention.ms=-1");
+    assert_settings(&settings_of_a_start(&sandbox, ""), &["log.retention.ms=-1"]);
+}
+
+#[test]
+fn command_02_directory_with_unknown_retention_keeps_everything() {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&words("topics create -t t"));
+    // Earlier versions have not written this file.
+    let _ = fs::remove_file(sandbox.data().join("retention.json"));
+    let settings = settings_of_a_start(&sandbox, "-X log.retention.check.interval.ms=1000");
+    assert_settings(&settings, &["log.retention.ms=-1", "offsets.retention.minutes=2147483647"]);
+    assert!(sandbox.run(&words("topics list")).error(0).contains("-X log.retention.hours=168"));
+    settings_of_a_start(&sandbox, "-X log.retention.hours=1");
+    assert_settings(
+        &broker_settings(&sandbox),
+        &["log.retention.ms=3600000", "offsets.retention.minutes=10080"],
+    );
 }
