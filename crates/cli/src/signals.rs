@@ -9,7 +9,7 @@ use std::{
 
 use tokio::sync::watch;
 
-use crate::os::Terminate;
+use crate::os::StopSignals;
 
 /// Signals within this time count as one. `timeout` sends its signal twice: to the process, and to the process group.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,22 +36,17 @@ impl Stop {
     /// The system rejects a handler.
     pub(crate) fn listen_with(event: impl Future<Output = ()> + Send + 'static) -> io::Result<Self> {
         let (ask, asked) = watch::channel(0);
-        let mut terminate = Terminate::new()?;
+        let mut stop_signals = StopSignals::new()?;
         let ask_once = ask.clone();
         tokio::spawn(async move {
             event.await;
             ask_once.send_modify(|times| *times = 1.max(*times));
         });
-        // Ignore later errors of a handler.
         tokio::spawn(async move {
             let mut counted_at: Option<Instant> = None;
             let mut signals = 0;
             loop {
-                tokio::select! {
-                    Ok(()) = tokio::signal::ctrl_c() => {}
-                    () = terminate.received() => {}
-                    else => return,
-                }
+                stop_signals.received().await;
                 if counted_at.is_some_and(|at| at.elapsed() < REPEAT_INTERVAL) {
                     continue;
                 }

@@ -25,7 +25,10 @@ Examples:
 ///
 /// At the end the command prints the partitions of the records, and the time from sending a record to its acknowledgement. Failed records
 /// are counted, with one line for each different error, and the exit code is 1. Ctrl-C stops reading, waits up to 10 s for records in
-/// flight, and prints the totals (exit code 130). A second Ctrl-C ends the command immediately.
+/// flight, and prints the totals (exit code 130). A second Ctrl-C ends the command immediately. SIGTERM and SIGHUP have the same effect.
+///
+/// A signal can also end the program that writes into the pipe. The command then sends no unfinished line, and aborts the open transaction.
+/// But if only that program fails, its pipe looks complete: for all lines or none, write them to a file first.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ProduceArgs {

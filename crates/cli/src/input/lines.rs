@@ -45,6 +45,11 @@ impl Chunk {
         self.buffer.get(..self.len).unwrap_or_default()
     }
 
+    /// Whether this is the last line of the input, and has no newline. Such a line is alone in its chunk.
+    pub(crate) fn is_unterminated(&self) -> bool {
+        !self.bytes().ends_with(b"\n")
+    }
+
     /// The buffer, for the next chunk.
     pub(crate) fn into_buffer(self) -> Vec<u8> {
         self.buffer

@@ -2,16 +2,18 @@
 
 use std::{fs, future::pending, io, path::Path, process::Command};
 
-/// The signals other than Ctrl-C that stop a command.
-pub(crate) struct Terminate;
+/// The signals that stop a command. Receives Ctrl-C only during a call of `received`.
+pub(crate) struct StopSignals;
 
-impl Terminate {
+impl StopSignals {
     pub(crate) fn new() -> io::Result<Self> {
         Ok(Self)
     }
 
     pub(crate) async fn received(&mut self) {
-        pending().await
+        if tokio::signal::ctrl_c().await.is_err() {
+            pending::<()>().await;
+        }
     }
 }
 

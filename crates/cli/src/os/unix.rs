@@ -19,18 +19,20 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-/// The signals other than Ctrl-C that stop a command.
-pub(crate) struct Terminate {
+/// The signals that stop a command. Receives all that arrive after its creation.
+pub(crate) struct StopSignals {
+    interrupt: Signal,
     terminate: Signal,
     /// SIGHUP: the terminal was closed. `None` if the process was started with SIGHUP ignored, for example by `nohup`.
     hang_up: Option<Signal>,
 }
 
-impl Terminate {
+impl StopSignals {
     pub(crate) fn new() -> io::Result<Self> {
+        let interrupt = signal(SignalKind::interrupt())?;
         let terminate = signal(SignalKind::terminate())?;
         let hang_up = if ignores_hang_up() { None } else { Some(signal(SignalKind::hangup())?) };
-        Ok(Self { terminate, hang_up })
+        Ok(Self { interrupt, terminate, hang_up })
     }
 
     pub(crate) async fn received(&mut self) {
@@ -41,6 +43,7 @@ impl Terminate {
             }
         };
         let received = tokio::select! {
+            received = self.interrupt.recv() => received,
             received = self.terminate.recv() => received,
             received = hang_up => received,
         };

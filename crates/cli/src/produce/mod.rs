@@ -1,5 +1,6 @@
 //! `milena produce`: sends lines as records, and prints the results.
 
+mod input_end;
 mod outstanding;
 mod pace;
 mod pipeline;
@@ -10,6 +11,7 @@ mod transactions;
 use std::time::Instant;
 
 use self::{
+    input_end::InputEnd,
     pipeline::{LineInput, LineLimits, Pipeline},
     progress::Progress,
     totals::Totals,
@@ -29,13 +31,14 @@ use crate::{
 
 pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<Outcome> {
     let source = Source::open(&args.file)?;
+    let input_end = InputEnd::listen(&source)?;
     let stop = Stop::listen()?;
     let cluster = Cluster::connect(global).await?;
     if source.is_typed() {
         say("one record per line; Ctrl-D ends the input");
     }
     let started = Instant::now();
-    let outcome = send(&cluster, args, source, stop).await;
+    let outcome = send(&cluster, args, source, input_end, stop).await;
     let took = started.elapsed();
     let to = format!("topic {} on {cluster}", args.topic);
     let closed = cluster.close().await;
@@ -70,12 +73,18 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     })
 }
 
-async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop) -> anyhow::Result<End> {
+async fn send(
+    cluster: &Cluster,
+    args: &ProduceArgs,
+    source: Source,
+    input_end: InputEnd,
+    stop: Stop,
+) -> anyhow::Result<End> {
     let (pipeline, settings) = (Pipeline::new(args, Progress::new(&source), stop.clone()), args.settings());
     let Some(id) = client::transactional_id(cluster, &settings) else {
         let producer = client::producer(cluster, &[], &settings)?;
         report_missing_topic(producer.metadata(), args.topic.clone());
-        return Ok(pipeline.run(producer, LineInput::new(source)?).await);
+        return Ok(pipeline.run(producer, LineInput::new(source, input_end)?).await);
     };
     cluster.settings().warn_of_shared_id("transactional.id", id, "a running producer with this id is fenced");
     // This client also reports an unreachable cluster while the producer starts.
@@ -87,7 +96,7 @@ async fn send(cluster: &Cluster, args: &ProduceArgs, source: Source, stop: Stop)
     report_missing_topic(producer.metadata(), args.topic.clone());
     let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);
     let limits = LineLimits { lines: args.transaction_size, time };
-    let end = pipeline.run_transactions(producer, LineInput::new(source)?, limits).await;
+    let end = pipeline.run_transactions(producer, LineInput::new(source, input_end)?, limits).await;
     if end.commits.as_ref().is_none_or(|commits| commits.records == 0) {
         return Ok(end);
     }

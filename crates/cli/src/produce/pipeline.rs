@@ -10,6 +10,7 @@ use milena::{Delivery, ErrorKind, Header, Producer, Record, RecordMetadata, Tran
 
 use super::{
     End, Totals,
+    input_end::InputEnd,
     outstanding::{Outstanding, Pending, Settled},
     pace::Pace,
     progress::{INTERVAL, Progress},
@@ -79,11 +80,13 @@ pub(super) struct LineInput {
     chunks: SourceChunks,
     /// A chunk in which a transaction has ended, with the number of its lines that were sent.
     rest: Option<(Chunk, usize)>,
+    /// None once the end of the input is confirmed.
+    end: Option<InputEnd>,
 }
 
 impl LineInput {
-    pub(super) fn new(source: Source) -> anyhow::Result<Self> {
-        Ok(Self { name: source.name().to_owned(), chunks: source.read()?, rest: None })
+    pub(super) fn new(source: Source, end: InputEnd) -> anyhow::Result<Self> {
+        Ok(Self { name: source.name().to_owned(), chunks: source.read()?, rest: None, end: Some(end) })
     }
 
     /// Returns the next chunk, and the number of lines to skip. Cancel-safe.
@@ -148,7 +151,7 @@ impl<'a> Pipeline<'a> {
         limits: LineLimits,
     ) -> Result<u64, Halt> {
         let (mut sent, mut due) = (0, None);
-        while let Some((chunk, skipped)) = self.next_chunk(input, due).await? {
+        while let Some((chunk, skipped)) = self.next_chunk(to, input, due).await? {
             for (index, (number, line)) in chunk.lines().enumerate().skip(skipped) {
                 if self.pace.is_some() {
                     self.wait_for_pace().await?;
@@ -177,20 +180,30 @@ impl<'a> Pipeline<'a> {
     /// Waits for input until `due`, and collects results meanwhile.
     async fn next_chunk(
         &mut self,
+        to: Destination<'_>,
         input: &mut LineInput,
         due: Option<Instant>,
     ) -> Result<Option<(Chunk, usize)>, Halt> {
-        loop {
+        let next = loop {
             tokio::select! {
                 biased;
                 () = self.stop.asked(1) => return Err(Halt::Interrupted),
-                chunk = input.next() => return chunk,
+                next = input.next() => break next?,
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => return Ok(None),
                 settled = self.outstanding.next() => settle(&mut self.totals, settled),
                 () = tokio::time::sleep(INTERVAL) => {}
             }
             self.harvest();
+        };
+        if next.as_ref().is_none_or(|(chunk, _)| chunk.is_unterminated())
+            && let Some(end) = input.end.take()
+        {
+            let decides_a_write = next.is_some() || matches!(to, Destination::Transaction(_));
+            if end.is_interrupted(&self.stop, decides_a_write).await {
+                return Err(Halt::Interrupted);
+            }
         }
+        Ok(next)
     }
 
     async fn send_line(

@@ -201,3 +201,20 @@ fn missing_topic_is_named_while_the_command_waits() {
     sandbox.ok(&["topics", "create", "typo"]);
     assert!(producer.finish().ok().starts_with("1 record acknowledged"));
 }
+
+#[test]
+fn command_03_signal_with_the_end_of_input_sends_no_half_line() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    for (topic, signal) in [("a", Signal::INT), ("b", Signal::TERM), ("c", Signal::HUP)] {
+        sandbox.ok(&["topics", "create", "-t", topic]);
+        let mut producer = sandbox.start(&["produce", "-t", topic]);
+        let mut input = producer.stdin();
+        input.write_all(b"line\nhal").unwrap();
+        sandbox.ok(&["consume", "-t", topic, "-c", "1"]);
+        if producer.end_input_with(input, signal) {
+            assert_eq!(producer.finish().status.code(), Some(130));
+            assert_eq!(sandbox.ok(&["consume", "-t", topic, "-e"]), "line\n");
+        }
+    }
+}

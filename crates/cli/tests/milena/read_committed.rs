@@ -2,6 +2,8 @@
 
 use std::io::Write;
 
+use rustix::process::Signal;
+
 use crate::support::{Sandbox, words};
 
 const PRODUCE: &str = "produce -t t --transactional-id import";
@@ -45,4 +47,26 @@ fn consume_and_mirror_skip_open_and_aborted_transactions() {
     assert_eq!(sandbox.ok(&words(&format!("{COMMITTED} -g g"))), "first\nlast\n");
     sandbox.ok(&words("mirror --to ./copy -t t"));
     assert_eq!(sandbox.ok(&words("consume --data copy -t t -e")), "first\nlast\n");
+}
+
+#[test]
+fn command_03_signal_with_the_end_of_input_commits_nothing() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    for (topic, signal, text) in
+        [("a", Signal::INT, "line\nhal"), ("b", Signal::TERM, "line\n"), ("c", Signal::HUP, "line\n")]
+    {
+        sandbox.ok(&["topics", "create", "-t", topic]);
+        let mut producer = sandbox.start(&["produce", "-t", topic, "--transactional-id", topic]);
+        let mut input = producer.stdin();
+        input.write_all(text.as_bytes()).unwrap();
+        sandbox.ok(&["consume", "-t", topic, "-c", "1"]);
+        if producer.end_input_with(input, signal) {
+            assert_eq!(producer.finish().status.code(), Some(130));
+            assert_eq!(
+                sandbox.ok(&["consume", "-t", topic, "-e", "-X", "isolation.level=read_committed"]),
+                ""
+            );
+        }
+    }
 }

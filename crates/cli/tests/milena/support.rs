@@ -235,6 +235,22 @@ impl Running {
         kill_process(self.pid, signal).expect("the process is there");
     }
 
+    /// Sends a signal just after `milena produce` has read the end of its input, as when Ctrl-C ends a whole pipeline. Returns false if
+    /// the machine was too slow for that: the command may then take the input as complete.
+    pub(crate) fn end_input_with(&self, input: ChildStdin, signal: Signal) -> bool {
+        let is_reader = |task: std::fs::DirEntry| {
+            std::fs::read(task.path().join("comm")).is_ok_and(|name| name == b"milena-input\n")
+        };
+        let tasks = format!("/proc/{}/task", self.id());
+        let closed_at = Instant::now();
+        drop(input);
+        while std::fs::read_dir(&tasks).into_iter().flatten().flatten().any(is_reader) {
+            thread::yield_now();
+        }
+        self.signal(signal);
+        closed_at.elapsed() < Duration::from_millis(200)
+    }
+
     /// Kills the process with SIGKILL.
     pub(crate) fn kill(mut self) {
         self.end();
