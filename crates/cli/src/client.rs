@@ -80,7 +80,16 @@ pub(crate) fn transaction_timeout(cluster: &Cluster, overrides: &[Property]) -> 
 
 /// Returns the transactional.id in the producer's settings.
 pub(crate) fn transactional_id<'a>(cluster: &'a Cluster, overrides: &'a [Property]) -> Option<&'a str> {
-    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).get("transactional.id")
+    producer_setting(cluster, overrides, "transactional.id")
+}
+
+/// Returns the value that the user has given to a setting of the producer.
+pub(crate) fn producer_setting<'a>(
+    cluster: &'a Cluster,
+    overrides: &'a [Property],
+    name: &str,
+) -> Option<&'a str> {
+    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).get(name)
 }
 
 /// # Errors

@@ -1,6 +1,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use milena::TopicPartition;
 
 use super::{Global, Properties};
 use crate::{settings::SettingsFile, usage_error};
@@ -16,8 +17,13 @@ Examples:
 /// Copies the committed records that exist at the start, with keys, headers, timestamps and partitions. A missing topic is created with the
 /// partitions, retention, compaction and size limit of the source.
 ///
-/// Run the command again to copy newer records, or after it was stopped or killed. It continues at its checkpoints in the target, and skips
-/// the records that the target holds after them. So no other program, and no second mirror, may write to these topics in the target.
+/// Run the command again to copy newer records, or after it was stopped or killed. It continues at its checkpoints in the target, and compares
+/// the records that the target holds after them. So no other program, and no second mirror, may write to these topics in the target. A
+/// record that the target refuses ends the command, and the next run starts with that record.
+///
+/// Checkpoints are offsets of a group, and expire with offsets.retention.minutes of the target (7 days). Without them, the command compares
+/// all records. If that does not show where to continue, it copies nothing, and asks for --continue-at. For a compacted topic, it warns of
+/// keys whose tombstones have expired between two runs.
 ///
 /// A side that is not named is the cluster of -b, -F or --data. -X applies to both sides.
 #[derive(Debug, Args)]
@@ -44,11 +50,19 @@ pub(crate) struct MirrorArgs {
     /// The group in the target whose offsets are the checkpoints
     #[arg(long, value_name = "GROUP", default_value = "milena-mirror")]
     pub(crate) checkpoint_group: String,
+    /// If the command cannot know where a partition continues, append the records from this offset of the source
+    #[arg(long, value_name = "TOPIC-PARTITION=OFFSET", value_delimiter = ',', value_parser = partition_offset)]
+    continue_at: Vec<(TopicPartition, i64)>,
     #[command(flatten)]
     pub(crate) properties: Properties,
 }
 
 impl MirrorArgs {
+    /// Returns the offset of `--continue-at` for a partition.
+    pub(crate) fn continue_at(&self, id: &TopicPartition) -> Option<i64> {
+        self.continue_at.iter().rfind(|(named, _)| named == id).map(|(_, offset)| *offset)
+    }
+
     /// Returns the options of the source and of the target.
     ///
     /// # Errors
@@ -64,6 +78,15 @@ impl MirrorArgs {
         }
         Ok((source.unwrap_or_else(|| global.clone()), target.unwrap_or_else(|| global.clone())))
     }
+}
+
+fn partition_offset(text: &str) -> Result<(TopicPartition, i64), &'static str> {
+    let parse = || {
+        let (id, offset) = text.split_once('=')?;
+        let (topic, partition) = id.rsplit_once('-')?;
+        Some((TopicPartition::new(topic, partition.parse().ok()?), offset.parse().ok()?))
+    };
+    parse().ok_or("expected TOPIC-PARTITION=OFFSET, such as orders-0=1500")
 }
 
 /// Returns `None` if the command line does not name this side.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::ensure;
 use milena::{Admin, OffsetAndMetadata, OffsetSpec, PerItem, TopicPartition};
 
-use super::{Side, copy::MirroredPartitions, range_reader::RangeReader};
+use super::{Side, range_reader::RangeReader, resume::MirroredPartitions};
 use crate::{Outcome, args::MirrorArgs, offsets::list_offsets, output::print, say};
 
 type OffsetsByGroup = BTreeMap<String, BTreeMap<TopicPartition, OffsetAndMetadata>>;
@@ -51,8 +51,15 @@ pub(super) async fn write(
         offsets.retain(|id, committed| {
             let Some(partition) = partitions.get(id) else { return false };
             let records_before = counts.get(id).and_then(|counts| counts.get(&committed.offset));
-            committed.offset =
-                partition.checkpoint.translate(committed.offset, records_before.copied().unwrap_or(0));
+            let records_before = records_before.copied().unwrap_or(0);
+            let Some(offset) = partition.checkpoint.translate(committed.offset, records_before) else {
+                say(&format!(
+                    "cannot move group {group} in {id}: its offset is before the one of --continue-at"
+                ));
+                outcome = Outcome::Failed;
+                return false;
+            };
+            committed.offset = offset;
             // The target has its own leader epochs.
             committed.leader_epoch = None;
             existing.get(id).is_none_or(|existing| existing.offset < committed.offset)

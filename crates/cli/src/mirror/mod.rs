@@ -1,32 +1,40 @@
 //! `milena mirror`: copies topics and the offsets of groups to another cluster.
 //!
-//! One idempotent producer writes each partition in order, so the target always holds a prefix of the source. A checkpoint pairs an offset
-//! of the source with one of the target. After a crash, the records that the target holds after the checkpoint are skipped in the source.
+//! Each partition is written in order, and stops at the first refused record. So the target always holds a prefix of the source. A checkpoint
+//! pairs an offset of the source with one of the target. The records that the target holds after it are compared, and skipped in the source.
 //!
 //! | file | content |
 //! |---|---|
 //! | `target_topics.rs` | creates and checks the topics in the target |
-//! | `checkpoint.rs` | the progress of a partition, and where it resumes |
+//! | `checkpoint.rs` | the progress of a partition |
 //! | `range_reader.rs` | reads a range of offsets from each partition |
+//! | `resume.rs` | finds the place at which each partition continues |
+//! | `target_limits.rs`, `target_writer.rs` | write the records |
 //! | `copy.rs` | copies the records and writes the checkpoints |
+//! | `tombstones.rs` | finds the keys whose tombstones were not copied |
 //! | `group_offsets.rs` | translates the offsets of groups |
 
 mod checkpoint;
 mod copy;
 mod group_offsets;
 mod range_reader;
+mod resume;
+mod target_limits;
 mod target_topics;
+mod target_writer;
+mod tombstones;
 
 use std::{collections::BTreeSet, time::Instant};
 
 use anyhow::{Context as _, bail};
-use milena::{Admin, Consumer, properties::ClientKind};
+use milena::{Admin, Consumer, StartAt, TopicPartition, properties::ClientKind};
 
 use crate::{
     Outcome,
     args::{Global, MirrorArgs, Property},
     client::{self, Scope},
     cluster::Cluster,
+    offsets::Offsets,
     output::{count, print},
     say,
     signals::Stop,
@@ -57,6 +65,17 @@ impl<'a> Side<'a> {
         ]);
         client::consumer(self.cluster, &[client::MISSING_TOPIC_TIMEOUT], &overrides)
     }
+
+    /// Returns the ends of the partitions for a consumer. Unlike the high watermarks, they are before open transactions.
+    async fn committed_ends(&self, ids: &[TopicPartition]) -> anyhow::Result<Offsets> {
+        let ends = self.consumer()?.offsets_for(ids.iter().map(|id| (id.clone(), StartAt::End))).await?;
+        Ok(ends.into_iter().collect())
+    }
+}
+
+/// Returns the milliseconds since the Unix epoch.
+fn now_millis() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
 }
 
 pub(crate) async fn run(global: &Global, args: &MirrorArgs) -> anyhow::Result<Outcome> {
@@ -82,15 +101,17 @@ pub(crate) async fn run(global: &Global, args: &MirrorArgs) -> anyhow::Result<Ou
 }
 
 async fn mirror(source: &Side<'_>, target: &Side<'_>, args: &MirrorArgs) -> anyhow::Result<Outcome> {
-    let started_at = Instant::now();
+    let (started_at, started_at_millis) = (Instant::now(), now_millis());
     let described = source.admin.describe_topics(BTreeSet::from_iter(&args.topics)).await;
     let topics = described.and_then(milena::PerItem::all).context("cannot read the source")?;
     // Read the groups first, so that their offsets are not after the copied records.
     let groups =
         group_offsets::read(&source.admin, args).await.context("cannot read the groups of the source")?;
-    let batch_size_max = target_topics::prepare(&source.admin, &target.admin, &topics).await?;
-    let mut partitions = copy::resume(source, target, &topics).await?;
-    let copied = copy::copy(source, target, &mut partitions, batch_size_max).await?;
+    let limits = target_topics::prepare(&source.admin, &target.admin, &topics).await?;
+    let mut partitions = resume::resume(source, target, &topics, started_at_millis).await?;
+    let copied = copy::copy(source, target, &mut partitions, limits).await?;
+    tombstones::warn_of_stale_keys(source, target, &mut partitions, started_at_millis).await?;
+    copy::commit_checkpoints(target, &partitions).await?;
     let total = partitions.values().map(|partition| partition.checkpoint.record_count()).sum();
     let noun = if copied == 1 { "record" } else { "records" };
     let (copied, total, seconds) = (count(copied), count(total), started_at.elapsed().as_secs_f64());

@@ -17,7 +17,7 @@ pub(super) struct RangeReader {
 pub(super) struct RangePart {
     pub(super) partition: TopicPartition,
     /// The offset at which the next part starts.
-    pub(super) end: i64,
+    end: i64,
     records: ConsumerRecords,
 }
 
@@ -51,7 +51,7 @@ impl RangeReader {
     }
 
     /// Stops reading a partition.
-    pub(super) fn end_partition(&mut self, partition: &TopicPartition) -> milena::Result<()> {
+    fn end_partition(&mut self, partition: &TopicPartition) -> milena::Result<()> {
         self.ends.remove(partition);
         self.consumer.control().pause(partition)
     }

@@ -1,8 +1,11 @@
 //! Creates and checks the topics in the target.
 
+use std::{collections::BTreeMap, str::FromStr};
+
 use anyhow::{Context as _, ensure};
 use milena::{Admin, ErrorKind, NewTopic, TopicDescription, Uuid};
 
+use super::target_limits::TargetLimits;
 use crate::{client::retry_while_topic_unknown, say};
 
 /// The settings that describe a topic's data. Others, such as min.insync.replicas, depend on the cluster.
@@ -16,19 +19,50 @@ const COPIED_SETTINGS: [&str; 8] = [
     "retention.bytes",
     "retention.ms",
 ];
+/// These are copied also if they have Kafka's default, because the default of the target may keep less.
+const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-/// Creates the missing topics. Returns the largest max.message.bytes in the target.
+/// The values of a topic's settings, by their names.
+pub(super) struct TopicSettings(BTreeMap<String, String>);
+
+impl TopicSettings {
+    /// Returns `None` if the user may not read them. The copy works without this permission.
+    pub(super) async fn read(admin: &Admin, topic: &str) -> anyhow::Result<Option<Self>> {
+        retry_while_topic_unknown(async || match admin.describe_topic_configs(topic).await {
+            Err(error) if error.kind() == ErrorKind::NotAuthorized => Ok(None),
+            settings => {
+                let values = settings?.into_iter().filter_map(|setting| Some((setting.name, setting.value?)));
+                Ok(Some(Self(values.collect())))
+            }
+        })
+        .await
+    }
+
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Option<T> {
+        self.0.get(name)?.parse().ok()
+    }
+
+    pub(super) fn is_compacted(&self) -> bool {
+        self.0.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    pub(super) fn has_log_append_time(&self) -> bool {
+        self.0.get(TIMESTAMP_TYPE).is_some_and(|kind| kind == "LogAppendTime")
+    }
+}
+
+/// Creates the missing topics. Returns the limits of each topic in the target.
 pub(super) async fn prepare(
     source: &Admin,
     target: &Admin,
     topics: &[TopicDescription],
-) -> anyhow::Result<usize> {
+) -> anyhow::Result<BTreeMap<String, TargetLimits>> {
     let existing = target
         .describe_topics(topics.iter().map(|topic| &topic.name))
         .await
         .context("cannot read the target")?;
-    let mut batch_size_max = 0;
+    let mut limits = BTreeMap::new();
     for (topic, (name, existing)) in topics.iter().zip(existing) {
         ensure!(
             !topic.is_internal,
@@ -53,32 +87,24 @@ pub(super) async fn prepare(
             }
             Err(error) => return Err(error).context("cannot read the target"),
         }
-        let settings = retry_while_topic_unknown(async || match target.describe_topic_configs(&name).await {
-            // The copy works without this permission.
-            Err(error) if error.kind() == ErrorKind::NotAuthorized => Ok(Vec::new()),
-            settings => Ok(settings?),
-        });
-        for setting in settings.await? {
-            match (setting.name.as_str(), setting.value.as_deref()) {
-                ("max.message.bytes", Some(size)) => {
-                    batch_size_max = batch_size_max.max(size.parse().unwrap_or(0));
-                }
-                (TIMESTAMP_TYPE, Some("LogAppendTime")) => {
-                    say(&format!(
-                        "topic {name} has {TIMESTAMP_TYPE}=LogAppendTime in the target, so its records get new timestamps"
-                    ));
-                }
-                _ => {}
-            }
+        let settings = TopicSettings::read(target, &name).await?;
+        if settings.as_ref().is_some_and(TopicSettings::has_log_append_time) {
+            say(&format!(
+                "topic {name} has {TIMESTAMP_TYPE}=LogAppendTime in the target, so its records get new timestamps"
+            ));
         }
+        limits.insert(name, TargetLimits::new(settings.as_ref()));
     }
-    Ok(batch_size_max)
+    Ok(limits)
 }
 
 async fn create(source: &Admin, target: &Admin, topic: &TopicDescription) -> anyhow::Result<()> {
     let mut settings =
         source.describe_topic_configs(&topic.name).await.context("cannot read its settings in the source")?;
-    settings.retain(|setting| !setting.is_default && COPIED_SETTINGS.contains(&setting.name.as_str()));
+    settings.retain(|setting| {
+        let name = setting.name.as_str();
+        RETENTION_SETTINGS.contains(&name) || !setting.is_default && COPIED_SETTINGS.contains(&name)
+    });
     let new = NewTopic::new(&topic.name)
         .partitions(topic.partitions.len().try_into()?)
         .configs(settings.into_iter().filter_map(|setting| Some((setting.name, setting.value?))))

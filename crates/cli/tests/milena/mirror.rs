@@ -1,11 +1,38 @@
 //! `milena mirror`, from the data directory of the test to `./copy`.
 
+use std::fmt::Write as _;
+
+use milena::{Admin, TopicPartition};
+use rustix::process::Signal;
+
 use crate::support::{Sandbox, earthquakes, words};
 
 const MIRROR: &str = "mirror --to ./copy -t t";
 
 fn produce(sandbox: &Sandbox, data: &str, lines: &str) {
     sandbox.run_with(&["produce", "--data", data, "-t", "t"], lines).ok();
+}
+
+/// Writes records with a fixed timestamp, so that equal values are equal records.
+fn produce_values(sandbox: &Sandbox, data: &str, values: &str) {
+    let lines: Vec<_> = values.split(' ').map(|value| format!(r#"{{"payload":"{value}","ts":1}}"#)).collect();
+    produce_json(sandbox, data, &lines);
+}
+
+fn produce_json(sandbox: &Sandbox, data: &str, lines: &[String]) {
+    sandbox.run_with(&["produce", "--data", data, "-t", "t", "--json"], lines.join("\n") + "\n").ok();
+}
+
+/// Deletes the records before `offset`, as retention does.
+fn delete_before(sandbox: &Sandbox, data: &str, offset: i64) {
+    let mut broker = sandbox.start(&["broker", "--port", "0", "--data", data]);
+    let bootstrap = broker.first_line();
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let admin = Admin::new(&*bootstrap).unwrap();
+        admin.delete_records([(TopicPartition::new("t", 0), offset)]).await.unwrap().all().unwrap();
+    });
+    broker.signal(Signal::TERM);
+    broker.finish().ok();
 }
 
 fn copied(sandbox: &Sandbox) -> String {
@@ -39,8 +66,8 @@ fn records_after_the_checkpoint_are_not_copied_twice() {
     let sandbox = Sandbox::new();
     produce(&sandbox, "data", "a\nb\n");
     sandbox.ok(&words(MIRROR));
-    produce(&sandbox, "data", "c\nd\n");
-    produce(&sandbox, "copy", "c\n");
+    produce_values(&sandbox, "data", "c d");
+    produce_values(&sandbox, "copy", "c");
     assert!(sandbox.ok(&words(MIRROR)).starts_with("copied 1 record"));
     assert_eq!(copied(&sandbox), "a\nb\nc\nd\n");
 }
@@ -105,4 +132,180 @@ fn unusable_target_is_refused() {
         let error = sandbox.run(&["mirror", "-t", "t", "--to", to]).error(code);
         assert!(error.contains(expected), "{error}");
     }
+}
+
+/// Text that no codec makes much smaller.
+fn noise(len: usize) -> String {
+    let (mut text, mut state) = (String::new(), 1_u64);
+    while text.len() < len {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        write!(text, "{:08x}", state >> 32).unwrap();
+    }
+    text
+}
+
+/// Writes 30 records that differ in the header `n`. Record 10 has the fields `odd` in place of its key and timestamp.
+fn produce_with_odd_record(sandbox: &Sandbox, odd: &str, padding: &str) {
+    let lines: Vec<_> = (0..30)
+        .map(|n| {
+            let (fields, padding) = if n == 10 { (odd, padding) } else { (r#""key":"k""#, "") };
+            format!(r#"{{{fields},"payload":"v","headers":[{{"key":"n","value":"{n}"}},{{"key":"p","value":"{padding}"}}]}}"#)
+        })
+        .collect();
+    produce_json(sandbox, "data", &lines);
+}
+
+fn copied_numbers(sandbox: &Sandbox) -> Vec<u32> {
+    let headers = sandbox.ok(&words(r"consume --data copy -t t -e -f %h\n"));
+    headers.lines().map(|line| line.split(['=', ',']).nth(1).unwrap().parse().unwrap()).collect()
+}
+
+fn check_refusal(setting: &str, odd: &str, padding: &str) {
+    let sandbox = Sandbox::new();
+    produce_with_odd_record(&sandbox, odd, padding);
+    sandbox.ok(&words(&format!("topics create --data copy -t t -c {setting}")));
+    let error = sandbox.run(&words(MIRROR)).error(1);
+    assert_eq!(copied_numbers(&sandbox), Vec::from_iter(0..10));
+    assert!(error.contains("cannot copy offset 10 of t-0"), "{error}");
+    let name = setting.split_once('=').unwrap().0;
+    sandbox.ok(&words(&format!("configs alter --data copy -t t --delete {name}")));
+    sandbox.ok(&words(MIRROR));
+    assert_eq!(copied_numbers(&sandbox), Vec::from_iter(0..30));
+}
+
+#[test]
+fn command_04_nothing_follows_a_record_that_is_too_large() {
+    check_refusal("max.message.bytes=2000", r#""key":"k""#, &noise(20_000));
+}
+
+#[test]
+fn command_04_nothing_follows_a_record_without_a_key() {
+    check_refusal("cleanup.policy=compact", r#""key":null"#, "");
+}
+
+#[test]
+fn command_04_nothing_follows_a_record_that_is_too_old() {
+    check_refusal("message.timestamp.before.max.ms=3600000", r#""ts":1"#, "");
+}
+
+#[test]
+fn command_04_refusal_stops_the_copy_if_the_limits_are_unknown() {
+    let sandbox = Sandbox::new();
+    produce_with_odd_record(&sandbox, r#""key":"k""#, &noise(20_000));
+    let mut target = sandbox.start(&words(
+        "broker --data copy --port 0 -X allow.everyone.if.no.acl.found=true \
+         -X authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ));
+    target.first_line();
+    sandbox.ok(&words("topics create --data copy -t t -c max.message.bytes=2000"));
+    sandbox
+        .ok(&words("acls add --data copy --allow-principal User:* --operation read --operation write -t t"));
+    sandbox.run(&words(MIRROR)).error(1);
+    assert_eq!(copied_numbers(&sandbox), Vec::from_iter(0..10));
+}
+
+#[test]
+fn command_05_each_field_of_each_skipped_record_is_compared() {
+    let ping = r#"{"payload":"ping","ts":1}"#.to_owned();
+    let sandbox = Sandbox::new();
+    produce_json(&sandbox, "data", &[r#"{"payload":"a","ts":1}"#.to_owned(), ping.clone()]);
+    for (target, first) in [
+        ("value", r#"{"payload":"b","ts":1}"#),
+        ("time", r#"{"payload":"a","ts":2}"#),
+        ("header", r#"{"payload":"a","ts":1,"headers":[{"key":"h","value":"1"}]}"#),
+    ] {
+        produce_json(&sandbox, target, &[first.to_owned(), ping.clone()]);
+        let error = sandbox.run(&["mirror", "-t", "t", "--to", target]).error(1);
+        assert!(error.contains("does not match the source") && !error.contains("delete"), "{error}");
+    }
+}
+
+#[test]
+fn command_05_source_that_has_replaced_records_is_refused() {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&words("topics create -t t"));
+    let backup = sandbox.data().with_file_name("backup");
+    assert!(
+        std::process::Command::new("cp").arg("-R").args([sandbox.data(), backup]).status().unwrap().success()
+    );
+    produce(&sandbox, "data", "lost\n");
+    sandbox.ok(&words(MIRROR));
+    produce_values(&sandbox, "backup", "a b");
+    assert!(sandbox.run(&words("mirror --from ./backup --to ./copy -t t")).error(1).contains("has replaced"));
+}
+
+/// The target has `a b c` and no checkpoint, as after its expiry. The source has also `d e`.
+fn copy_without_checkpoint() -> Sandbox {
+    let sandbox = Sandbox::new();
+    produce_values(&sandbox, "data", "a b c d e");
+    produce_values(&sandbox, "copy", "a b c");
+    sandbox
+}
+
+#[test]
+fn command_06_common_records_replace_an_expired_checkpoint() {
+    let sandbox = copy_without_checkpoint();
+    delete_before(&sandbox, "data", 2);
+    assert!(sandbox.run(&words(MIRROR)).error(0).contains("no longer has 2 of the target's records"));
+    assert_eq!(copied(&sandbox), "a\nb\nc\nd\ne\n");
+}
+
+#[test]
+fn command_06_only_copy_is_kept_and_the_user_chooses_the_offset() {
+    let sandbox = copy_without_checkpoint();
+    delete_before(&sandbox, "data", 3);
+    let error = sandbox.run(&words(MIRROR)).error(1);
+    assert!(error.contains("`--continue-at t-0=3`") && !error.contains("delete"), "{error}");
+    for _ in 0..2 {
+        sandbox.ok(&words(&format!("{MIRROR} --continue-at t-0=3")));
+    }
+    assert_eq!(copied(&sandbox), "a\nb\nc\nd\ne\n");
+}
+
+#[test]
+fn command_06_records_that_expired_in_the_target_are_not_repeated() {
+    let sandbox = copy_without_checkpoint();
+    delete_before(&sandbox, "copy", 3);
+    assert!(sandbox.run(&words(MIRROR)).error(1).contains("no checkpoint"));
+    assert_eq!(copied(&sandbox), "");
+}
+
+#[test]
+fn command_07_key_whose_tombstone_has_expired_is_reported() {
+    let sandbox = Sandbox::new();
+    let mut broker = sandbox.start(&words("broker --port 0 -X log.cleaner.backoff.ms=10"));
+    broker.first_line();
+    sandbox.ok(&words(
+        "topics create -t t -c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=0",
+    ));
+    let produce = |lines| sandbox.run_with(&words("produce -t t -K : -Z"), lines).ok();
+    produce("gone:1\nkept:2\n");
+    assert_eq!(sandbox.run(&words(MIRROR)).stderr, "");
+    produce("gone:\n");
+    let is_compacted = |_| {
+        produce("kept:3\n");
+        !sandbox.ok(&words("consume -t t -e -f %k,")).contains("gone")
+    };
+    assert!((0..5_000).any(is_compacted), "not compacted");
+    let warning = sandbox.run(&words(MIRROR)).error(0);
+    assert!(warning.contains("1 of the target's keys, such as `gone`"), "{warning}");
+}
+
+#[test]
+fn command_08_record_that_fits_only_compressed_is_copied() {
+    let sandbox = Sandbox::new();
+    let lines = format!("a\n{}\nb\n", "x".repeat(1_100_000));
+    sandbox.run_with(&words("produce -t t -z lz4 -X max.request.size=2000000"), &lines).ok();
+    sandbox.ok(&words(MIRROR));
+    assert!(copied(&sandbox) == lines, "not what was produced");
+}
+
+#[test]
+fn command_09_new_topic_has_the_retention_of_the_source() {
+    let sandbox = Sandbox::new();
+    produce(&sandbox, "data", "a\n");
+    let mut target = sandbox.start(&words("broker --data copy --port 0 -X log.retention.hours=1"));
+    target.first_line();
+    sandbox.ok(&words(MIRROR));
+    assert!(sandbox.ok(&words("topics describe t --data copy")).contains("retention.ms=604800000"));
 }
