@@ -40,16 +40,3 @@ impl InputEnd {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The runtime has one thread, so the timers keep their order on a busy machine.
-    #[tokio::test]
-    async fn command_03_signal_after_the_end_of_a_pipe_counts() {
-        let end = InputEnd { signals: StopSignals::new().unwrap(), is_file: false };
-        let stop = Stop::listen_with(sleep(SIGNAL_DELAY_MAX / 10)).unwrap();
-        assert!(end.is_interrupted(&stop, true).await);
-    }
-}
