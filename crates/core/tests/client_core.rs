@@ -301,3 +301,39 @@ fn close_waits_for_the_managers_until_its_deadline() {
         );
     }
 }
+
+/// Broker 4 is missing in the metadata of the other brokers.
+#[test]
+fn metadata_66_coordinator_outside_the_metadata_is_used() {
+    let mut test = Test::new();
+    test.harness.peer.add_broker(4);
+    test.harness.peer.broker(4).api_versions = milena_protocol::VersionRange::new(0, 4);
+    test.harness.peer.broker(4).delay = ms(300);
+    test.harness.peer.script(ApiKey::FindCoordinator, |request, _| {
+        let found = Coordinator { node_id: 4, host: "b4".to_owned(), port: 9092, ..Default::default() };
+        request.answer(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
+    });
+    test.submit(group(), |_| {});
+    test.harness.advance(secs(3));
+    assert!(matches!(test.log().completions[..], [(_, Ok(4))]));
+}
+
+#[test]
+fn metadata_63_stale_coordinator_is_not_the_only_broker_asked() {
+    let mut test = Test::new();
+    test.log().retries = vec![ErrorCode::NOT_COORDINATOR];
+    let mut stale = None;
+    test.harness.peer.script(ApiKey::FindCoordinator, move |request, _| {
+        let node_id = if *stale.get_or_insert(request.broker) == request.broker { 1 } else { 3 };
+        let coordinators = vec![Coordinator { node_id, ..Default::default() }];
+        request.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+    });
+    test.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
+        let error_code = if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
+        let controller_id = request.broker;
+        request.answer(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
+    });
+    test.submit(group(), |_| {});
+    test.harness.advance(secs(2));
+    assert!(matches!(test.log().completions[..], [(_, Ok(3))]));
+}

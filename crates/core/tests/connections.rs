@@ -73,6 +73,18 @@ fn connections_15_reconnect_backoff_resets_after_the_handshake() {
     }
 }
 
+/// Lets time pass, and returns the times between the starts of the attempts to connect.
+fn attempt_gaps(harness: &mut support::Harness<Bare>, time: std::time::Duration) -> Vec<std::time::Duration> {
+    let (end, mut starts) = (harness.now + time, Vec::new());
+    harness.engine.changes.clear();
+    while harness.step(end) {
+        if harness.engine.changes.drain(..).any(|change| change.change == StateChange::Connecting) {
+            starts.push(harness.now);
+        }
+    }
+    starts.windows(2).map(|pair| pair[1] - pair[0]).collect()
+}
+
 #[test]
 fn connections_15_setup_timeout_grows_after_failed_connects() {
     let mut harness = Bare::harness(1, &config(1));
@@ -81,17 +93,13 @@ fn connections_15_setup_timeout_grows_after_failed_connects() {
     harness.advance(secs(6));
     // The host dies after many failed handshakes. The setup timeout still has its initial value.
     harness.peer.broker(1).reach = Reach::BlackHole;
-    harness.peer.resolves.clear();
-    harness.advance(secs(150));
-    assert_gaps(&harness.peer.resolve_gaps(), &[11_000, 21_000, 31_000, 31_000]);
+    assert_gaps(&attempt_gaps(&mut harness, secs(150)), &[11_000, 21_000, 31_000, 31_000]);
     // After a successful connect the timeout is short again.
     harness.peer.broker(1).reach = Reach::Accepts;
     harness.run_until(secs(60), |h| h.engine.network.state(1) == ConnectionState::CheckingApiVersions);
     harness.peer.broker(1).reach = Reach::BlackHole;
     harness.advance(secs(2));
-    harness.peer.resolves.clear();
-    harness.advance(secs(40));
-    assert_gaps(&harness.peer.resolve_gaps(), &[21_000]);
+    assert_gaps(&attempt_gaps(&mut harness, secs(40)), &[21_000]);
 }
 
 #[test]

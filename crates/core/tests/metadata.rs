@@ -169,7 +169,7 @@ fn metadata_05_lower_epoch_is_accepted_with_a_new_topic_id() {
     pure.metadata.request_update(RefreshReason::Requested);
     pure.refresh();
     let id = pure.cluster.create("t", &[2]).id;
-    pure.metadata.request_update(RefreshReason::Requested);
+    pure.metadata.request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
     pure.refresh();
     pure.refresh();
     assert_eq!(pure.leader("t", 0), (Some(2), Some(0)));
@@ -195,7 +195,7 @@ fn metadata_05_former_topic_id_is_rejected_until_it_is_repeated() {
     for responses_without_topic in [0, 2] {
         let mut pure = Pure::with_topic(3, "t", &[1]);
         let next_id = |pure: &mut Pure| {
-            pure.metadata.request_update(RefreshReason::Requested);
+            pure.metadata.request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
             pure.refresh();
             pure.metadata.cluster().topic_id("t")
         };

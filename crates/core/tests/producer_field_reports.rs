@@ -1,5 +1,6 @@
 //! Problems that users have reported about other Kafka clients (docs/behaviours.md, field reports): the producer.
 
+mod producer_metadata;
 mod producer_support;
 mod support;
 
@@ -96,8 +97,8 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     test.harness.peer.latency = ms(5);
     // The topic is created again, with epochs starting at 0. The client notices it between the request to the old leader and the response.
     test.harness.peer.cluster.create("t", &[1]);
-    test.shared.metadata().request_update(RefreshReason::Requested);
-    // The second response confirms the new id (metadata_05).
+    test.shared.metadata().request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
+    // The second response confirms the new id (metadata_64).
     let confirmation = test.harness.peer.count(ApiKey::Metadata) + 2;
     while test.harness.peer.count(ApiKey::Metadata) < confirmation {
         test.harness.advance(ms(1));

@@ -77,6 +77,7 @@ pub(super) struct ItemCall<K, I, V, R: Request> {
     parse: ParseResponse<K, V, R>,
     options: CallOptions,
     keys_max: usize,
+    skips_unreachable_brokers: bool,
     first_version: i16,
     last_version: i16,
 }
@@ -104,6 +105,7 @@ where
             parse: Box::new(parse),
             options: CallOptions::default(),
             keys_max: usize::MAX,
+            skips_unreachable_brokers: false,
             first_version: 0,
             last_version: i16::MAX,
         }
@@ -111,6 +113,10 @@ where
 
     pub(super) fn one_item_per_request(self) -> Self {
         Self { keys_max: 1, ..self }
+    }
+
+    pub(super) fn skip_unreachable_brokers(self) -> Self {
+        Self { skips_unreachable_brokers: true, ..self }
     }
 
     pub(super) fn at_least(self, first_version: i16) -> Self {
@@ -155,6 +161,10 @@ where
 
     fn retries_on_quota_violation(&self) -> bool {
         !self.options.fails_on_quota_violation
+    }
+
+    fn skips_unreachable_brokers(&self) -> bool {
+        self.skips_unreachable_brokers
     }
 
     fn set_time_left(&mut self, time_left: Duration) {

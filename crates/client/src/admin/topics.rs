@@ -257,9 +257,11 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
             Err(ItemError::Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message })
         },
     );
-    // A dead broker gives no client old metadata, so only a timeout is a failure.
-    let mut errors = checks.send(call).await?.into_iter().filter_map(|(_, checked)| checked.err());
-    errors.find(|error| error.kind() == ErrorKind::Timeout).map_or(Ok(()), Err)
+    let checked = checks.skip_unreachable_brokers().send(call).await?;
+    // A broker that cannot be reached gives this client no old metadata. But one broker must have confirmed the leaders.
+    let is_confirmed = checked.iter().any(|(_, result)| result.is_ok());
+    let mut errors = checked.into_iter().filter_map(|(_, result)| result.err());
+    errors.find(|error| !is_confirmed || error.kind() == ErrorKind::Timeout).map_or(Ok(()), Err)
 }
 
 async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<DescribedTopics> {

@@ -177,6 +177,19 @@ async fn admin_12_creation_waits_for_a_late_broker() -> TestResult {
 }
 
 #[tokio::test]
+async fn metadata_67_creation_does_not_wait_for_a_silent_broker() -> TestResult {
+    let (cluster, admin) = start().await?;
+    let controller = admin.describe_cluster().await?.controller;
+    let silent = if controller == Some(3) { 2 } else { 3 };
+    let _guard = cluster
+        .intercept(Intercept::on(ApiKey::ApiVersions).broker(silent), InterceptAction::lose_request())?;
+    let admin = Admin::new(cluster.bootstrap())?;
+    let topic = NewTopic::new("u").assignments(vec![vec![1]]);
+    admin.create_topic(topic).wait_for_leaders().timeout(Duration::from_secs(8)).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn admin_13_asking_creates_no_topic() -> TestResult {
     let (_cluster, admin) = start().await?;
     let errors = [

@@ -71,6 +71,8 @@ struct Batch<K> {
     is_change: bool,
     /// Whether an earlier request may have made the change (admin_06).
     is_repeated: bool,
+    /// The broker that has answered the last request for any broker.
+    source: Option<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,7 +121,18 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             by_step.entry(Step::first(&handler.target(&key))).or_default().push(key);
         }
         let batch = |(step, keys)| {
-            (now, Batch { keys, step, failures: 0, last_error: None, is_change: false, is_repeated: false })
+            (
+                now,
+                Batch {
+                    keys,
+                    step,
+                    failures: 0,
+                    last_error: None,
+                    is_change: false,
+                    is_repeated: false,
+                    source: None,
+                },
+            )
         };
         let unsent = by_step.into_iter().map(batch).collect();
         Self {
@@ -147,11 +160,38 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             Stage::AnyBroker => (Target::Any, self.handler.build_request(&batch.keys, form)),
             Stage::Broker(node) => (Target::Node(node), self.handler.build_request(&batch.keys, form)),
         };
+        // The request is repeated, so that broker may lag behind.
+        if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0) {
+            client.network.distrust(source, now);
+        }
         let mut request = UnsentRequest::new(request, self.deadline);
         request.hedge_after = request.may_repeat.then_some(CHECK_INTERVAL);
         batch.is_change = !request.may_repeat;
         let token = client.submit(target, request, now);
-        self.submitted.insert(token, (now + CHECK_INTERVAL, batch));
+        let mut interval = CHECK_INTERVAL;
+        if self.handler.skips_unreachable_brokers() {
+            interval = interval.min((self.deadline.max(now) - now) / 2);
+        }
+        self.submitted.insert(token, (now + interval, batch));
+    }
+
+    /// Fails the items of brokers that cannot be reached at their check, if the call can do without them (metadata_67).
+    fn skip_unreachable_brokers(&mut self, client: &mut ClientCore, now: Instant) {
+        if !self.handler.skips_unreachable_brokers() || self.results.iter().all(|(_, result)| result.is_err())
+        {
+            return;
+        }
+        self.submitted.retain(|token, (check_at, batch)| {
+            let Stage::Broker(node) = batch.step.stage else { return true };
+            let Some(reason) = client.network.unavailability(node, now).filter(|_| now >= *check_at) else {
+                return true;
+            };
+            client.cancel(*token);
+            let failure =
+                RequestFailure::Disconnected { node_address: format!("broker {node}").into(), reason };
+            self.results.extend(batch.keys.drain(..).map(|key| (key, Err(failure.clone().into()))));
+            false
+        });
     }
 
     /// Takes requests back from brokers that refuse connections or have left the cluster. A broker that is only slow keeps its request.
@@ -163,7 +203,8 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
                 *check_at = now + CHECK_INTERVAL;
             }
             let Stage::Broker(node) = batch.step.stage else { continue };
-            let has_left = is_due && client.metadata.cluster().node(node).is_none();
+            let has_left =
+                is_due && client.metadata.cluster().node(node).is_none() && !client.network.is_unlisted(node);
             if has_left
                 || (client.asked_node(*token).is_none() && client.network.connection_failed(node, now))
             {
@@ -293,6 +334,7 @@ impl<H: AdminApiHandler> AnyApiDriver for AdminApiDriver<H> {
             self.submitted.keys().for_each(|token| client.cancel(*token));
             return None;
         }
+        self.skip_unreachable_brokers(client, now);
         self.take_back_from_dead_brokers(client, now);
         for (send_at, batch) in std::mem::take(&mut self.unsent) {
             // At the deadline, the client core fails the request without sending it.
@@ -311,6 +353,11 @@ impl<H: AdminApiHandler> AnyApiDriver for AdminApiDriver<H> {
     }
 
     fn handle_completion(&mut self, completion: &Completion, now: Instant) {
+        if let Some((_, batch)) = self.submitted.get_mut(&completion.token)
+            && !matches!(batch.step.stage, Stage::Broker(_))
+        {
+            batch.source = completion.node.map(|node| node.id);
+        }
         self.complete_batch(completion.token, completion.result.as_ref(), now);
     }
 

@@ -42,6 +42,11 @@ pub trait AdminApiHandler: Debug + Send + 'static {
         true
     }
 
+    /// Whether the items of a broker that cannot be reached fail early, when another item has succeeded.
+    fn skips_unreachable_brokers(&self) -> bool {
+        false
+    }
+
     /// Receives the time until the deadline, before each request.
     fn set_time_left(&mut self, _time_left: Duration) {}
 

@@ -2,11 +2,11 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use milena_protocol::{ErrorCode, Request, messages::FindCoordinatorRequest};
+use milena_protocol::{ApiKey, ErrorCode, Request, messages::FindCoordinatorRequest};
 
 use super::{
     ClientHandle, Completion, Target, UnsentRequest,
-    coordinators::{Coordinators, FindCoordinator, found_in},
+    coordinators::{Coordinators, FindCoordinator, found_in, nodes_in},
     throttle::throttle_time,
     unsent_requests::{UnsentRequests, obstacle_of},
 };
@@ -16,8 +16,8 @@ use crate::{
     engine::{Command, Event, Job},
     metadata::{Metadata, MetadataTopics, MetadataUpdater},
     network::{
-        ClientRequest, NetworkClient, NodeLane, NodeStateChange, RequestFailure, RequestOwner, RequestToken,
-        StateChange,
+        ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure,
+        RequestOwner, RequestToken, StateChange,
     },
     signal::Signal,
     time::Instant,
@@ -117,6 +117,9 @@ impl ClientCore {
     /// Only for submitted requests. A request that was sent with `send` must be repeated by its manager.
     pub fn retry(&mut self, completion: Completion, code: ErrorCode, now: Instant) {
         if let Some(submitted) = completion.submitted {
+            if let (Target::Any, Some(node)) = (&submitted.target, completion.node) {
+                self.network.distrust(node.id, now);
+            }
             self.unsent.retry(*submitted, code, &mut self.metadata, &mut self.coordinators, now);
         }
     }
@@ -210,6 +213,9 @@ impl ClientCore {
     pub(super) fn poll(&mut self, now: Instant) {
         self.updater.poll(&mut self.metadata, &mut self.network, now);
         self.poll_unsent(now);
+        for node in self.coordinators.take_doubted_sources() {
+            self.network.distrust(node, now);
+        }
         let wanted = self.coordinators.take_wanted();
         if wanted.is_empty() {
             return;
@@ -239,23 +245,34 @@ impl ClientCore {
             Ok(response) => found_in(&response, version),
             // Another lookup would fail at once too, so the driver would never leave its turn. A controller's listener causes this.
             Err(failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))) => {
-                if let Some(key) = self.coordinators.end_lookup(completion.token, None, now) {
+                if let Some(key) = self.coordinators.end_lookup(completion.token, None, None, now) {
                     self.unsent.fail_coordinator(&key, &failure);
                 }
                 return;
             }
             // If a request still waits for the coordinator, another lookup starts.
-            Err(_) => return drop(self.coordinators.end_lookup(completion.token, None, now)),
+            Err(_) => return drop(self.coordinators.end_lookup(completion.token, None, None, now)),
         };
         match found {
             Err(code) if code.is_retriable() => self.retry(completion, code, now),
             found => {
-                let key = self.coordinators.end_lookup(completion.token, found.ok(), now);
+                let source = completion.node.map(|node| node.id);
+                let key = self.coordinators.end_lookup(completion.token, found.ok(), source, now);
                 if let (Some(key), Err(code)) = (key, found) {
                     let failure = RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
                     self.unsent.fail_coordinator(&key, &failure);
                 }
             }
+        }
+    }
+
+    /// Takes the addresses of coordinators from a response to FindCoordinator, also from that of an admin call.
+    fn add_coordinators(&mut self, response: &ClientResponse) {
+        if response.api == ApiKey::FindCoordinator
+            && let Ok(answer) = &response.result
+            && let Ok(found) = answer.decode::<FindCoordinatorRequest>()
+        {
+            nodes_in(&found).for_each(|node| self.network.add_coordinator(node, self.metadata.cluster()));
         }
     }
 
@@ -285,6 +302,7 @@ impl ClientCore {
                     if !pause.is_zero() {
                         self.network.throttle(response.node, pause, now);
                     }
+                    self.add_coordinators(&response);
                     match response.token.owner {
                         RequestOwner::Manager(_) | RequestOwner::Coordinators => response.into(),
                         RequestOwner::Metadata => {

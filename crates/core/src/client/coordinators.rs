@@ -1,6 +1,11 @@
 //! [`Coordinators`]: finds the coordinators of groups and transactions (KIP-699).
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
 use milena_protocol::{
     ApiKey, EncodeError, ErrorCode, Frame, Message, Request, VersionRange, encode_request,
@@ -8,7 +13,7 @@ use milena_protocol::{
 };
 
 use crate::{
-    cluster::NodeId,
+    cluster::{Node, NodeId},
     network::{OutboundRequest, RequestToken},
     time::Instant,
 };
@@ -90,6 +95,19 @@ pub(super) fn found_in(response: &FindCoordinatorResponse, version: i16) -> Resu
     if code.is_ok() { Ok(node) } else { Err(code) }
 }
 
+/// The addresses of all coordinators in a response.
+pub(super) fn nodes_in(response: &FindCoordinatorResponse) -> impl Iterator<Item = Node> {
+    let single = (response.error_code, response.node_id, &response.host, response.port);
+    let listed =
+        response.coordinators.iter().map(|found| (found.error_code, found.node_id, &found.host, found.port));
+    listed
+        .chain([single])
+        .filter(|(code, id, host, _)| code.is_ok() && *id >= 0 && !host.is_empty())
+        .filter_map(|(_, id, host, port)| {
+            Some(Node { id, host: host.as_str().into(), port: port.try_into().ok()?, rack: None })
+        })
+}
+
 /// The state of the lookup of one coordinator.
 #[derive(Clone, Copy, Debug)]
 enum Lookup {
@@ -101,6 +119,8 @@ enum Lookup {
     Found {
         node: NodeId,
         at: Instant,
+        /// The broker that has named the coordinator.
+        source: Option<NodeId>,
     },
 }
 
@@ -109,6 +129,8 @@ enum Lookup {
 pub(super) struct Coordinators {
     lookups: BTreeMap<CoordinatorKey, Lookup>,
     any_wanted: bool,
+    /// The brokers that have named a coordinator that does not work.
+    doubted_sources: BTreeSet<NodeId>,
 }
 
 impl Coordinators {
@@ -122,8 +144,11 @@ impl Coordinators {
         now: Instant,
     ) -> Option<NodeId> {
         match self.lookups.get(key) {
-            Some(Lookup::Found { node, at }) if now < *at + max_age(*node) => {
+            Some(Lookup::Found { node, at, .. }) if now < *at + max_age(*node) => {
                 return Some(*node);
+            }
+            Some(Lookup::Found { node, source, .. }) if max_age(*node) <= SUSPICION_INTERVAL => {
+                self.doubted_sources.extend(*source);
             }
             Some(Lookup::Asked(_)) => return None,
             _ => {}
@@ -173,12 +198,13 @@ impl Coordinators {
         &mut self,
         token: RequestToken,
         found: Option<NodeId>,
+        source: Option<NodeId>,
         now: Instant,
     ) -> Option<CoordinatorKey> {
         let is_it = |lookup: &Lookup| matches!(lookup, Lookup::Asked(asked) if *asked == token);
         let key = self.lookups.iter().find(|(_, lookup)| is_it(lookup)).map(|(key, _)| key.clone())?;
         match found {
-            Some(node) => drop(self.lookups.insert(key.clone(), Lookup::Found { node, at: now })),
+            Some(node) => drop(self.lookups.insert(key.clone(), Lookup::Found { node, at: now, source })),
             None => drop(self.lookups.remove(&key)),
         }
         Some(key)
@@ -186,8 +212,14 @@ impl Coordinators {
 
     /// Removes a coordinator that has returned NOT_COORDINATOR.
     pub(super) fn forget(&mut self, key: &CoordinatorKey) {
-        if let Some(Lookup::Found { .. }) = self.lookups.get(key) {
+        if let Some(Lookup::Found { source, .. }) = self.lookups.get(key) {
+            self.doubted_sources.extend(*source);
             self.lookups.remove(key);
         }
+    }
+
+    /// Takes the brokers that the next lookups should avoid.
+    pub(super) fn take_doubted_sources(&mut self) -> BTreeSet<NodeId> {
+        std::mem::take(&mut self.doubted_sources)
     }
 }

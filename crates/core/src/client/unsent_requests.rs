@@ -352,7 +352,11 @@ pub(super) fn obstacle_of(
             .into_iter()
             .find_map(|lane| network.unavailability((node?, lane), now))
     };
-    submitted.last_error.clone().or_else(of_node).or_else(|| metadata.last_failure().cloned())
+    metadata
+        .other_cluster()
+        .or_else(|| submitted.last_error.clone())
+        .or_else(of_node)
+        .or_else(|| metadata.last_failure().cloned())
 }
 
 fn route(
@@ -363,7 +367,7 @@ fn route(
     now: Instant,
 ) -> Route {
     if let Target::Coordinator(key) = &submitted.target {
-        let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some();
+        let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some() || network.is_unlisted(*node);
         // Another broker may have taken over from one that has left the cluster, is silent or cannot be reached.
         let is_suspected = |node: NodeId| {
             !is_known(&node)
@@ -376,6 +380,11 @@ fn route(
         return found.map_or(Route::Wait(Instant::FAR_FUTURE), |node| {
             Some(node).filter(is_known).map_or(Route::Unknown, Route::To)
         });
+    }
+    if let Target::Node(node) = submitted.target
+        && network.is_unlisted(node)
+    {
+        return Route::To(node);
     }
     if submitted.target != Target::Any {
         return submitted.target.node_in(metadata.cluster()).map_or(Route::Unknown, Route::To);
@@ -423,7 +432,7 @@ fn demand_route(submitted: &mut SubmittedRequest, metadata: &mut Metadata, now: 
 /// Requests the metadata of a target.
 fn refresh_for(target: &Target, reason: RefreshReason, metadata: &mut Metadata, now: Instant) {
     match target {
-        Target::Leader { topic, .. } => metadata.add_topic(topic, now),
+        Target::Leader { topic, .. } if reason == RefreshReason::Missing => metadata.add_topic(topic, now),
         _ => drop(metadata.request_update(reason)),
     }
 }

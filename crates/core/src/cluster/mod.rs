@@ -49,8 +49,8 @@ impl fmt::Display for Node {
 pub struct Cluster {
     id: Option<Arc<str>>,
     is_bootstrap: bool,
-    /// The first node id of the addresses that [`with_learned`](Self::with_learned) added, and the id of the cluster they belong to.
-    learned: Option<(NodeId, Arc<str>)>,
+    /// During a rebootstrap: the id of the cluster that the client looks for.
+    former_id: Option<Arc<str>>,
     nodes: BTreeMap<NodeId, Arc<Node>>,
     controller: Option<NodeId>,
     /// The order of its iteration is never shown: [`Cluster::topics`] sorts.
@@ -83,15 +83,9 @@ impl Cluster {
         id: Option<Arc<str>>,
         addresses: impl IntoIterator<Item = (&'a str, u16)>,
     ) -> Self {
-        let first = self.next_address_id();
-        self.learned = id.map(|id| (first, id));
+        self.former_id = id;
         addresses.into_iter().for_each(|(host, port)| self.add_address(host, port));
         self
-    }
-
-    /// The id of the cluster to which the addresses from [`with_learned`](Self::with_learned) belong.
-    pub(crate) fn learned_id(&self) -> Option<&Arc<str>> {
-        self.learned.as_ref().map(|(_, id)| id)
     }
 
     fn next_address_id(&self) -> NodeId {
@@ -113,14 +107,9 @@ impl Cluster {
         self.id.as_ref()
     }
 
-    /// The cluster id that this node must have. `None` for an address from bootstrap.servers, which may lead to any cluster, and if the
-    /// brokers have sent no cluster id.
-    pub fn expected_id(&self, node: NodeId) -> Option<&Arc<str>> {
-        match &self.learned {
-            Some((first, id)) if node <= *first => Some(id),
-            _ if node >= 0 => self.id.as_ref(),
-            _ => None,
-        }
+    /// The cluster id that all nodes must have, also during a rebootstrap. `None` until a broker has sent one.
+    pub fn expected_id(&self) -> Option<&Arc<str>> {
+        self.id.as_ref().or(self.former_id.as_ref())
     }
 
     /// All nodes, sorted by id.

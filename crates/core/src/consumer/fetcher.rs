@@ -392,7 +392,7 @@ fn target_of(
         return None;
     };
     if turn.state.subscription.is_leader_replaced(partition, leader_epoch, turn.now) {
-        turn.client.metadata.request_update(RefreshReason::Requested);
+        turn.client.metadata.request_update(RefreshReason::OlderEpoch);
         turn.state.subscription.retry_later(partition, turn.now);
         return None;
     }

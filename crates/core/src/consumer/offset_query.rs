@@ -205,7 +205,7 @@ impl OffsetQuery {
                         tracing::warn!(%partition, %code, "the lookup of an offset failed and will be retried");
                     }
                     if code.is_invalid_metadata() {
-                        client.metadata.add_topic(&partition.topic, now);
+                        client.metadata.request_update(RefreshReason::Stale(*code));
                     }
                     format!("{code}: {}", code.message())
                 }
@@ -257,7 +257,7 @@ impl OffsetQuery {
             let leader = client.metadata.cluster().leader(&partition.topic, partition.partition)?;
             client.network.unavailability(leader.id, now)
         };
-        let cause = self.last_error.clone().or_else(obstacle);
+        let cause = client.metadata.other_cluster().or_else(|| self.last_error.clone()).or_else(obstacle);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
         let mut target = first.map_or_else(String::new, |partition| leader_of(partition).to_string());
         target

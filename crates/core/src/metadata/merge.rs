@@ -10,7 +10,11 @@ use milena_protocol::{
     messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic},
 };
 
-use super::{MetadataChange, RefreshReason, WantedTopics, former_topic_ids::FormerTopicIds};
+use super::{
+    MetadataChange, RefreshReason, WantedTopics,
+    doubt::{Doubt, ResponseSource},
+    former_topic_ids::FormerTopicIds,
+};
 use crate::{
     cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo},
     network::NodeId,
@@ -34,10 +38,10 @@ const GAP_PARTITIONS_MAX: usize = 10_000;
 /// Counters of suspicious responses, kept from one metadata response to the next.
 #[derive(Debug, Default)]
 pub(super) struct Doubts {
-    /// The number of consecutive responses with an older leader epoch, by topic and partition.
-    older_epochs: BTreeMap<(Arc<str>, i32), u32>,
-    /// The number of consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
-    unknown_topics: BTreeMap<Arc<str>, u32>,
+    /// The consecutive responses with an older leader epoch, by topic and partition.
+    older_epochs: BTreeMap<(Arc<str>, i32), Doubt>,
+    /// The consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
+    unknown_topics: BTreeMap<Arc<str>, Doubt>,
     pub(super) former_ids: FormerTopicIds,
 }
 
@@ -55,6 +59,17 @@ pub(super) struct Merged {
 }
 
 impl Merged {
+    /// Whether a part of the response was ignored, because it contradicts the view.
+    pub(super) fn has_doubts(&self) -> bool {
+        self.ask_again.iter().any(|(topic, reason)| match reason {
+            RefreshReason::OlderEpoch | RefreshReason::OtherTopicId => true,
+            RefreshReason::AnswerError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                self.cluster.topic(topic).is_some()
+            }
+            _ => false,
+        })
+    }
+
     fn remove_topic(&mut self, name: &Arc<str>, why: Removal) {
         if self.cluster.topic(name).is_some() {
             self.change.topics.insert(Arc::clone(name));
@@ -81,6 +96,7 @@ pub(super) struct Merge<'a> {
     pub(super) doubts: &'a mut Doubts,
     pub(super) old: &'a Cluster,
     pub(super) old_errors: &'a BTreeMap<Arc<str>, ErrorCode>,
+    pub(super) source: ResponseSource,
     pub(super) api_version: i16,
     pub(super) partial: bool,
 }
@@ -112,8 +128,10 @@ impl Merge<'_> {
             }
         }
         if !same_nodes {
-            drop_unknown_leaders(&mut merged);
+            let Merged { cluster, change, .. } = &mut merged;
+            change.topics.extend(drop_unknown_leaders(cluster));
         }
+        self.doubts.former_ids.end_response();
         merged
     }
 
@@ -178,9 +196,8 @@ impl Merge<'_> {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => merged.remove_topic(name, Removal::Unauthorized),
             ErrorCode::INVALID_TOPIC_EXCEPTION => merged.remove_topic(name, Removal::Invalid),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if merged.cluster.topic(name).is_some() => {
-                let answers = self.doubts.unknown_topics.entry(Arc::clone(name)).or_default();
-                *answers += 1;
-                if *answers >= UNKNOWN_TOPIC_ANSWERS_MAX {
+                let doubt = self.doubts.unknown_topics.entry(Arc::clone(name)).or_default();
+                if doubt.confirm(self.source, UNKNOWN_TOPIC_ANSWERS_MAX) {
                     self.doubts.unknown_topics.remove(name);
                     merged.remove_topic(name, Removal::Gone);
                 }
@@ -205,8 +222,8 @@ impl Merge<'_> {
         merged.progress |= merged.topic_errors.remove(&name).is_some();
         self.doubts.unknown_topics.remove(&name);
         let cached = self.old.topic(&name);
-        let brokers = self.old.nodes().len();
-        if cached.is_some_and(|known| self.doubts.former_ids.doubt_id(known, answer.topic_id, brokers)) {
+        if self.doubts.former_ids.doubt_id(&name, cached.map(|known| known.id), answer.topic_id, self.source)
+        {
             return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
         if let Some(known) = cached.filter(|known| self.is_known(known, answer, &merged.cluster)) {
@@ -337,10 +354,8 @@ impl Merge<'_> {
 
     /// Counts a response with an older leader epoch. Returns whether to ignore it.
     fn doubt_epoch(&mut self, known: &PartitionInfo) -> bool {
-        let answers =
-            self.doubts.older_epochs.entry((Arc::clone(&known.topic), known.partition)).or_default();
-        *answers += 1;
-        *answers < OLDER_EPOCH_ANSWERS_MAX
+        let doubt = self.doubts.older_epochs.entry((Arc::clone(&known.topic), known.partition)).or_default();
+        !doubt.confirm(self.source, OLDER_EPOCH_ANSWERS_MAX)
     }
 }
 
@@ -352,8 +367,8 @@ fn replace(known: &mut Arc<[NodeId]>, answer: &[NodeId]) {
 }
 
 /// Removes the leader of partitions whose leader is no longer among the brokers, also for topics that are not in the response.
-fn drop_unknown_leaders(merged: &mut Merged) {
-    let cluster = &mut merged.cluster;
+/// Returns the changed topics.
+pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
     let stranded: Vec<Arc<str>> = cluster
         .topics()
         .filter(|topic| {
@@ -362,13 +377,13 @@ fn drop_unknown_leaders(merged: &mut Merged) {
         .map(|topic| Arc::clone(&topic.name))
         .collect();
     let nodes: BTreeSet<NodeId> = cluster.nodes().map(|node| node.id).collect();
-    for name in stranded {
-        if let Some(topic) = cluster.topic_mut(&name) {
+    for name in &stranded {
+        if let Some(topic) = cluster.topic_mut(name) {
             for partition in &mut topic.partitions {
                 partition.leader = partition.leader.filter(|id| nodes.contains(id));
             }
             topic.index_available();
         }
-        merged.change.topics.insert(name);
     }
+    stranded
 }

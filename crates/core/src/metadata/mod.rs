@@ -5,9 +5,11 @@
 
 mod authentication_watch;
 mod change;
+mod doubt;
 mod former_topic_ids;
 mod hints;
 mod merge;
+mod rebootstrap;
 mod refresh;
 mod refresh_schedule;
 mod response_trust;
@@ -32,22 +34,16 @@ pub use view::{MetadataHandle, MetadataView};
 pub use wait::{MetadataError, MetadataWait};
 
 use crate::{
-    authentication::AuthenticationFailure,
-    cluster::{Cluster, Node},
-    config::ClientConfig,
-    engine::DRIVER_LOST,
-    network::NodeId,
-    signal::Signal,
-    time::Instant,
+    authentication::AuthenticationFailure, cluster::Cluster, config::ClientConfig, engine::DRIVER_LOST,
+    network::NodeId, signal::Signal, time::Instant,
 };
-use merge::{Doubts, Merge};
+use doubt::ResponseSource;
+use merge::Merge;
+use rebootstrap::BootstrapList;
 use refresh_schedule::RefreshSchedule;
 use response_trust::ResponseTrust;
 use view::{AuthenticationFailures, Shared};
 use wanted_topics::WantedTopics;
-
-/// The maximum number of former broker addresses to keep in addition to bootstrap.servers after a rebootstrap.
-const LEARNED_ADDRESSES_MAX: usize = 16;
 
 /// The minimum time between two log messages about the same problem.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -71,6 +67,8 @@ pub enum UpdateOutcome {
     Failed,
     /// The broker has returned REBOOTSTRAP_REQUIRED: all known brokers are the wrong ones (KIP-1102).
     RebootstrapRequired,
+    /// The response is from another cluster. The old metadata stays.
+    OtherCluster,
 }
 
 /// The driver's side of the metadata: the current state, the requested topics, and the schedule of refreshes.
@@ -97,23 +95,12 @@ pub struct Metadata {
     next_log_at: Instant,
 }
 
-/// bootstrap.servers, and how often they were used.
-#[derive(Debug)]
-struct BootstrapList {
-    addresses: Vec<(Arc<str>, u16)>,
-    /// The number of rebootstraps since a broker from the metadata was connected.
-    attempts: u32,
-    not_before: Instant,
-}
-
 impl Metadata {
     /// Creates metadata that contains only bootstrap.servers. A refresh is due immediately.
     pub fn new(config: &ClientConfig, signal: Arc<Signal>, seed: u64, now: Instant) -> Self {
-        let addresses: Vec<(Arc<str>, u16)> =
-            config.bootstrap.iter().map(|(host, port)| (Arc::from(host.as_str()), *port)).collect();
-        let cluster = Arc::new(Cluster::bootstrap(addresses.iter().map(|(host, port)| (&**host, *port))));
+        let bootstrap = BootstrapList::new(config, now);
         let view = MetadataView {
-            cluster,
+            cluster: Arc::new(bootstrap.cluster()),
             version: 0,
             updated_at: now,
             topic_errors: Arc::default(),
@@ -134,7 +121,7 @@ impl Metadata {
             max_idle: config.metadata_max_idle,
             refresh: RefreshSchedule::new(config, seed, now),
             trust: ResponseTrust::default(),
-            bootstrap: BootstrapList { addresses, attempts: 0, not_before: now },
+            bootstrap,
             next_log_at: now,
         }
     }
@@ -190,6 +177,14 @@ impl Metadata {
 
     /// Requests a refresh of all topics. Returns the current version: the refresh is complete when the version is greater.
     pub fn request_update(&mut self, reason: RefreshReason) -> u64 {
+        if let RefreshReason::Stale(
+            ErrorCode::UNKNOWN_TOPIC_ID
+            | ErrorCode::INCONSISTENT_TOPIC_ID
+            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ) = reason
+        {
+            self.trust.doubts.former_ids.note_refusal();
+        }
         self.refresh.demand(reason);
         self.view.version
     }
@@ -224,7 +219,12 @@ impl Metadata {
     }
 
     /// Renews a topic's expiry. Requests the topic immediately if it is new, and after the backoff if it is still unknown.
+    ///
+    /// With allow.auto.create.topics, the request may create the topic. So call this only while a record or a call waits for it.
     pub fn add_topic(&mut self, topic: &Arc<str>, now: Instant) {
+        if self.allow_auto_create {
+            self.wanted.allow_creation(topic);
+        }
         let version = self.refresh.next_version();
         if self.wanted.add(topic, version, now) {
             self.refresh.note_new_topic();
@@ -254,6 +254,10 @@ impl Metadata {
         if now < self.next_update_at() {
             return None;
         }
+        if self.wanted.has_creations() && !self.refresh.is_partial_in_flight() {
+            let names = self.wanted.take_creations();
+            return Some(self.begin_partial(names, RefreshReason::Missing, now));
+        }
         if self.refresh.begin_full(now) {
             return Some(self.plan_full(now));
         }
@@ -265,7 +269,9 @@ impl Metadata {
         let names: Vec<Arc<str>> = self.wanted.names().cloned().collect();
         let reason = self.refresh.reason();
         self.wanted.mark_in_flight(&names);
-        self.planned(Some(names).filter(|_| self.topics == MetadataTopics::Wanted), false, reason, now)
+        let planned =
+            self.planned(Some(names).filter(|_| self.topics == MetadataTopics::Wanted), false, reason, now);
+        PlannedRequest { expects_change: self.refresh.take_expects_change(), ..planned }
     }
 
     fn plan_partial(&mut self, now: Instant) -> Option<PlannedRequest> {
@@ -275,9 +281,16 @@ impl Metadata {
         let reason = reason.max_by_key(|reason| fresh && *reason == RefreshReason::NewTopic)?;
         let names: Vec<Arc<str>> =
             self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
+        // A missing topic or leader shows in the response itself.
+        let expects_change =
+            self.wanted.topics_to_request().any(|(_, reason)| matches!(reason, RefreshReason::Suspected(_)));
+        Some(PlannedRequest { expects_change, ..self.begin_partial(names, reason, now) })
+    }
+
+    fn begin_partial(&mut self, names: Vec<Arc<str>>, reason: RefreshReason, now: Instant) -> PlannedRequest {
         self.wanted.mark_in_flight(&names);
         self.refresh.begin_partial();
-        Some(self.planned(Some(names), true, reason, now))
+        self.planned(Some(names), true, reason, now)
     }
 
     fn planned(
@@ -291,7 +304,8 @@ impl Metadata {
             |name: &Arc<str>| MetadataRequestTopic { name: Some((**name).into()), ..Default::default() };
         let request = MetadataRequest {
             topics: names.as_ref().map(|names| names.iter().map(topic).collect()),
-            allow_auto_topic_creation: self.allow_auto_create,
+            allow_auto_topic_creation: self.allow_auto_create
+                && self.wanted.may_create(names.as_deref().unwrap_or_default()),
             ..Default::default()
         };
         let request_version = self.refresh.version();
@@ -303,6 +317,9 @@ impl Metadata {
             topics: names,
             planned_at: now,
             broker: None,
+            node: None,
+            expects_change: false,
+            is_creation_allowed: self.allow_auto_create,
             span: tracing::info_span!(parent: None, "metadata_refresh", %reason, partial),
         }
     }
@@ -329,16 +346,29 @@ impl Metadata {
             self.handle_failure(planned, "the metadata response contains no brokers", now);
             return UpdateOutcome::Failed;
         }
+        if let Err(text) = self.check_cluster_id(response.cluster_id.as_deref(), now) {
+            self.handle_failure(planned, &text, now);
+            return UpdateOutcome::OtherCluster;
+        }
         self.record_success(planned, now);
+        // Only the response has the brokers during a rebootstrap, and a stale response may lack some.
+        let known_brokers = self.view.cluster.nodes().filter(|node| node.id >= 0).count();
+        let brokers = known_brokers.max(response.brokers.len());
         let merge = Merge {
             wanted: Some(&self.wanted).filter(|_| self.topics == MetadataTopics::Wanted),
             doubts: &mut self.trust.doubts,
             old: &self.view.cluster,
             old_errors: &self.view.topic_errors,
+            source: ResponseSource { node: planned.node, brokers, at: now },
             api_version,
             partial: planned.partial,
         };
         let merged = merge.run(response);
+        let has_doubts = merged.has_doubts();
+        self.wanted.plan_creations(planned.topics.as_deref().unwrap_or_default(), |topic| {
+            !planned.request.allow_auto_topic_creation
+                && merged.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+        });
         self.log_errors(&merged.topic_errors, now);
         self.view.cluster = Arc::new(merged.cluster);
         self.change.add(merged.change);
@@ -352,6 +382,10 @@ impl Metadata {
         }
         let lacks_topic = merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
         self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
+        let expects_change = planned.expects_change || !merged.ask_again.is_empty();
+        if brokers > 1 && (has_doubts || (expects_change && self.refresh.is_without_progress())) {
+            self.trust.distrusted = planned.node;
+        }
         self.publish();
         self.report(planned, None, now);
         UpdateOutcome::Updated
@@ -373,9 +407,9 @@ impl Metadata {
         self.request_update(reason);
     }
 
-    /// The node that should not be asked, if there is one.
-    pub(crate) fn distrusted(&self) -> Option<NodeId> {
-        self.trust.distrusted
+    /// Takes the node that should not be asked next, if there is one.
+    fn take_distrusted(&mut self) -> Option<NodeId> {
+        self.trust.distrusted.take()
     }
 
     fn record_success(&mut self, planned: &PlannedRequest, now: Instant) {
@@ -383,6 +417,7 @@ impl Metadata {
             self.wanted.answered(topics, planned.request_version);
         }
         self.refresh.note_success(planned, now);
+        self.bootstrap.other_cluster = None;
         let view = &mut self.view;
         view.version += 1;
         view.updated_at = now;
@@ -401,7 +436,7 @@ impl Metadata {
             Some(broker) if !text.contains(&**broker) => format!("{broker}: {text}").into(),
             _ => text.into(),
         };
-        self.view.last_failure = Some(Arc::clone(&text));
+        self.set_last_failure(Arc::clone(&text));
         self.refresh.start_backoff(now);
         self.publish();
         self.report(planned, Some(text), now);
@@ -417,11 +452,16 @@ impl Metadata {
         self.view.last_failure.as_ref()
     }
 
+    /// Another cluster at a bootstrap address explains more than the failures of the other addresses.
+    fn set_last_failure(&mut self, text: Arc<str>) {
+        self.view.last_failure = Some(self.bootstrap.other_cluster.clone().unwrap_or(text));
+    }
+
     /// Stores a connection error. Calls that time out return it as the cause, if there is no better one.
     pub fn note_connection_failure(&mut self, address: &Arc<str>, text: &str) {
         let text: Arc<str> = text.into();
         Arc::make_mut(&mut self.view.connection_failures).insert(Arc::clone(address), Arc::clone(&text));
-        self.view.last_failure = Some(text);
+        self.set_last_failure(text);
         self.publish();
     }
 
@@ -429,7 +469,7 @@ impl Metadata {
     fn note_silence(&mut self, address: &Arc<str>) {
         if !self.view.connection_failures.contains_key(address) {
             // The text has no duration: it is read much later, when a wait ends, and that error has its own duration.
-            self.view.last_failure = Some(format!("{address} does not answer").into());
+            self.set_last_failure(format!("{address} does not answer").into());
             self.publish();
         }
     }
@@ -474,41 +514,6 @@ impl Metadata {
             self.next_log_at = now + LOG_INTERVAL;
             tracing::warn!(%topic, error = %code, topics_with_errors = errors.len(), "no metadata for a topic");
         }
-    }
-
-    /// Removes all known brokers and starts again from bootstrap.servers, whose names are resolved again (KIP-899). The addresses of the
-    /// former brokers are tried after them, because one of them may come back first.
-    ///
-    /// The first rebootstrap happens immediately, further ones after a backoff, until a broker is connected. Returns false if it is too
-    /// early.
-    pub fn rebootstrap(&mut self, now: Instant) -> bool {
-        if now < self.bootstrap.not_before {
-            return false;
-        }
-        self.bootstrap.not_before = now + self.refresh.backoff_after(self.bootstrap.attempts);
-        self.bootstrap.attempts = self.bootstrap.attempts.saturating_add(1);
-        let (old, addresses) = (&self.view.cluster, &self.bootstrap.addresses);
-        let is_new = |node: &&Arc<Node>| !addresses.contains(&(Arc::clone(&node.host), node.port));
-        let learned = old.nodes().filter(is_new).take(LEARNED_ADDRESSES_MAX);
-        // A former address may now belong to another cluster. Only bootstrap.servers determine the cluster.
-        let cluster_id = old.cluster_id().or(old.learned_id()).cloned();
-        let cluster = Cluster::bootstrap(addresses.iter().map(|(host, port)| (&**host, *port)))
-            .with_learned(cluster_id, learned.map(|node| (&*node.host, node.port)));
-        self.change.add(MetadataChange {
-            topics: old.topics().map(|topic| Arc::clone(&topic.name)).collect(),
-            nodes_changed: true,
-        });
-        self.view.cluster = Arc::new(cluster);
-        self.view.topic_errors = Arc::default();
-        self.trust.doubts = Doubts::default();
-        self.refresh.restart(now);
-        self.publish();
-        true
-    }
-
-    /// Marks the rebootstrap as successful, because a broker from the metadata is connected.
-    pub fn note_broker_ready(&mut self) {
-        self.bootstrap.attempts = 0;
     }
 
     /// Ends all waits, and sends no more requests.

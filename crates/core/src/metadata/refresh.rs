@@ -43,6 +43,31 @@ pub enum RefreshReason {
     Requested,
 }
 
+impl RefreshReason {
+    /// Whether the reason shows that the view is wrong or incomplete, so that the refresh should change it.
+    pub(super) fn expects_change(self) -> bool {
+        match self {
+            Self::Bootstrap
+            | Self::Rebootstrap
+            | Self::Periodic
+            | Self::NewTopic
+            | Self::Requested
+            // The client's search for another broker causes these too. A leader that fails becomes suspected.
+            | Self::Connecting(_)
+            | Self::Disconnected(_)
+            | Self::RequestTimedOut(_) => false,
+            Self::Missing
+            | Self::Suspected(_)
+            | Self::UnknownLeader
+            | Self::Stale(_)
+            | Self::AnswerError(_)
+            | Self::OlderEpoch
+            | Self::OtherTopicId
+            | Self::NewerEpoch => true,
+        }
+    }
+}
+
 impl fmt::Display for RefreshReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -83,6 +108,12 @@ pub struct PlannedRequest {
     pub planned_at: Instant,
     /// The `host:port` of the broker that gets the request, if it is known already.
     pub broker: Option<Arc<str>>,
+    /// The node that has answered.
+    pub(super) node: Option<NodeId>,
+    /// Whether one of the reasons shows that the view is wrong.
+    pub(super) expects_change: bool,
+    /// allow.auto.create.topics.
+    pub(super) is_creation_allowed: bool,
     pub(super) span: tracing::Span,
 }
 

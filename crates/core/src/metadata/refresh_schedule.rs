@@ -35,6 +35,8 @@ pub(super) struct RefreshSchedule {
     request_version: u64,
     /// The last requested refresh of all topics and its reason, until a response completes it.
     needed: Option<(u64, RefreshReason)>,
+    /// Whether a reason since the last full request shows that the view is wrong.
+    expects_change: bool,
     full_in_flight: bool,
     partial_in_flight: bool,
 }
@@ -53,6 +55,7 @@ impl RefreshSchedule {
             last_full_success: None,
             request_version: 1,
             needed: Some((1, RefreshReason::Bootstrap)),
+            expects_change: false,
             full_in_flight: false,
             partial_in_flight: false,
         }
@@ -79,6 +82,7 @@ impl RefreshSchedule {
 
     /// Requests a refresh of all used topics.
     pub(super) fn demand(&mut self, reason: RefreshReason) {
+        self.expects_change |= reason.expects_change();
         let version = self.next_version();
         let reason = match self.needed {
             // Keep the first reason, unless its request is in flight already.
@@ -88,6 +92,20 @@ impl RefreshSchedule {
         self.needed = Some((version, reason));
     }
 
+    /// Whether the next full request should change the view. Call it once for each request.
+    pub(super) fn take_expects_change(&mut self) -> bool {
+        std::mem::take(&mut self.expects_change)
+    }
+
+    /// Whether the last response had no change. The early requests for a new topic do not count.
+    pub(super) fn is_without_progress(&self) -> bool {
+        self.equivalent > 0
+    }
+
+    pub(super) fn is_partial_in_flight(&self) -> bool {
+        self.partial_in_flight
+    }
+
     /// The reason of the next full request.
     pub(super) fn reason(&self) -> RefreshReason {
         self.needed.map_or(RefreshReason::Periodic, |(_, reason)| reason)
@@ -95,7 +113,7 @@ impl RefreshSchedule {
 
     /// When the next request is due. [`Instant::FAR_FUTURE`] while the client must wait for a response first.
     pub(super) fn next_at(&self, wanted: &WantedTopics) -> Instant {
-        if !self.partial_in_flight && wanted.has_fresh() {
+        if !self.partial_in_flight && (wanted.has_fresh() || wanted.has_creations()) {
             return Instant::ORIGIN;
         }
         if self.full_in_flight {

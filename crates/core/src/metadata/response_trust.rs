@@ -12,7 +12,7 @@ pub(super) struct ResponseTrust {
     pub(super) doubts: Doubts,
     /// The version of the view after the last response of each broker.
     heard_at: BTreeMap<NodeId, u64>,
-    /// A broker that gets no metadata requests if possible: it may be an old leader that does not know the new one.
+    /// A broker that may lag behind, until the updater has passed it to the network client.
     pub(super) distrusted: Option<NodeId>,
 }
 
@@ -23,11 +23,6 @@ impl ResponseTrust {
         // The broker of a bootstrap address is unknown.
         if node >= 0 {
             self.heard_at.insert(node, version);
-        }
-        self.distrusted = self.distrusted.filter(|distrusted| *distrusted == node);
-        // One broker that lags behind must not confirm its own response.
-        if self.doubts.former_ids.has_doubts() {
-            self.distrusted = Some(node);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use milena_protocol::{VersionRange, messages::MetadataRequest};
+use milena_protocol::{ApiKey, VersionRange, messages::MetadataRequest};
 
 use super::{Metadata, PlannedRequest, RefreshReason, UpdateOutcome};
 use crate::{
@@ -82,7 +82,11 @@ impl MetadataUpdater {
     pub fn poll(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) {
         metadata.poll(now);
         metadata.publish_changes();
+        metadata.check_bootstrap_addresses(network, now);
         self.update_nodes(metadata, network, now);
+        if let Some(node) = metadata.take_distrusted() {
+            network.distrust(node, now);
+        }
         self.polled_at = now;
         self.blocked = false;
         self.wake_at = Instant::FAR_FUTURE;
@@ -124,9 +128,9 @@ impl MetadataUpdater {
 
     /// Sends the request that is due. Returns whether it was sent.
     fn ask(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) -> bool {
-        let mut candidate = self.candidate(metadata.distrusted(), network, now);
+        let mut candidate = self.candidate(network, now);
         if candidate.is_none() && self.bootstrap_again(metadata, network, now) {
-            candidate = self.candidate(None, network, now);
+            candidate = self.candidate(network, now);
         }
         match candidate {
             Some(LeastLoaded { node, readiness: NodeReadiness::Ready, .. }) => {
@@ -187,16 +191,10 @@ impl MetadataUpdater {
         }
     }
 
-    /// The least loaded node. Prefers nodes that have not failed recently and are not distrusted.
-    fn candidate(
-        &self,
-        distrusted: Option<NodeId>,
-        network: &mut NetworkClient,
-        now: Instant,
-    ) -> Option<LeastLoaded> {
+    /// The least loaded node. Prefers nodes that have not failed recently.
+    fn candidate(&self, network: &mut NetworkClient, now: Instant) -> Option<LeastLoaded> {
         network
-            .least_loaded_but(now, |node| self.failed.contains(&node) || distrusted == Some(node))
-            .or_else(|| network.least_loaded_but(now, |node| self.failed.contains(&node)))
+            .least_loaded_but(now, |node| self.failed.contains(&node))
             .or_else(|| network.least_loaded_node(now))
     }
 
@@ -236,7 +234,7 @@ impl MetadataUpdater {
             return;
         }
         let mut planned = self.under_way.remove(place).planned;
-        planned.broker = Some(network.address(node));
+        (planned.broker, planned.node) = (Some(network.address(node)), Some(node));
         match result {
             Ok(response) => self.handle_answer(&planned, &response, node, metadata, network, now),
             Err(failure) => self.handle_failure(&planned, &failure, node, metadata, network, now),
@@ -268,6 +266,11 @@ impl MetadataUpdater {
                 self.due_since = None;
             }
             UpdateOutcome::Failed => {
+                self.failed.insert(node);
+            }
+            UpdateOutcome::OtherCluster => {
+                // The handshake of a new connection checks the cluster.
+                network.close(node, "the connection leads to another cluster", now);
                 self.failed.insert(node);
             }
             UpdateOutcome::RebootstrapRequired if self.rebootstrap => {
@@ -381,12 +384,17 @@ fn transmit(
     network: &mut NetworkClient,
     now: Instant,
 ) -> Option<RequestToken> {
-    let creates = planned.request.allow_auto_topic_creation;
+    // An older broker creates topics with every request, and the client cannot work without its metadata.
+    let with_flag = VersionRange::new(OLDEST_VERSION_WITHOUT_CREATION, i16::MAX);
+    let creates = planned.request.allow_auto_topic_creation
+        || (planned.is_creation_allowed
+            && network.api_version_for(node, ApiKey::Metadata, with_flag).is_err());
+    let request = MetadataRequest { allow_auto_topic_creation: creates, ..planned.request.clone() };
     let oldest = if creates { OLDEST_VERSION } else { OLDEST_VERSION_WITHOUT_CREATION };
     let request = ClientRequest {
         versions: VersionRange::new(oldest, i16::MAX),
         may_repeat: true,
-        ..ClientRequest::new(planned.request.clone(), timeout)
+        ..ClientRequest::new(request, timeout)
     };
     network.send(node, RequestOwner::Metadata, request, now).ok()
 }

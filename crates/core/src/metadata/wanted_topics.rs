@@ -1,7 +1,7 @@
 //! The topics that the client uses: when each was last used, and which ones still need a metadata response (KIP-526).
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -31,6 +31,10 @@ pub(super) struct WantedTopics {
     topics: BTreeMap<Arc<str>, Arc<AtomicU64>>,
     /// The topics that need a response, a subset of `topics`. Usually empty, and checked at every poll.
     pending: BTreeMap<Arc<str>, PendingTopicRefresh>,
+    /// The topics that a record or a call has waited for since their last response. Only these may be created (metadata_65).
+    awaited: BTreeSet<Arc<str>>,
+    /// The awaited topics that were missing in the response to a request that could not create them.
+    creations: BTreeSet<Arc<str>>,
 }
 
 impl WantedTopics {
@@ -62,6 +66,36 @@ impl WantedTopics {
         };
         self.pending.insert(Arc::clone(topic), pending);
         true
+    }
+
+    /// Allows the creation of a topic until its next response.
+    pub(super) fn allow_creation(&mut self, topic: &Arc<str>) {
+        self.awaited.insert(Arc::clone(topic));
+    }
+
+    /// Whether a request may create these topics. It has one flag for all of them.
+    pub(super) fn may_create(&self, topics: &[Arc<str>]) -> bool {
+        topics.iter().all(|topic| self.awaited.contains(topic))
+    }
+
+    /// Handles the response for these topics. An awaited one for which `needs_creation` is true gets a request that creates it.
+    pub(super) fn plan_creations(&mut self, topics: &[Arc<str>], needs_creation: impl Fn(&str) -> bool) {
+        for topic in topics {
+            if self.awaited.contains(topic) && needs_creation(topic) {
+                self.creations.insert(Arc::clone(topic));
+            } else {
+                self.awaited.remove(topic);
+                self.creations.remove(topic);
+            }
+        }
+    }
+
+    pub(super) fn has_creations(&self) -> bool {
+        !self.creations.is_empty()
+    }
+
+    pub(super) fn take_creations(&mut self) -> Vec<Arc<str>> {
+        std::mem::take(&mut self.creations).into_iter().collect()
     }
 
     /// Requests a topic again after the backoff. The response to a request that is already in flight does not count.
@@ -131,13 +165,15 @@ impl WantedTopics {
 
     /// Removes the topics that were not used for `max_idle`. Keeps topics that have never had a response (metadata_10).
     pub(super) fn expire(&mut self, max_idle: Duration, now: Instant) {
-        let Self { topics, pending } = self;
+        let Self { topics, pending, awaited, creations } = self;
         topics.retain(|name, last_used| {
             let last_used = Instant::from_nanos(last_used.load(Ordering::Relaxed));
             let new = pending.get(name).is_some_and(|pending| pending.reason == RefreshReason::NewTopic);
             let keep = new || now - last_used < max_idle;
             if !keep {
                 pending.remove(name);
+                awaited.remove(name);
+                creations.remove(name);
             }
             keep
         });

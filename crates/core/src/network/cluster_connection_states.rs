@@ -9,9 +9,10 @@ use rand::rngs::SmallRng;
 use super::{
     ConnectionId, Lane, NodeId, NodeLane,
     channel::Channel,
-    connect_race::ConnectRace,
+    connect_race::{ADDRESSES_MAX, ConnectRace},
     handshake::{self, BrokerIdentity, ChannelSecurity, Handshake},
     in_flight_requests::InFlightRequest,
+    other_clusters::OtherClusters,
     outage::{FailedAttempt, Outage, elapsed},
     rival::{OPEN_AFTER, REPEAT_AFTER, Rival},
     suspicion::ResponseTimes,
@@ -80,7 +81,14 @@ pub(super) struct NodeConnection {
     pub(super) address: Arc<str>,
     /// The broker that must be at the address. `None` if any broker is accepted.
     pub(super) identity: Option<BrokerIdentity>,
+    pub(super) other_clusters: OtherClusters,
+    /// Whether this is a coordinator that the metadata does not list.
+    pub(super) is_unlisted: bool,
+    /// Until this time, requests for any broker prefer the other nodes.
+    pub(super) distrusted_until: Instant,
     pub(super) state: ConnectionState,
+    /// Whether a DNS lookup has no answer yet.
+    pub(super) is_resolving: bool,
     /// The sockets that are connecting.
     pub(super) race: ConnectRace,
     /// The open connection.
@@ -125,7 +133,11 @@ impl NodeConnection {
             address: node.to_string().into(),
             node,
             identity: None,
+            other_clusters: OtherClusters::default(),
+            is_unlisted: false,
+            distrusted_until: Instant::ORIGIN,
             state: ConnectionState::Disconnected,
+            is_resolving: false,
             race: ConnectRace::default(),
             channel: None,
             rival: None,
@@ -146,6 +158,15 @@ impl NodeConnection {
             failed_attempts: 0,
             failed_connects: 0,
         }
+    }
+
+    /// Sets the broker that must be at the address. Failures from before a change of the cluster no longer count.
+    pub(super) fn set_identity(&mut self, identity: Option<BrokerIdentity>) {
+        if self.identity.is_some() && self.identity != identity {
+            self.other_clusters.clear();
+            self.retry_at = Instant::ORIGIN;
+        }
+        self.identity = identity;
     }
 
     pub(super) fn may_connect(&self, now: Instant) -> bool {
@@ -304,7 +325,9 @@ impl NodeConnection {
     }
 
     /// Takes the addresses from the DNS lookup. The address of the last lost connection is tried last.
-    pub(super) fn resolved(&mut self, addresses: Vec<SocketAddr>) {
+    pub(super) fn resolved(&mut self, mut addresses: Vec<SocketAddr>) {
+        addresses.truncate(ADDRESSES_MAX);
+        self.other_clusters.resolved(&mut addresses);
         self.race.resolved(addresses, self.skip.take());
     }
 
@@ -331,6 +354,7 @@ impl NodeConnection {
         self.failed_attempts = 0;
         self.setup_deadline = Instant::FAR_FUTURE;
         self.outage.end();
+        self.other_clusters.clear();
         self.take_up_handshake(now);
     }
 

@@ -9,7 +9,7 @@ use super::ConnectionId;
 use crate::time::Instant;
 
 /// The maximum number of addresses to try per host. Protects against a faulty DNS response.
-const ADDRESSES_MAX: usize = 64;
+pub(super) const ADDRESSES_MAX: usize = 64;
 
 /// If an address does not respond within this time, the next one is tried in parallel (RFC 8305).
 const ADDRESS_STAGGER: Duration = Duration::from_millis(250);
@@ -42,6 +42,20 @@ impl ConnectRace {
             let last = self.untried.remove(at);
             self.untried.extend(last);
         }
+    }
+
+    /// Takes the addresses of a lookup during the race. Returns whether one of them is new.
+    pub(super) fn update(&mut self, addresses: &[SocketAddr]) -> bool {
+        let is_new = |address: &&SocketAddr| !self.tried.contains(address) && !self.untried.contains(address);
+        let room = ADDRESSES_MAX.saturating_sub(self.attempts.len());
+        let new: Vec<SocketAddr> = addresses.iter().filter(is_new).take(room).copied().collect();
+        if new.is_empty() {
+            return false;
+        }
+        self.tried.retain(|address| addresses.contains(address));
+        self.untried.retain(|address| addresses.contains(address));
+        self.untried.extend(new);
+        true
     }
 
     /// Whether an address was not tried yet.

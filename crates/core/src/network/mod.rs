@@ -12,6 +12,7 @@ mod in_flight_requests;
 mod network_client;
 mod node_api_versions;
 mod node_lane;
+mod other_clusters;
 mod outage;
 mod request;
 mod rival;
@@ -26,6 +27,7 @@ pub use network_client::{
 };
 pub use node_api_versions::NodeApiVersions;
 pub use node_lane::{Lane, NodeLane};
+pub(crate) use other_clusters::OtherCluster;
 pub use request::{
     ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken, Response,
     SharedRequest,

@@ -20,7 +20,7 @@ pub use selection::{LeastLoaded, NodeReadiness};
 
 use super::{
     ClientRequest, ClientResponse, ConnectionId, ConnectionState, Lane, NodeApiVersions, NodeId, NodeLane,
-    RequestFailure, RequestOwner, RequestToken,
+    OtherCluster, RequestFailure, RequestOwner, RequestToken,
     cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection},
     connect_race::ConnectRace,
     connection_metrics::ConnectionMetrics,
@@ -28,8 +28,12 @@ use super::{
     in_flight_requests::{InFlightRequest, Purpose},
 };
 use crate::{
-    authentication::AuthenticationFailure, cluster::Cluster, config::ClientConfig, engine::Command,
-    metrics::ClientMetrics, time::Instant,
+    authentication::AuthenticationFailure,
+    cluster::{Cluster, Node},
+    config::ClientConfig,
+    engine::Command,
+    metrics::ClientMetrics,
+    time::Instant,
 };
 
 /// A state change of a connection.
@@ -201,35 +205,59 @@ impl NetworkClient {
     /// Updates the nodes from the metadata.
     ///
     /// Closes the connections to nodes that have left or have another address (connections_17). But a connection to a bootstrap address
-    /// stays open until a broker from the metadata is ready.
+    /// stays open until a broker from the metadata is ready, and an unlisted coordinator stays while it has a connection.
     pub fn set_nodes(&mut self, cluster: &Cluster, now: Instant) {
         self.was_bootstrapped |= !cluster.is_bootstrap();
+        let is_open = |state: &NodeConnection| state.state != ConnectionState::Disconnected;
+        let unlisted = self.nodes.iter().filter(|(node, state)| is_open(state) && self.is_unlisted(node.id));
+        let unlisted: Vec<NodeId> = unlisted.map(|(node, _)| node.id).collect();
         for id in self.nodes.ids() {
             let Some(state) = self.nodes.get_mut(id) else { continue };
             match cluster.node(id.id) {
                 Some(node) if node.host == state.node.host && node.port == state.node.port => {
-                    state.retiring = false;
+                    (state.retiring, state.is_unlisted) = (false, false);
                 }
                 Some(_) => self.forget(id, "the address in the metadata has changed", now),
                 None if id.id < 0 && state.state == ConnectionState::Ready => state.retiring = true,
+                None if unlisted.contains(&id.id) && !cluster.is_bootstrap() => {}
                 None => self.forget(id, "the node is no longer in the metadata", now),
             }
         }
         for node in cluster.nodes() {
-            let expected = cluster.expected_id(node.id).filter(|_| self.checks_identity);
-            let identity = expected.map(|cluster_id| BrokerIdentity {
-                cluster_id: Arc::clone(cluster_id),
-                // A bootstrap address may belong to any broker.
-                node: (node.id >= 0).then_some(node.id),
-            });
+            let identity = self.identity_of(node.id, cluster);
             for lane in Lane::ON_DEMAND {
                 if let Some(further) = self.nodes.get_mut(NodeLane { id: node.id, lane }) {
                     further.identity.clone_from(&identity);
                 }
             }
-            self.nodes.get_or_insert(node).identity = identity;
+            self.nodes.get_or_insert(node).set_identity(identity);
         }
         self.drop_retiring(now);
+    }
+
+    fn identity_of(&self, node: NodeId, cluster: &Cluster) -> Option<BrokerIdentity> {
+        let cluster_id = Arc::clone(cluster.expected_id().filter(|_| self.checks_identity)?);
+        // A bootstrap address may belong to any broker.
+        Some(BrokerIdentity { cluster_id, node: (node >= 0).then_some(node) })
+    }
+
+    /// Makes a coordinator usable that `cluster` does not list. The metadata may come from a broker that lags behind (metadata_66).
+    pub(crate) fn add_coordinator(&mut self, node: Node, cluster: &Cluster) {
+        if !cluster.is_bootstrap() && self.nodes.get(node.id.into()).is_none() {
+            let identity = self.identity_of(node.id, cluster);
+            let state = self.nodes.get_or_insert(&Arc::new(node));
+            (state.identity, state.is_unlisted) = (identity, true);
+        }
+    }
+
+    /// Whether the node is known only from [`add_coordinator`](Self::add_coordinator).
+    pub(crate) fn is_unlisted(&self, node: NodeId) -> bool {
+        self.nodes.get(node.into()).is_some_and(|state| state.is_unlisted)
+    }
+
+    /// The other cluster that the node's host has reported instead of the expected one.
+    pub(crate) fn other_cluster_at(&self, node: NodeId) -> Option<OtherCluster<'_>> {
+        self.nodes.get(node.into())?.other_clusters.reported()
     }
 
     fn forget(&mut self, node: NodeLane, reason: &str, now: Instant) {
@@ -264,11 +292,22 @@ impl NetworkClient {
     fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
         match state.begin(&self.backoffs, &mut self.rng, now) {
-            Attempt::Resolve => {
-                let (host, port) = (Arc::clone(&state.node.host), state.node.port);
-                self.commands.push_back(Command::Resolve { node: node.id, host, port });
-            }
+            Attempt::Resolve => self.resolve(node),
             Attempt::Connect(address) => self.connect(node, address, ConnectRace::began),
+        }
+    }
+
+    fn resolve(&mut self, node: NodeLane) {
+        let Some(state) = self.nodes.get_mut(node) else { return };
+        state.is_resolving = true;
+        let (host, port) = (Arc::clone(&state.node.host), state.node.port);
+        self.commands.push_back(Command::Resolve { node: node.id, host, port });
+    }
+
+    /// Looks up a silent host, which may have a new address (connections_60). Connects do not wait for the answer: DNS may be down too.
+    fn resolve_again(&mut self, node: NodeLane) {
+        if self.nodes.get(node).is_some_and(|state| !state.is_resolving) {
+            self.resolve(node);
         }
     }
 
@@ -280,6 +319,7 @@ impl NetworkClient {
             self.drop_connection(before);
         }
         self.connect(node, address, ConnectRace::record_retry);
+        self.resolve_again(node);
     }
 
     fn connect(

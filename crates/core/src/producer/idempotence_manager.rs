@@ -7,6 +7,7 @@ use milena_protocol::{ErrorCode, messages::InitProducerIdRequest};
 use super::{ProduceError, producer_batch::ProducerIdentity, producer_state::ProducerState};
 use crate::{
     client::{Completion, RequestManager, Target, Turn, UnsentRequest},
+    metadata::MetadataChange,
     network::{RequestFailure, RequestToken},
     time::Instant,
 };
@@ -20,6 +21,8 @@ const ASK_ANOTHER_AFTER: Duration = Duration::from_millis(500);
 pub(crate) struct IdempotenceManager {
     /// The request in progress.
     request: Option<RequestToken>,
+    /// The cluster that the producer id is from.
+    cluster_id: Option<Arc<str>>,
 }
 
 impl RequestManager<ProducerState> for IdempotenceManager {
@@ -43,6 +46,14 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             self.request = Some(turn.client.submit(Target::Any, request, turn.now));
         }
         Instant::FAR_FUTURE
+    }
+
+    /// Requests a new producer id in a new cluster, which gives the old one to another producer (metadata_62).
+    fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut Turn<'_, ProducerState>) {
+        let Some(id) = turn.client.metadata.cluster().expected_id() else { return };
+        if self.cluster_id.replace(Arc::clone(id)).is_some_and(|former| former != *id) {
+            turn.state.clear_identity();
+        }
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ProducerState>) {

@@ -234,3 +234,34 @@ fn call_continues_soon_after_its_dead_broker_is_fenced() {
         assert_eq!(results.iter().filter(|(_, result)| result.is_ok()).count(), 3);
     }
 }
+
+/// Lets each broker name the coordinator that `coordinator_of` returns for it.
+fn name_coordinator(client: &mut Client, coordinator_of: fn(i32) -> i32) {
+    client.harness.peer.script(ApiKey::FindCoordinator, move |request, _| {
+        let node_id = coordinator_of(request.broker);
+        let (key, host) = ("0".to_owned(), format!("b{node_id}"));
+        let coordinators = vec![Coordinator { key, node_id, host, port: 9092, ..Default::default() }];
+        request.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+    });
+}
+
+#[test]
+fn metadata_66_admin_uses_a_coordinator_outside_the_metadata() {
+    let mut client = client(|_| ErrorCode::NONE);
+    client.harness.peer.add_broker(9);
+    client.harness.peer.broker(9).api_versions = milena_protocol::VersionRange::new(0, 4);
+    name_coordinator(&mut client, |_| 9);
+    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1), secs(3)).0, 1);
+}
+
+#[test]
+fn metadata_63_admin_repeats_a_lookup_at_another_broker() {
+    let mut client = client(|_| ErrorCode::NONE);
+    name_coordinator(&mut client, |asked| if asked == 1 { 1 } else { 2 });
+    client.harness.peer.script(ApiKey::OffsetFetch, |request, _| {
+        let error_code = if request.broker == 2 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
+        let group = OffsetFetchResponseGroup { error_code, group_id: "0".to_owned(), topics: Vec::new() };
+        request.answer(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
+    });
+    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1), secs(2)).0, 1);
+}

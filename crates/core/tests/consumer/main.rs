@@ -4,6 +4,7 @@ mod fetching;
 mod metrics;
 mod positions;
 mod share;
+mod stale_metadata;
 #[path = "../support/mod.rs"]
 mod support;
 

@@ -73,7 +73,7 @@ impl GroupLeader {
     /// Whether partitions, or the racks of their replicas, have changed since the assignment (KIP-881). Racks count only if a
     /// member has one.
     pub(super) fn is_outdated(&self, metadata: &Metadata) -> bool {
-        // A rebootstrap empties the metadata for a moment.
+        // During a rebootstrap, the brokers and their racks are unknown.
         if metadata.cluster().is_bootstrap() {
             return false;
         }

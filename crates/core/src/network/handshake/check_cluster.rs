@@ -45,7 +45,7 @@ impl HandshakeStep for CheckCluster {
         match metadata.cluster_id {
             Some(id) if *id != *self.expected.cluster_id => {
                 let expected = self.expected.clone();
-                Err(HandshakeError::Misrouted { expected, found: format!("cluster `{id}`") })
+                Err(HandshakeError::Misrouted { expected, found: Some(id.into()) })
             }
             _ => Ok(Next::Done { throttle: throttle_of(metadata.throttle_time_ms) }),
         }

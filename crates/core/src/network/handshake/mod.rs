@@ -94,8 +94,16 @@ pub(super) enum HandshakeError {
     #[error("the driver has reported a SASL step outside of a login")]
     UnexpectedSaslStep,
     /// The connection leads to another broker than the metadata says.
-    #[error("this address leads to {found}, not to {expected}: check `advertised.listeners` of the brokers")]
-    Misrouted { expected: BrokerIdentity, found: String },
+    #[error("this address leads to {}, not to {expected}: {}", name_of(.found.as_deref()), .expected.advice())]
+    Misrouted {
+        expected: BrokerIdentity,
+        /// The cluster id at the address, if the broker has sent it.
+        found: Option<Arc<str>>,
+    },
+}
+
+fn name_of(cluster_id: Option<&str>) -> String {
+    cluster_id.map_or_else(|| "another broker".to_owned(), |id| format!("cluster `{id}`"))
 }
 
 /// The broker that a connection must lead to.
@@ -104,6 +112,15 @@ pub(super) struct BrokerIdentity {
     pub(super) cluster_id: Arc<str>,
     /// `None` for any broker of the cluster.
     pub(super) node: Option<NodeId>,
+}
+
+impl BrokerIdentity {
+    fn advice(&self) -> &'static str {
+        match self.node {
+            Some(_) => "check `advertised.listeners` of the brokers",
+            None => "check `bootstrap.servers`",
+        }
+    }
 }
 
 impl std::fmt::Display for BrokerIdentity {

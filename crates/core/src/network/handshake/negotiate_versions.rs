@@ -72,8 +72,7 @@ impl HandshakeStep for NegotiateVersions {
                 Ok(Next::Done { throttle: throttle_of(response.throttle_time_ms) })
             }
             (ErrorCode::REBOOTSTRAP_REQUIRED, Some(expected)) => {
-                let found = "another broker".to_owned();
-                Err(HandshakeError::Misrouted { expected: expected.clone(), found })
+                Err(HandshakeError::Misrouted { expected: expected.clone(), found: None })
             }
             (code, _) => Err(HandshakeError::Refused(code)),
         }

@@ -19,6 +19,9 @@ impl NetworkClient {
         if state.state == ConnectionState::Disconnected {
             return;
         }
+        if cause == DisconnectCause::SetupFailed {
+            state.other_clusters.clear();
+        }
         let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
         // A broker that has unanswered requests or fails the handshake counts as unresponsive.
         let unanswered_since = state.oldest().map(|oldest| oldest.sent_at);

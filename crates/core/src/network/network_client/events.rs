@@ -81,9 +81,12 @@ impl NetworkClient {
         now: Instant,
     ) {
         let Some(state) = self.nodes.get_mut(node) else { return };
-        let asked = state.state == ConnectionState::Connecting && state.race.is_empty();
-        if !asked || *state.node.host != *host {
+        if *state.node.host != *host {
             return;
+        }
+        state.is_resolving = false;
+        if state.state != ConnectionState::Connecting || !state.race.is_empty() {
+            return self.follow_addresses(node, result.as_deref().unwrap_or_default(), now);
         }
         match result {
             Ok(addresses) if !addresses.is_empty() => {
@@ -92,6 +95,17 @@ impl NetworkClient {
             }
             Ok(_) => self.connect_failed(node, &format!("the name `{host}` has no address"), now),
             Err(reason) => self.connect_failed(node, &format!("cannot resolve `{host}`: {reason}"), now),
+        }
+    }
+
+    /// Lets a connect or a second connection that is under way use the host's current addresses.
+    fn follow_addresses(&mut self, node: NodeLane, addresses: &[SocketAddr], now: Instant) {
+        let (Some(state), Some(first)) = (self.nodes.get_mut(node), addresses.first()) else { return };
+        if state.state == ConnectionState::Connecting && state.race.update(addresses) {
+            self.begin_attempt(node, now);
+        } else if state.rival.is_some() && state.last_address.is_some_and(|last| !addresses.contains(&last)) {
+            state.last_address = Some(*first);
+            self.open_rival(node, now);
         }
     }
 

@@ -123,6 +123,12 @@ impl NetworkClient {
         if matches!(error, HandshakeError::Authentication { .. }) {
             self.metrics.note_failed_login(connection, now);
         }
+        if let HandshakeError::Misrouted { found: Some(id), .. } = error
+            && let Some(state) = self.nodes.get_mut(node)
+            && let Some(address) = state.last_address
+        {
+            state.other_clusters.note(address, id);
+        }
         let cause = match *error {
             HandshakeError::Decode(_) => DisconnectCause::ProtocolViolation,
             HandshakeError::Misrouted { .. } => DisconnectCause::Misrouted,

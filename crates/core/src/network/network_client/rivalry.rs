@@ -23,10 +23,11 @@ impl NetworkClient {
             self.repeat_on_rival(node, now);
         } else {
             self.open_rival(node, now);
+            self.resolve_again(node);
         }
     }
 
-    fn open_rival(&mut self, node: NodeLane, now: Instant) {
+    pub(super) fn open_rival(&mut self, node: NodeLane, now: Instant) {
         self.drop_rival(node);
         let Some(state) = self.nodes.get_mut(node) else { return };
         let Some(address) = state.last_address else { return };

@@ -15,6 +15,15 @@ const CONNECT_STAGGER: Duration = Duration::from_millis(5);
 /// The maximum of this delay, as in RFC 8305.
 const CONNECT_STAGGER_MAX: Duration = Duration::from_millis(250);
 
+/// How long requests for any broker avoid a distrusted one.
+const DISTRUST_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Above this number of distrusted brokers, the client connects to no further one: their answers are then probably right.
+const DISTRUSTED_MAX: usize = 3;
+
+/// A connection whose oldest request has waited this long is used last. A leader with a dead follower holds up all its responses.
+const STALLED_AFTER: Duration = Duration::from_millis(250);
+
 /// The selected node, and whether it is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeastLoaded {
@@ -40,7 +49,7 @@ pub enum NodeReadiness {
 impl NetworkClient {
     /// Selects the node for a request that any broker can answer (connections_21). In this order:
     ///
-    /// 1. the connected and responsive node with the fewest requests in flight,
+    /// 1. the connected and responsive node with the fewest requests in flight, stalled and distrusted ones last,
     /// 2. a node that has started to connect only recently,
     /// 3. a node that can be connected, suspected ones last,
     /// 4. any other node that is connecting.
@@ -63,7 +72,10 @@ impl NetworkClient {
                 NodeReadiness::Connecting => Instant::FAR_FUTURE,
                 _ => now,
             };
-            Some(((rank, state.in_flight(), place), LeastLoaded { node, readiness, check_again_at }))
+            let is_stalled = readiness == NodeReadiness::Ready
+                && (self.is_suspected(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
+            let order = (rank, is_stalled, state.distrusted_until.max(now), state.in_flight(), place);
+            Some((order, LeastLoaded { node, readiness, check_again_at }))
         };
         let rotated = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
         let allowed = rotated.filter(|(node, _)| !avoid(*node)).enumerate();
@@ -73,6 +85,23 @@ impl NetworkClient {
             found.check_again_at = self.next_candidate_but(now, avoid);
         }
         Some(found)
+    }
+
+    /// Lets requests for any broker prefer other nodes, because this node's answer has not helped (metadata_63). Distrusted nodes
+    /// take turns.
+    ///
+    /// Connects to another node if necessary. No request waits for that connection, because that node may be dead.
+    pub(crate) fn distrust(&mut self, node: NodeId, now: Instant) {
+        let Some(state) = self.nodes.get_mut(node.into()) else { return };
+        state.distrusted_until = now + DISTRUST_INTERVAL;
+        let connected = self.nodes.mains().filter(|(_, state)| state.state == ConnectionState::Ready);
+        let distrusted: Vec<NodeId> =
+            connected.filter(|(_, state)| now < state.distrusted_until).map(|(node, _)| node).collect();
+        if distrusted.len() <= DISTRUSTED_MAX
+            && let Some(other) = self.least_loaded_but(now, |node| distrusted.contains(&node))
+        {
+            self.ready(other.node, now);
+        }
     }
 
     /// Whether a node is connected, even if it accepts no requests at the moment.

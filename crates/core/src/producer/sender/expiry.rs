@@ -32,7 +32,7 @@ impl Sender {
             let leader = partition.leader;
             let obstacle = || obstacle_of(leader, &client.metadata, &client.network, now);
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
-                timed_out(queue, timeout, cause.or_else(obstacle))
+                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(obstacle))
             };
             let oldest = expire_partition(partition, error, timeout, now);
             // An active queue does not report new batches. Assume that one was created now.

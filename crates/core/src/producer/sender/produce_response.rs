@@ -452,7 +452,14 @@ impl Sender {
 fn demand_refresh(answer: &Answer, metadata: &mut Metadata) {
     if let Answer::Error(answer) = answer {
         let code = answer.error_code;
-        if code.is_invalid_metadata() {
+        // A former leader that is cut off from the cluster has lost its followers, and returns these (metadata_63).
+        let lacks_followers = matches!(
+            code,
+            ErrorCode::NOT_ENOUGH_REPLICAS
+                | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+                | ErrorCode::REQUEST_TIMED_OUT
+        );
+        if code.is_invalid_metadata() || lacks_followers {
             metadata.request_update(RefreshReason::Stale(code));
         }
     }

@@ -1,0 +1,266 @@
+//! The producer during outages, with stale brokers, and with addresses that change.
+
+use std::{cell::RefCell, net::SocketAddr, rc::Rc};
+
+use milena_core::{config::ProducerConfig, metadata::RefreshReason};
+use milena_protocol::{ApiKey, ErrorCode, messages::MetadataRequest};
+
+use crate::{
+    producer_support::{Fault, Test, config},
+    support::{FakeCluster, Peer, Reach, Reply, ms, secs},
+};
+
+fn with_three_addresses() -> ProducerConfig {
+    let mut config = config();
+    config.client.bootstrap = crate::support::config(3).bootstrap;
+    config
+}
+
+fn set_reach(test: &mut Test, brokers: &[i32], reach: Reach) {
+    for broker in brokers {
+        test.harness.peer.broker(*broker).reach = reach;
+        if reach != Reach::Accepts {
+            test.harness.disconnect(*broker, "connection reset by peer");
+        }
+    }
+}
+
+/// Lets the address of broker 3 serve another cluster, which also has the topic. The own brokers refuse connections.
+fn lose_an_address(test: &mut Test) {
+    let mut other = FakeCluster::new(3);
+    other.id = Some("other".to_owned());
+    other.brokers.retain(|id, _| *id == 3);
+    other.create("t", &[3]);
+    test.harness.peer.broker(3).other_cluster = Some(other);
+    test.harness.peer.cluster.brokers.remove(&3);
+    test.harness.disconnect(3, "connection reset by peer");
+    set_reach(test, &[1, 2], Reach::Refuses);
+}
+
+/// The topics of the metadata requests that allowed a creation.
+fn creations(test: &Test) -> Vec<String> {
+    let requests = test.harness.peer.asked(ApiKey::Metadata).into_iter();
+    let requests = requests.map(|request| request.decode::<MetadataRequest>());
+    let topics =
+        requests.filter(|request| request.allow_auto_topic_creation).flat_map(|request| request.topics);
+    topics.flatten().filter_map(|topic| topic.name).collect()
+}
+
+/// Lets the brokers create missing topics, like auto.create.topics.enable.
+fn create_on_request(test: &mut Test) {
+    test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
+        let MetadataRequest { topics, allow_auto_topic_creation, .. } = request.decode();
+        for name in topics.into_iter().flatten().filter_map(|topic| topic.name) {
+            if allow_auto_topic_creation && !cluster.topics.contains_key(&name) {
+                cluster.create(&name, &[1]);
+            }
+        }
+        Reply::AsUsual
+    });
+}
+
+#[test]
+fn metadata_60_records_are_queued_while_all_brokers_are_down() {
+    let mut test = Test::warm(config(), 2, &[1, 2]);
+    set_reach(&mut test, &[1, 2], Reach::Refuses);
+    test.harness.advance(secs(5));
+    let cluster = test.shared.metadata().view().cluster.clone();
+    assert!(cluster.is_bootstrap());
+    let topic = cluster.topic("t").expect("the topic stays known");
+    let delivery = test.send_to(topic, 1, "a");
+    test.harness.advance(secs(100));
+    set_reach(&mut test, &[1, 2], Reach::Accepts);
+    test.outcome(delivery).expect("the outage is shorter than delivery.timeout.ms");
+    assert_eq!(test.values(1), ["a"]);
+}
+
+#[test]
+fn metadata_61_other_cluster_at_one_address_gets_nothing() {
+    // The three addresses are three names, or one name.
+    for (seed, is_one_name) in (0..4).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let mut config = with_three_addresses();
+        if is_one_name {
+            config.client.bootstrap = vec![("all".to_owned(), 9092)];
+        }
+        let mut test = Test::seeded(config, 3, &[1], seed);
+        test.harness.peer.dns.insert("all".to_owned(), Ok([3, 1, 2].map(|id| Peer::address(id).ip()).into()));
+        test.warm_up(1);
+        let topic = test.topic();
+        lose_an_address(&mut test);
+        test.harness.peer.requests.clear();
+        let delivery = test.send_to(&topic, 0, "a");
+        test.harness.advance(secs(10));
+        assert_eq!((test.produce_requests(), creations(&test)), (0, Vec::new()));
+        set_reach(&mut test, &[1, 2], Reach::Accepts);
+        test.outcome(delivery).expect("the own cluster is back");
+        assert!(test.produced().iter().all(|batch| batch.broker == 1));
+    }
+}
+
+#[test]
+fn metadata_61_expired_record_names_the_other_cluster() {
+    let mut test = Test::warm(with_three_addresses(), 3, &[1]);
+    let topic = test.topic();
+    lose_an_address(&mut test);
+    let delivery = test.send_to(&topic, 0, "a");
+    let error = test.outcome(delivery).expect_err("the own brokers stay down").to_string();
+    assert!(error.contains("b3:9092 leads to cluster `other`, not to cluster `pretended`"), "{error}");
+}
+
+#[test]
+fn metadata_61_open_connection_cannot_change_the_cluster() {
+    let mut test = Test::warm(with_three_addresses(), 3, &[3]);
+    test.harness.disconnect(1, "closed");
+    test.harness.disconnect(2, "closed");
+    let mut other = FakeCluster::new(3);
+    other.id = Some("other".to_owned());
+    test.harness.peer.broker(3).other_cluster = Some(other);
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(secs(5));
+    assert_eq!(test.shared.metadata().view().cluster.cluster_id().map(|id| &**id), Some("pretended"));
+}
+
+/// The new cluster gives the old producer id to another producer.
+#[test]
+fn metadata_62_wiped_cluster_is_used_with_a_new_producer_id() {
+    let mut test = Test::warm(with_three_addresses(), 3, &[1, 2, 3]);
+    set_reach(&mut test, &[1, 2, 3], Reach::Refuses);
+    test.harness.advance(secs(5));
+    test.harness.peer.cluster.id = Some("new".to_owned());
+    test.harness.peer.cluster.create("t", &[2]);
+    set_reach(&mut test, &[1, 2, 3], Reach::Accepts);
+    test.harness.advance(secs(2));
+    assert_eq!(test.topic().partitions.len(), 1);
+    let delivery = test.send(0, "a");
+    test.outcome(delivery).expect("the new cluster works");
+    assert_eq!(test.values(0), ["a"]);
+    assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 2);
+}
+
+#[test]
+fn metadata_63_stale_leader_is_not_the_only_broker_asked() {
+    for code in
+        [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::REQUEST_TIMED_OUT]
+    {
+        let mut test = Test::warm(config(), 3, &[1]);
+        test.harness.peer.broker(1).other_cluster = Some(test.harness.peer.cluster.clone());
+        test.harness.peer.cluster.move_leader("t", 0, 2);
+        let logs = Rc::clone(&test.logs);
+        test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
+            if request.broker == 1 {
+                logs.borrow_mut().faults.push_back(Fault::Refuse(code));
+            }
+            logs.borrow_mut().serve(request, cluster)
+        });
+        let mut delivery = test.send(0, "a");
+        test.harness.advance(secs(1));
+        assert!(matches!(delivery.result(), Some(Ok(_))), "{code}");
+    }
+}
+
+#[test]
+fn metadata_63_several_stale_brokers_do_not_hide_a_topic() {
+    for seed in 0..4 {
+        let mut test = Test::seeded(config(), 4, &[1], seed);
+        test.warm_up(1);
+        for stale in 1..=3 {
+            test.harness.peer.broker(stale).other_cluster = Some(test.harness.peer.cluster.clone());
+        }
+        test.harness.peer.cluster.create("new", &[4]);
+        test.topic_named("new");
+    }
+}
+
+#[test]
+fn metadata_63_dead_broker_does_not_delay_a_refresh() {
+    let mut test = Test::warm(config(), 2, &[1]);
+    set_reach(&mut test, &[2], Reach::BlackHole);
+    test.shared.metadata().want_topic("late");
+    test.harness.advance(secs(3));
+    test.harness.peer.cluster.create("late", &[1]);
+    test.harness.run_until(ms(1_300), |harness| harness.engine.metadata().cluster().topic("late").is_some());
+}
+
+#[test]
+fn metadata_65_idle_producer_creates_no_deleted_topic() {
+    let mut config = config();
+    config.client.metadata_max_age = secs(10);
+    let mut test = Test::warm(config, 1, &[1]);
+    create_on_request(&mut test);
+    test.harness.peer.cluster.topics.remove("t");
+    test.harness.advance(secs(30));
+    // A record for another topic creates only that one.
+    test.topic_named("other");
+    test.harness.advance(secs(30));
+    assert!(test.harness.peer.cluster.topics.keys().eq(["other"]));
+}
+
+#[test]
+fn metadata_65_waiting_record_creates_its_deleted_topic() {
+    let mut test = Test::new(config(), 3, &[1]);
+    test.harness.peer.cluster.create("idle", &[1]);
+    test.topic_named("idle");
+    test.warm_up(1);
+    create_on_request(&mut test);
+    test.harness.peer.cluster.topics.clear();
+    let mut delivery = test.send(0, "a");
+    test.harness.advance(secs(3));
+    assert!(matches!(delivery.result(), Some(Ok(_))));
+    assert!(test.harness.peer.cluster.topics.keys().eq(["t"]));
+}
+
+#[test]
+fn metadata_65_broker_before_version_4_still_gets_refreshes() {
+    let mut test = Test::new(config(), 1, &[1]);
+    test.harness.peer.broker(1).max_versions.insert(ApiKey::Metadata as i16, 3);
+    let versions = Rc::new(RefCell::new(Vec::new()));
+    let seen = Rc::clone(&versions);
+    test.topic();
+    test.harness.peer.script(ApiKey::Metadata, move |request, _| {
+        seen.borrow_mut().push(request.version);
+        Reply::AsUsual
+    });
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(secs(1));
+    assert_eq!((versions.borrow().last(), &test.shared.metadata().view().fatal), (Some(&3), &None));
+}
+
+/// Gives broker 1 a new address. The old one drops all packets.
+fn move_broker(test: &mut Test) {
+    let address = SocketAddr::from(([10, 0, 1, 1], 9092));
+    test.harness.peer.broker(1).reach = Reach::BlackHole;
+    test.harness.peer.add_address(1, address);
+    test.harness.peer.dns.insert("b1".to_owned(), Ok(vec![address.ip()]));
+}
+
+#[test]
+fn connections_60_second_connection_uses_the_new_address() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.harness.peer.forget_connections_of(1);
+    move_broker(&mut test);
+    let mut delivery = test.send(0, "a");
+    test.harness.advance(secs(5));
+    assert!(matches!(delivery.result(), Some(Ok(_))), "{}", test.harness.peer.transcript());
+}
+
+#[test]
+fn connections_60_second_connection_needs_no_dns_answer() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.harness.peer.forget_connections_of(1);
+    test.harness.peer.dns_silent = true;
+    let mut delivery = test.send(0, "a");
+    test.harness.advance(secs(5));
+    assert!(matches!(delivery.result(), Some(Ok(_))), "{}", test.harness.peer.transcript());
+}
+
+#[test]
+fn connections_60_retry_of_a_connect_uses_the_new_address() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    let mut delivery = test.send(0, "a");
+    set_reach(&mut test, &[1], Reach::BlackHole);
+    test.harness.peer.forget_connections_of(1);
+    test.harness.advance(secs(2));
+    move_broker(&mut test);
+    test.harness.advance(secs(2));
+    assert!(matches!(delivery.result(), Some(Ok(_))), "{}", test.harness.peer.transcript());
+}
