@@ -10,9 +10,13 @@ use std::{
 
 use milena_core::time::{Instant, WallClock};
 
+use crate::process::Process;
+
 /// A monotonic clock that can also calculate the wall-clock time. So a record's timestamp needs no second clock reading.
 #[derive(Debug)]
 pub(crate) struct Clock {
+    /// The process of the client. It is here because all handles of a client have its clock.
+    pub(crate) process: Process,
     origin: StdInstant,
     /// The wall-clock time at `origin` in milliseconds. Updated regularly, because the wall clock may be adjusted, and the monotonic clock
     /// stops while the machine sleeps.
@@ -27,6 +31,7 @@ impl Clock {
 
     pub(crate) fn new() -> Self {
         let clock = Self {
+            process: Process::default(),
             origin: StdInstant::now(),
             wall_at_origin: AtomicI64::new(0),
             synced_at: AtomicU64::new(0),

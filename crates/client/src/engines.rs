@@ -14,12 +14,13 @@ use milena_core::{
     time::Instant,
 };
 
+pub use crate::process::Process;
 use crate::{
     client_config::ClientConfig,
     consumer::{ConsumerRecord, ConsumerRecords, Cursor},
     error::{Error, Result},
     group_consumer::GroupControl,
-    producer::{Delivery, Producer},
+    producer::{Delivery, PartitionChoice, Producer},
 };
 
 /// Starts a producer, which may be transactional. `configure` must validate the settings.
@@ -42,7 +43,11 @@ pub fn producer_core(producer: &Producer) -> &ProducerShared {
 /// Like [`Producer::try_send`], for a record that has already waited for this part of delivery.timeout.ms.
 #[inline]
 pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Result<Delivery> {
-    if age.is_zero() { producer.try_send(record) } else { producer.try_send_aged(record, age) }
+    if age.is_zero() {
+        producer.try_send(record)
+    } else {
+        producer.try_send_aged(record, PartitionChoice::default(), age)
+    }
 }
 
 /// Returns the core of a consumer.

@@ -148,7 +148,7 @@
 //!
 //! Some defaults differ: consumers return aborted records, the producer is idempotent, and keys go to the partitions that Java's
 //! client selects. See [`ProducerBuilder::key_partitioner`] to keep those of librdkafka.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod blocking;
 #[doc(hidden)]
@@ -175,6 +175,7 @@ mod error;
 mod group_consumer;
 mod metadata;
 mod meters;
+mod process;
 mod producer;
 mod receive_buffer;
 mod security;

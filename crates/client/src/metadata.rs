@@ -25,6 +25,11 @@ impl MetadataWatch {
 
     /// The current metadata, as an immutable snapshot.
     pub fn view(&self) -> Arc<MetadataView> {
+        if let Err(error) = self.clock.process.check() {
+            let mut view = MetadataView::clone(&self.handle.view_full());
+            (view.closed, view.fatal) = (true, Some(error.to_string().into()));
+            return Arc::new(view);
+        }
         self.handle.view_full()
     }
 
@@ -35,16 +40,25 @@ impl MetadataWatch {
 
     /// Requests a refresh. To wait for it, call [`changed`](Self::changed) with the current version.
     pub fn refresh(&self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.request_update(RefreshReason::Requested);
     }
 
     /// The refreshes since the last call, oldest first. At most 64 are stored.
     pub fn take_refreshes(&self) -> Vec<RefreshReport> {
+        if self.clock.process.is_forked() {
+            return Vec::new();
+        }
         self.handle.take_refreshes()
     }
 
     /// Waits until TLS or the login fails at all brokers, and returns the error. Dropping the future has no effect.
     pub async fn authentication_failed(&self) -> Error {
+        if self.clock.process.is_forked() {
+            return Error::of_fork(false);
+        }
         let mut watch = AuthenticationWatch::new(&self.handle);
         let failure = match self.handle.authentication_failure() {
             Some(failure) => failure,
@@ -82,6 +96,9 @@ impl MetadataWatch {
     ///
     /// Dropping the future has no effect.
     pub async fn changed(&self, version: u64) -> Arc<MetadataView> {
+        if self.clock.process.is_forked() {
+            return self.view();
+        }
         loop {
             let changed = self.handle.listen();
             let view = self.view();

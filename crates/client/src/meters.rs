@@ -24,10 +24,16 @@ impl<'a> Meter<'a> {
     }
 
     pub(crate) fn snapshot(self) -> Metrics {
+        if self.clock.process.is_forked() {
+            return Metrics::default();
+        }
         self.metrics.snapshot(self.clock.now())
     }
 
     pub(crate) fn count(self, id: SensorId) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.metrics.at(self.clock.now()).client().record(id, 1.0);
     }
 
@@ -41,6 +47,9 @@ impl<'a> Meter<'a> {
     }
 
     pub(crate) fn end_poll(self, now: Instant) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.metrics.at(now).end_poll();
     }
 }
@@ -55,6 +64,9 @@ pub(crate) struct CallTimer<'a> {
 
 impl Drop for CallTimer<'_> {
     fn drop(&mut self) {
+        if self.meter.clock.process.is_forked() {
+            return;
+        }
         let now = self.meter.clock.now();
         self.meter.metrics.at(now).client().time(self.id, now - self.began_at);
     }

@@ -83,6 +83,7 @@ impl TransactSession {
     /// # Errors
     /// Those of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call continues.
     pub async fn next(&mut self) -> Result<Option<TransactBatch<'_>>> {
+        self.consumer.as_ref().clock.process.check()?;
         let Some(polled) = self.poll_batches().await? else { return Ok(None) };
         let mut records = Vec::new();
         for outcome in self.rounds.begin(polled)? {
@@ -187,6 +188,7 @@ impl TransactBatch<'_> {
     /// # Errors
     /// This record or an earlier one has failed for a reason that would repeat, or the producer has failed.
     pub async fn send(&self, record: Record<'_>) -> Result<()> {
+        self.transaction.producer.clock.process.check()?;
         self.transaction.send(record).await.or_else(|error| match self.transaction.handle.check_open() {
             Err(TransactionError::Abortable(failure)) if failure.is_temporary => Ok(()),
             _ => Err(error),
@@ -200,6 +202,7 @@ impl TransactBatch<'_> {
     /// The transaction was aborted for a reason that would repeat, such as a missing right. Or max.block.ms has passed, or the
     /// producer has failed.
     pub async fn commit(&mut self) -> Result<TransactionOutcome> {
+        self.transaction.producer.clock.process.check()?;
         let _timer = self.transaction.producer.meter().time(SensorId::TxnCommitTime);
         let span = &self.transaction.span;
         let Some(cause) = self.rounds.commit().instrument(span.clone()).await? else {

@@ -193,3 +193,66 @@ fn dropped_send_does_not_queue_the_record() -> TestResult {
     wait(producer.close(Duration::ZERO))?;
     Ok(())
 }
+
+/// Returns 0, 1, 2, … modulo its limit.
+#[derive(Debug)]
+struct Counting(Arc<std::sync::atomic::AtomicI32>, i32);
+
+impl Partitioner for Counting {
+    fn partition(&self, _: &Record<'_>, _: &TopicInfo) -> Option<i32> {
+        let calls = self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        assert!(calls < 1_000, "the partitioner is called in a loop");
+        Some(if self.1 < 0 { 7 } else { calls % self.1 })
+    }
+}
+
+/// Runs a test with the address of a broker whose topic `t` has four partitions.
+fn with_four_partitions(test: impl FnOnce(&str) -> TestResult) -> TestResult {
+    let dir = tempfile::tempdir()?;
+    let runtime = tokio::runtime::Runtime::new()?;
+    let broker = runtime.block_on(Broker::start(BrokerConfig::new(dir.path())))?;
+    wait(Admin::new(broker.bootstrap())?.create_topic(NewTopic::new("t").partitions(4)).timeout(LIMIT))?;
+    test(&broker.bootstrap())
+}
+
+#[test]
+fn accumulator_80_partitioner_is_asked_once_for_a_record() -> TestResult {
+    with_four_partitions(|address| {
+        let producer = Producer::builder(address).partitioner(Counting(Arc::default(), 4)).build()?;
+        for number in 0..12 {
+            let record = Record::to("t").value("v");
+            let delivery =
+                if number % 3 == 2 { producer.try_send(record) } else { wait(producer.send(record)) };
+            assert_eq!(wait(delivery?)?.partition, number % 4);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn accumulator_80_partition_out_of_range_is_an_error() -> TestResult {
+    with_four_partitions(|address| {
+        let producer = Producer::builder(address).partitioner(Counting(Arc::default(), -1)).build()?;
+        let record = Record::to("t").value("v");
+        let blocking = blocking::Producer::from(producer.clone()).send(record).map(drop);
+        for result in [blocking, producer.try_send(record).map(drop)] {
+            let error = result.expect_err("the topic has four partitions");
+            assert_eq!((error.kind(), error.partition()), (ErrorKind::UnknownPartition, Some(7)), "{error}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn accumulator_81_refused_send_all_keeps_its_deliveries() -> TestResult {
+    with_four_partitions(|address| {
+        let producer = Producer::builder(address).build()?;
+        let records = [0, 1, 9, 2].map(|partition| Record::to("t").partition(partition).value("v"));
+        let error = wait(producer.send_all(records)).expect_err("there is no partition 9");
+        assert_eq!((error.kind(), error.maybe_written()), (ErrorKind::UnknownPartition, true), "{error}");
+        let queued = error.take_deliveries().ok_or("no deliveries")?;
+        assert_eq!(queued.len(), 2);
+        wait(queued.all())?;
+        Ok(())
+    })
+}

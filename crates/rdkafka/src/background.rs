@@ -11,6 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use milena::engines::Process;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 
@@ -24,7 +25,7 @@ pub(crate) static CLIENTS: LazyRuntime = LazyRuntime::new("milena-rdkafka");
 /// A tokio runtime on a thread that starts at its first use.
 pub(crate) struct LazyRuntime {
     name: &'static str,
-    handle: Mutex<Option<Handle>>,
+    handle: Mutex<Option<(Handle, Process)>>,
 }
 
 impl LazyRuntime {
@@ -34,8 +35,11 @@ impl LazyRuntime {
 
     pub(crate) fn handle(&self) -> KafkaResult<Handle> {
         match &mut *self.handle.lock() {
-            Some(handle) => Ok(handle.clone()),
-            empty => Ok(empty.insert(self.start().map_err(KafkaError::creation)?).clone()),
+            // The child of a fork needs its own thread.
+            Some((handle, process)) if !process.is_forked() => Ok(handle.clone()),
+            empty => {
+                Ok(empty.insert((self.start().map_err(KafkaError::creation)?, Process::default())).0.clone())
+            }
         }
     }
 

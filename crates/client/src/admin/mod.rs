@@ -189,6 +189,9 @@ impl Admin {
     /// Closes the client, and waits until its connections are closed. Requests in flight fail. If this future is dropped, the
     /// client closes in the background.
     pub async fn close(&self) {
+        if self.0.clock.process.is_forked() {
+            return;
+        }
         self.0.handle.close();
         self.0.driver.ended().await;
     }
@@ -196,6 +199,9 @@ impl Admin {
 
 impl Drop for Client {
     fn drop(&mut self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.close();
     }
 }

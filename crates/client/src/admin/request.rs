@@ -190,6 +190,9 @@ impl<T, O> IntoFuture for AdminRequest<T, O> {
     type IntoFuture = AdminFuture<T>;
 
     fn into_future(self) -> Self::IntoFuture {
+        if let Err(error) = self.admin.0.clock.process.check() {
+            return Box::pin(async { Err(error) });
+        }
         let started_at = self.admin.0.clock.now();
         (self.call)(Call {
             admin: self.admin,

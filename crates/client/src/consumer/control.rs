@@ -30,6 +30,7 @@ impl ConsumerControl {
     /// # Errors
     /// The partition is not assigned.
     pub fn pause(&self, partition: &TopicPartition) -> Result<()> {
+        self.clock.process.check()?;
         assigned(partition, self.handle.pause(partition))
     }
 
@@ -38,11 +39,15 @@ impl ConsumerControl {
     /// # Errors
     /// The partition is not assigned.
     pub fn resume(&self, partition: &TopicPartition) -> Result<()> {
+        self.clock.process.check()?;
         assigned(partition, self.handle.resume(partition))
     }
 
     /// Returns the paused partitions.
     pub fn paused(&self) -> Vec<TopicPartition> {
+        if self.clock.process.is_forked() {
+            return Vec::new();
+        }
         self.handle.paused()
     }
 
@@ -51,6 +56,7 @@ impl ConsumerControl {
     /// # Errors
     /// The partition is not assigned, or the offset is negative.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> Result<()> {
+        self.clock.process.check()?;
         check_start(partition, start, false)?;
         assigned(partition, self.handle.seek(partition, start))
     }
@@ -58,12 +64,18 @@ impl ConsumerControl {
     /// Returns the offset of the next record that [`poll`](super::Consumer::poll) will return. None if the partition is not
     /// assigned, or its start offset is not known yet.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
+        if self.clock.process.is_forked() {
+            return None;
+        }
         self.handle.position(partition)
     }
 
     /// Returns the distance from the [position](Self::position) to the end of the partition at the last fetch. None before the
     /// first fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
+        if self.clock.process.is_forked() {
+            return None;
+        }
         self.handle.lag(partition)
     }
 
@@ -78,6 +90,9 @@ impl ConsumerControl {
 
     /// Closes the consumer. Its `poll` then returns None, and its stream ends.
     pub fn close(&self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.close(self.clock.now());
     }
 }

@@ -17,6 +17,7 @@ use crate::{
 
 impl ConsumerControl {
     pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
+        self.clock.process.check()?;
         let (clock, metadata) = (&self.clock, self.handle.metadata());
         let deadline = clock.now() + self.timeout;
         let mut wait = MetadataWait::new(topic, None, deadline);
@@ -44,6 +45,7 @@ impl ConsumerControl {
         &self,
         starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
+        self.clock.process.check()?;
         let starts: BTreeMap<_, _> = starts.into_iter().collect();
         if let Some((partition, _)) = starts.iter().find(|(_, start)| **start == StartAt::Committed) {
             return Err(Error::misuse(
@@ -59,6 +61,7 @@ impl ConsumerControl {
         &self,
         times: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> Result<BTreeMap<TopicPartition, OffsetAndTimestamp>> {
+        self.clock.process.check()?;
         let times: BTreeMap<_, _> = times.into_iter().collect();
         if let Some((partition, millis)) = times.iter().find(|(_, millis)| **millis < 0) {
             return Err(Error::misuse(partition, &format!("the timestamp {millis} is negative")));

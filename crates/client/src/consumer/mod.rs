@@ -91,6 +91,7 @@ impl Consumer {
     /// # Errors
     /// A partition or an offset is negative. The assignment does not change.
     pub fn assign(&mut self, partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>) -> Result<()> {
+        self.control.clock.process.check()?;
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
         starts.iter().try_for_each(|(partition, start)| check_start(partition, *start, false))?;
         self.control.handle.assign(starts);
@@ -117,6 +118,7 @@ impl Consumer {
     }
 
     fn poll_records(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<ConsumerRecords>>> {
+        self.control.clock.process.check()?;
         if !std::mem::replace(&mut self.is_polling, true) {
             self.control.meter().begin_poll();
         }
@@ -245,6 +247,9 @@ impl Consumer {
     /// Closes the consumer, and waits until its connections are closed. If this future is dropped, the consumer closes in
     /// the background.
     pub async fn close(self) {
+        if self.control.clock.process.is_forked() {
+            return;
+        }
         self.control.close();
         self.driver.ended().await;
     }

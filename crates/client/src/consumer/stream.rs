@@ -13,7 +13,7 @@ use super::{
     Consumer, ConsumerRecords,
     records::{ConsumerRecord, Cursor},
 };
-use crate::error::Result;
+use crate::{error::Result, process::Process};
 
 /// The records of a [`Consumer`] as a `Stream`, made by [`Consumer::stream`].
 ///
@@ -27,7 +27,10 @@ pub struct ConsumerStream<'a> {
 
 impl<'a> ConsumerStream<'a> {
     pub(super) fn new(consumer: &'a mut Consumer) -> Self {
-        Self { records: StreamedRecords::new(&consumer.control.handle), consumer }
+        Self {
+            records: StreamedRecords::new(&consumer.control.handle, consumer.control.clock.process),
+            consumer,
+        }
     }
 
     /// Waits for the next record. None when the consumer was closed. If this future is dropped, no record is lost.
@@ -60,13 +63,16 @@ impl Stream for ConsumerStream<'_> {
 #[derive(Debug)]
 pub(crate) struct StreamedRecords {
     handle: ConsumerHandle,
+    process: Process,
     current: Option<(ConsumerRecords, Cursor)>,
 }
 
 impl StreamedRecords {
-    pub(crate) fn new(handle: &ConsumerHandle) -> Self {
-        handle.set_streaming(true);
-        Self { handle: handle.clone(), current: None }
+    pub(crate) fn new(handle: &ConsumerHandle, process: Process) -> Self {
+        if !process.is_forked() {
+            handle.set_streaming(true);
+        }
+        Self { handle: handle.clone(), process, current: None }
     }
 
     pub(crate) fn set(&mut self, records: ConsumerRecords) {
@@ -75,6 +81,9 @@ impl StreamedRecords {
 
     /// Returns the next record. None at the end, and after a seek, a pause or a revocation of the partition.
     pub(crate) fn next(&mut self) -> Option<Result<ConsumerRecord>> {
+        if self.process.is_forked() {
+            return None;
+        }
         let (records, cursor) = self.current.as_mut()?;
         let next = cursor.next(records);
         let next_offset = match &next {
@@ -92,6 +101,9 @@ impl StreamedRecords {
 
 impl Drop for StreamedRecords {
     fn drop(&mut self) {
+        if self.process.is_forked() {
+            return;
+        }
         self.handle.set_streaming(false);
     }
 }

@@ -3,9 +3,11 @@
 //! | file | what it is |
 //! |---|---|
 //! | `from_core.rs` | converts the errors of the core |
+//! | `send_all.rs` | the error that keeps the deliveries of queued records |
 //! | `transactions.rs` | [`ErrorClass`], and the errors of transactions |
 
 mod from_core;
+mod send_all;
 mod transactions;
 
 use std::{error::Error as StdError, fmt, sync::Arc};
@@ -219,6 +221,14 @@ impl Error {
             ..Details::new(ErrorKind::Corrupt, Fault::Caller, text).at(partition)
         }
         .into()
+    }
+
+    /// The error of a client or a delivery in the child of a `fork`. The parent may still send a record that was queued.
+    #[cold]
+    pub(crate) fn of_fork(maybe_written: bool) -> Self {
+        let text = "the client was created before a fork, and works only in the parent process: create a new client after the fork";
+        Details { is_fatal: true, maybe_written, ..Details::new(ErrorKind::Closed, Fault::Caller, text) }
+            .into()
     }
 
     /// The error of an invalid call for a partition.

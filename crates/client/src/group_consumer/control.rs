@@ -42,6 +42,9 @@ impl GroupControl {
     /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
     /// [`Transaction`](crate::Transaction), so that the next polls return its records again.
     pub fn rewind(&self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.rewind();
     }
 
@@ -93,9 +96,13 @@ impl GroupControl {
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit), but retriable errors are returned at once.
     pub fn commit_async(&self) -> impl Future<Output = Result<()>> + Send + use<> {
-        let pending = self.handle.commit(CommitScope::All, CommitMode::Async, self.clock.now());
+        let pending = self
+            .clock
+            .process
+            .check()
+            .map(|()| self.handle.commit(CommitScope::All, CommitMode::Async, self.clock.now()));
         let control = self.clone();
-        async move { control.commit_outcome(control.unless_refused(pending).await?) }
+        async move { control.commit_outcome(control.unless_refused(pending?).await?) }
     }
 
     pub(super) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
@@ -103,6 +110,7 @@ impl GroupControl {
     }
 
     async fn commit_scope(&self, what: CommitScope) -> Result<()> {
+        self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommitSyncTime);
         let pending = self.handle.commit(what, CommitMode::Sync, self.clock.now());
         self.commit_outcome(self.unless_refused(pending).await?)
@@ -150,6 +158,7 @@ impl GroupControl {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
+        self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommittedTime);
         let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
         self.commit_outcome(self.unless_refused(pending).await?)
@@ -157,6 +166,9 @@ impl GroupControl {
 
     /// Like [`GroupConsumer::store`](super::GroupConsumer::store).
     pub fn store(&self, last_handled: &ConsumerRecord) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.store(&partition_of(last_handled), &offset_after(last_handled));
     }
 
@@ -167,11 +179,17 @@ impl GroupControl {
 
     /// Returns the paused partitions.
     pub fn paused(&self) -> Vec<TopicPartition> {
+        if self.clock.process.is_forked() {
+            return Vec::new();
+        }
         self.handle.consumer().paused()
     }
 
     /// Returns the consumer's partitions whose start offset is known.
     pub fn assignment(&self) -> Vec<TopicPartition> {
+        if self.clock.process.is_forked() {
+            return Vec::new();
+        }
         self.handle.owned()
     }
 
@@ -180,6 +198,7 @@ impl GroupControl {
     /// # Errors
     /// The partition does not belong to the consumer.
     pub fn pause(&self, partition: &TopicPartition) -> Result<()> {
+        self.clock.process.check()?;
         owned(partition, self.handle.consumer().pause(partition))
     }
 
@@ -188,6 +207,7 @@ impl GroupControl {
     /// # Errors
     /// The partition does not belong to the consumer.
     pub fn resume(&self, partition: &TopicPartition) -> Result<()> {
+        self.clock.process.check()?;
         owned(partition, self.handle.consumer().resume(partition))
     }
 
@@ -196,17 +216,24 @@ impl GroupControl {
     /// # Errors
     /// The partition does not belong to the consumer, or the start is a negative offset.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> Result<()> {
+        self.clock.process.check()?;
         check_start(partition, start, true)?;
         owned(partition, self.handle.consumer().seek(partition, start))
     }
 
     /// Returns the offset of the next record that `poll` will return. None until the start offset is known.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
+        if self.clock.process.is_forked() {
+            return None;
+        }
         self.handle.consumer().position(partition)
     }
 
     /// Returns the distance from the [position](Self::position) to the end of the partition at the last fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
+        if self.clock.process.is_forked() {
+            return None;
+        }
         self.handle.consumer().lag(partition)
     }
 
@@ -221,6 +248,9 @@ impl GroupControl {
 
     /// Closes the consumer in the background, without callbacks. Its `poll` then returns None.
     pub fn close(&self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.close(self.clock.now() + DROP_TIMEOUT);
     }
 

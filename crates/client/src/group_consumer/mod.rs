@@ -108,6 +108,9 @@ impl<'a> PollGuard<'a> {
 
 impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
+        if self.0.clock.process.is_forked() {
+            return;
+        }
         let now = self.0.clock.now();
         self.0.handle.end_poll(now);
         self.0.meter().end_poll(now);
@@ -131,6 +134,7 @@ impl GroupConsumer {
     /// # Errors
     /// A name is empty, or the consumer has a pattern or assigned partitions. The subscription does not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
+        self.control.clock.process.check()?;
         let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.is_empty() {
             self.end_source();
@@ -202,6 +206,7 @@ impl GroupConsumer {
     }
 
     fn change_source(&mut self, source: PartitionSource) -> Result<()> {
+        self.control.clock.process.check()?;
         let is_leaving = source == PartitionSource::Assigned && self.control.handle.is_member();
         if is_leaving || ![PartitionSource::None, source].contains(&self.source) {
             return Err(refused(
@@ -222,6 +227,7 @@ impl GroupConsumer {
     }
 
     fn check_source(&self) -> Result<()> {
+        self.control.clock.process.check()?;
         match self.source {
             PartitionSource::None => {
                 Err(refused("the consumer has no subscription: call `subscribe` or `assign` first"))
@@ -238,6 +244,7 @@ impl GroupConsumer {
     /// # Errors
     /// The first error of the [`RebalanceListener`].
     pub async fn unsubscribe(&mut self) -> Result<()> {
+        self.control.clock.process.check()?;
         self.end_source();
         let _poll = PollGuard::new(&self.control, None);
         self.callbacks.run_until_left(&self.control).await
@@ -261,6 +268,7 @@ impl GroupConsumer {
     }
 
     pub(crate) async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
+        self.control.clock.process.check()?;
         if self.source == PartitionSource::None {
             self.unsubscribe().await?;
         }
@@ -386,6 +394,7 @@ impl GroupConsumer {
     /// # Errors
     /// Like [`close`](Self::close).
     pub async fn close_with(mut self, timeout: Duration, operation: GroupMembershipOperation) -> Result<()> {
+        self.control.clock.process.check()?;
         self.control.handle.set_leave_operation(operation);
         let deadline = self.control.clock.now() + timeout;
         let client = self.control.handle.consumer().client().clone();

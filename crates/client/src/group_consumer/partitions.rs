@@ -38,7 +38,9 @@ pub struct Partitions {
 
 impl Partitions {
     pub(super) fn new(consumer: GroupConsumer) -> Self {
-        consumer.control.handle.split();
+        if !consumer.control.clock.process.is_forked() {
+            consumer.control.handle.split();
+        }
         Self { consumer }
     }
 
@@ -104,6 +106,7 @@ impl PartitionReader {
     /// # Errors
     /// The partition cannot be read. Drop this reader; [`Partitions::next`] then returns a new one.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
+        self.control.clock.process.check()?;
         let handle = &self.control.handle;
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
         match self.control.unless_refused(poll_fn(|cx| handle.poll_fetched(&self.partition, cx))).await? {
@@ -136,6 +139,9 @@ impl PartitionReader {
 
 impl Drop for PartitionReader {
     fn drop(&mut self) {
+        if self.control.clock.process.is_forked() {
+            return;
+        }
         self.control.handle.end_reading(&self.partition, self.control.clock.now());
     }
 }

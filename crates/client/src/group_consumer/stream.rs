@@ -40,7 +40,7 @@ pub struct GroupStream<'a> {
 impl<'a> GroupStream<'a> {
     pub(super) fn new(consumer: &'a mut GroupConsumer) -> Self {
         Self {
-            records: StreamedRecords::new(consumer.control.handle.consumer()),
+            records: StreamedRecords::new(consumer.control.handle.consumer(), consumer.control.clock.process),
             handle: consumer.control.handle.clone(),
             state: StreamState::Reading(consumer),
         }

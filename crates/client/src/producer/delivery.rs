@@ -10,7 +10,10 @@ use std::{
 use futures_core::Stream;
 use milena_core::{producer, record::RecordMetadata};
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    process::Process,
+};
 
 /// The future result of a queued record. Any executor can poll it.
 ///
@@ -18,12 +21,12 @@ use crate::error::{Error, Result};
 /// [`Producer::close`](crate::Producer::close) returns it.
 #[derive(Debug)]
 #[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in `Deliveries`"]
-pub struct Delivery(producer::Delivery);
+pub struct Delivery(producer::Delivery, Process);
 
 impl Delivery {
     #[inline]
-    pub(super) fn new(delivery: producer::Delivery) -> Self {
-        Self(delivery)
+    pub(super) fn new(delivery: producer::Delivery, process: Process) -> Self {
+        Self(delivery, process)
     }
 
     /// Returns the partition of the record. A queued record without a key can still move to another partition, if the
@@ -41,6 +44,9 @@ impl Delivery {
     /// Returns the record's result, if there is one yet.
     #[inline]
     pub fn result(&mut self) -> Option<Result<RecordMetadata>> {
+        if self.1.is_forked() {
+            return Some(Err(Error::of_fork(true)));
+        }
         let outcome = self.0.result()?;
         Some(outcome.map_err(|error| self.failed(&error)))
     }
@@ -55,8 +61,20 @@ impl Future for Delivery {
     type Output = Result<RecordMetadata>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        if self.1.is_forked() {
+            return Poll::Ready(Err(Error::of_fork(true)));
+        }
         let outcome = ready!(Pin::new(&mut self.0).poll(cx));
         Poll::Ready(outcome.map_err(|error| self.failed(&error)))
+    }
+}
+
+impl Drop for Delivery {
+    #[inline]
+    fn drop(&mut self) {
+        if self.1.is_forked() {
+            self.0.disown();
+        }
     }
 }
 

@@ -70,7 +70,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Producer {
     pub(crate) shared: Arc<ProducerShared>,
-    clock: Arc<Clock>,
+    pub(crate) clock: Arc<Clock>,
     driver: DriverHandle,
     max_block: Duration,
     /// None for most producers, so that they need only one check.
@@ -86,6 +86,19 @@ struct Extensions {
     interceptors: Interceptors,
 }
 
+/// The answer of the program's partitioner for one record. The partitioner may have state, so it is asked only once.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PartitionChoice {
+    is_made: bool,
+    partition: Option<i32>,
+}
+
+impl PartitionChoice {
+    fn apply_to<'a>(self, record: &Record<'a>) -> Record<'a> {
+        Record { partition: record.partition.or(self.partition), ..*record }
+    }
+}
+
 #[derive(Debug)]
 struct Closer {
     shared: Arc<ProducerShared>,
@@ -94,6 +107,9 @@ struct Closer {
 
 impl Drop for Closer {
     fn drop(&mut self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         let records = self.shared.accumulator().incomplete_records();
         if records > 0 && self.shared.transactions().is_none() && !self.shared.client().is_closing() {
             tracing::warn!(
@@ -139,11 +155,13 @@ impl Producer {
     /// # Errors
     /// The record was not queued. [`ErrorKind`] is the reason.
     pub async fn send(&self, record: Record<'_>) -> Result<Delivery> {
-        if let Some(delivery) = self.append_to_open(&record) {
+        self.clock.process.check()?;
+        let mut choice = PartitionChoice::default();
+        if let Some(delivery) = self.append_to_open(&record, &mut choice) {
             return Ok(delivery);
         }
         // Boxed, so that the future of the common case stays small and fast.
-        let queued = Box::pin(self.send_slowly(record)).await;
+        let queued = Box::pin(self.send_slowly(record, choice)).await;
         queued.map(|delivery| *delivery).inspect_err(|_| self.meter().count(SensorId::RecordsFailed))
     }
 
@@ -154,26 +172,35 @@ impl Producer {
     /// [`send`](Self::send). An error of the topic or partition is the last one that a broker returned. In all these cases,
     /// the producer requests the metadata again.
     pub fn try_send(&self, record: Record<'_>) -> Result<Delivery> {
-        if let Some(delivery) = self.append_to_open(&record) {
+        self.clock.process.check()?;
+        let mut choice = PartitionChoice::default();
+        if let Some(delivery) = self.append_to_open(&record, &mut choice) {
             return Ok(delivery);
         }
-        self.try_send_aged(record, Duration::ZERO)
+        self.try_send_aged(record, choice, Duration::ZERO)
     }
 
     /// Like [`try_send`](Self::try_send). If the record opens a batch, `age` counts for linger.ms and delivery.timeout.ms.
-    pub(crate) fn try_send_aged(&self, record: Record<'_>, age: Duration) -> Result<Delivery> {
+    pub(crate) fn try_send_aged(
+        &self,
+        record: Record<'_>,
+        mut choice: PartitionChoice,
+        age: Duration,
+    ) -> Result<Delivery> {
+        self.clock.process.check()?;
         let headers = self.intercept(&record);
         let (record, now) = (with_headers(record, headers.as_ref()), self.clock.now());
         let created_at = Instant::ORIGIN + (now - Instant::ORIGIN).saturating_sub(age);
-        match self.append(&record, created_at, None)? {
-            Some(Append::Appended(delivery)) => Ok(Delivery::new(delivery)),
+        match self.append(&record, &mut choice, created_at, None)? {
+            Some(Append::Appended(delivery)) => Ok(Delivery::new(delivery, self.clock.process)),
             Some(Append::NeedsMemory(_)) => {
                 self.meter().count(SensorId::BufferExhausted);
                 Err(would_block())
             }
             None => {
                 let metadata = self.shared.metadata();
-                let mut wait = MetadataWait::new(record.topic, record.partition, Instant::FAR_FUTURE);
+                let mut wait =
+                    MetadataWait::new(record.topic, choice.apply_to(&record).partition, Instant::FAR_FUTURE);
                 let error = match wait.poll(metadata, now) {
                     Poll::Ready(Err(error)) => Some(error),
                     _ => wait.last_error(metadata, now),
@@ -197,11 +224,15 @@ impl Producer {
     /// ```
     ///
     /// # Errors
-    /// A record was not queued. The records before it are queued, and will be sent.
+    /// A record was not queued, and the later ones were not tried. The records before it are queued, and will be sent:
+    /// [`Error::take_deliveries`] returns their deliveries, and [`Error::maybe_written`] is true if there are any.
     pub async fn send_all<'a>(&self, records: impl IntoIterator<Item = Record<'a>>) -> Result<Deliveries> {
         let mut deliveries = Deliveries::new();
         for record in records {
-            deliveries.push(self.send(record).await?);
+            match self.send(record).await {
+                Ok(delivery) => deliveries.push(delivery),
+                Err(error) => return Err(error.after_queued(deliveries)),
+            }
         }
         Ok(deliveries)
     }
@@ -212,6 +243,7 @@ impl Producer {
     /// # Errors
     /// The topic does not exist, or its metadata was not available within max.block.ms.
     pub async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
+        self.clock.process.check()?;
         self.wait_on_metadata(&Record::to(topic), self.clock.now() + self.max_block).await?;
         let view = self.shared.metadata().view();
         Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()))
@@ -224,6 +256,9 @@ impl Producer {
     /// Some of these records were not delivered. The text contains their number and the error of the first
     /// one. Records that have failed before this call do not count: their [`Delivery`] or [`close`](Self::close) returns the error.
     pub async fn flush(&self) -> Result<()> {
+        if self.clock.process.is_forked() {
+            return Err(Error::of_fork(true));
+        }
         let _timer = self.meter().time(SensorId::FlushTime);
         self.shared.flush().await.map_err(Error::of_undelivered)
     }
@@ -235,6 +270,9 @@ impl Producer {
     /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not awaited. The text contains their number
     /// and the first error.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
+        if self.clock.process.is_forked() {
+            return Err(Error::of_fork(true));
+        }
         self.shared.begin_close(self.clock.now() + timeout);
         let flush = self.shared.flush();
         self.driver.ended().await;
@@ -274,7 +312,7 @@ impl Producer {
 
     /// The fast path of `send`, for a known topic and an open batch with room. None if `send` needs the slow path.
     #[inline]
-    fn append_to_open(&self, record: &Record<'_>) -> Option<Delivery> {
+    fn append_to_open(&self, record: &Record<'_>, choice: &mut PartitionChoice) -> Option<Delivery> {
         let view = self.shared.metadata().view();
         let topic = view.cluster.topic(record.topic)?;
         if let Some(extensions) = &self.extensions {
@@ -283,7 +321,7 @@ impl Producer {
             return if is_intercepted {
                 None
             } else {
-                self.append_placed(&extensions.place(record, topic), topic)
+                self.append_placed(&extensions.place(record, topic, choice), topic)
             };
         }
         self.append_placed(record, topic)
@@ -292,19 +330,22 @@ impl Producer {
     #[inline]
     fn append_placed(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<Delivery> {
         let timestamp = record.timestamp.unwrap_or_else(|| self.clock.wall_millis(self.clock.now()));
-        self.shared.accumulator().append_to_open(topic, record, timestamp).map(Delivery::new)
+        let delivery = self.shared.accumulator().append_to_open(topic, record, timestamp)?;
+        Some(Delivery::new(delivery, self.clock.process))
     }
 
     /// Returns `Ok(None)` if the topic or the partition is not in the current metadata.
     fn append(
         &self,
         record: &Record<'_>,
+        choice: &mut PartitionChoice,
         now: Instant,
         memory: Option<Reservation>,
     ) -> Result<Option<Append>> {
         let view = self.shared.metadata().view();
         let Some(topic) = view.cluster.topic(record.topic) else { return Ok(None) };
-        let record = self.extensions.as_ref().map_or(*record, |extensions| extensions.place(record, topic));
+        let record =
+            self.extensions.as_ref().map_or(*record, |extensions| extensions.place(record, topic, choice));
         // The partition may be newer than the metadata, so the caller waits for newer metadata.
         if topic.partitions.is_empty() || record.partition.is_some_and(|p| topic.partition(p).is_none()) {
             return Ok(None);
@@ -313,15 +354,17 @@ impl Producer {
         Ok(Some(self.shared.accumulator().append(topic, &record, timestamp, now, memory)?))
     }
 
-    async fn send_slowly(&self, record: Record<'_>) -> Result<Box<Delivery>> {
+    async fn send_slowly(&self, record: Record<'_>, mut choice: PartitionChoice) -> Result<Box<Delivery>> {
         let headers = self.intercept(&record);
         let record = with_headers(record, headers.as_ref());
         let started = self.clock.now();
         let deadline = started + self.max_block;
-        let mut blocked = self.append(&record, started, None)?;
+        let mut blocked = self.append(&record, &mut choice, started, None)?;
         loop {
             let memory = match blocked {
-                Some(Append::Appended(delivery)) => return Ok(Box::new(Delivery::new(delivery))),
+                Some(Append::Appended(delivery)) => {
+                    return Ok(Box::new(Delivery::new(delivery, self.clock.process)));
+                }
                 Some(Append::NeedsMemory(wait)) => {
                     let mut wait = wait;
                     let _timer = self.meter().time(SensorId::BufferWaitTime);
@@ -333,11 +376,11 @@ impl Producer {
                     }
                 }
                 None => {
-                    self.wait_on_metadata(&record, deadline).await?;
+                    self.wait_on_metadata(&choice.apply_to(&record), deadline).await?;
                     None
                 }
             };
-            blocked = self.append(&record, self.clock.now(), memory)?;
+            blocked = self.append(&record, &mut choice, self.clock.now(), memory)?;
         }
     }
 
@@ -373,9 +416,13 @@ impl Producer {
 
 impl Extensions {
     /// Returns the record with the partition from the program's partitioner.
-    fn place<'a>(&self, record: &Record<'a>, topic: &TopicInfo) -> Record<'a> {
-        let choose = || self.partitioner.as_ref()?.partition(record, topic);
-        Record { partition: record.partition.or_else(choose), ..*record }
+    fn place<'a>(&self, record: &Record<'a>, topic: &TopicInfo, choice: &mut PartitionChoice) -> Record<'a> {
+        if !choice.is_made && record.partition.is_none() && !topic.partitions.is_empty() {
+            let partition =
+                self.partitioner.as_ref().and_then(|partitioner| partitioner.partition(record, topic));
+            *choice = PartitionChoice { is_made: true, partition };
+        }
+        choice.apply_to(record)
     }
 }
 

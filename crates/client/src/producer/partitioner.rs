@@ -25,8 +25,8 @@ use milena_core::{cluster::TopicInfo, record::Record};
 /// ```
 pub trait Partitioner: Send + Sync + Debug {
     /// Returns the partition of a record that has none, or [`None`] to let the producer choose. If the topic does not have this
-    /// partition, `send` waits for it.
+    /// partition, also after a refresh, `send` fails with [`ErrorKind::UnknownPartition`](crate::ErrorKind::UnknownPartition).
     ///
-    /// `send` calls this on the caller's thread, and again if it has to wait.
+    /// `send` and `try_send` call this at most once, on the caller's thread. The topic has at least one partition.
     fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32>;
 }

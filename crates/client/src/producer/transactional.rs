@@ -129,6 +129,7 @@ impl TransactionalProducer {
     /// The producer has failed, or the dropped transaction has not ended within max.block.ms. [`ErrorKind::Aborted`] means that
     /// its commit was in progress and has failed. The next call then begins a transaction.
     pub async fn begin(&mut self) -> Result<Transaction<'_>> {
+        self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnBeginTime);
         self.handle.finish_abandoned().await?;
         self.handle.begin()?;
@@ -141,6 +142,7 @@ impl TransactionalProducer {
     /// # Errors
     /// No transaction is prepared, and the producer was built without `keep_prepared`. Otherwise like [`Transaction::commit`].
     pub async fn complete(&mut self, decided: Option<PreparedTransaction>) -> Result<PreparedOutcome> {
+        self.producer.clock.process.check()?;
         let decided =
             decided.map(|decided| ProducerIdentity { id: decided.producer_id, epoch: decided.epoch });
         match self.handle.complete(decided).await? {
@@ -178,6 +180,7 @@ impl TransactionalProducer {
     /// # Errors
     /// The transaction has failed or has not ended. It then stays open until its timeout, or until the next producer with this id starts.
     pub async fn close(self, timeout: Duration) -> Result<()> {
+        self.producer.clock.process.check()?;
         let Producer { shared, clock, driver, .. } = &self.producer;
         let deadline = clock.now() + timeout;
         let ended = shared.client().until(deadline, self.handle.finish_abandoned()).await;
@@ -252,6 +255,7 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// The same as there.
     pub async fn send_with_delivery(&self, record: Record<'_>) -> Result<Delivery> {
+        self.producer.clock.process.check()?;
         self.handle.check_open()?;
         self.producer.send(record).await.map_err(|error| {
             self.handle.fail(error.to_transaction_failure());
@@ -269,6 +273,7 @@ impl<'a> Transaction<'a> {
     /// [`ErrorKind::Aborted`] if the consumer uses auto-commit, or has lost partitions whose records are not committed. Otherwise like
     /// [`commit`](Self::commit).
     pub async fn send_offsets(&mut self, consumer: &impl AsRef<GroupControl>) -> Result<()> {
+        self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnSendOffsetsTime);
         match consumer.as_ref().handle.transaction_offsets() {
             Ok(offsets) => Ok(self.handle.send_offsets(offsets).instrument(self.span.clone()).await?),
@@ -288,6 +293,7 @@ impl<'a> Transaction<'a> {
     /// - [`ErrorKind::Timeout`]: max.block.ms has passed, and the commit continues. Call it again.
     /// - An error that [is fatal](Error::is_fatal), such as [`ErrorKind::Fenced`]: the producer cannot find out the result.
     pub async fn commit(&mut self) -> Result<()> {
+        self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnCommitTime);
         self.handle.commit().instrument(self.span.clone()).await?;
         self.span.record("outcome", "committed");
@@ -299,6 +305,7 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// max.block.ms has passed, a commit is in progress, or the producer has failed.
     pub async fn abort(&mut self) -> Result<()> {
+        self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnAbortTime);
         self.handle.abort().instrument(self.span.clone()).await?;
         self.span.record("outcome", "aborted");
@@ -311,6 +318,7 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// transaction.two.phase.commit.enable is not set. Otherwise like [`commit`](Self::commit).
     pub async fn prepare(&mut self) -> Result<PreparedTransaction> {
+        self.producer.clock.process.check()?;
         if !self.producer.shared.config().two_phase_commit {
             let text = "`prepare` needs `transaction.two.phase.commit.enable=true`";
             return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
@@ -323,6 +331,9 @@ impl<'a> Transaction<'a> {
 
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
+        if self.producer.clock.process.is_forked() {
+            return;
+        }
         self.handle.abandon();
     }
 }

@@ -109,6 +109,7 @@ impl ShareConsumer {
     /// # Errors
     /// A name is empty. The subscription does not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
+        self.control.clock.process.check()?;
         let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.iter().any(|name| name.trim().is_empty()) {
             return Err(Error::new(
@@ -123,6 +124,9 @@ impl ShareConsumer {
 
     /// Leaves the group in the background. The records that polls have returned can still be acknowledged and committed.
     pub fn unsubscribe(&mut self) {
+        if self.control.clock.process.is_forked() {
+            return;
+        }
         self.control.handle.subscribe(BTreeSet::new());
     }
 
@@ -138,6 +142,7 @@ impl ShareConsumer {
     /// A record of the last poll lacks its explicit acknowledgement, the group refuses the member, or a partition or a batch cannot be
     /// read. The consumer stays usable.
     pub async fn poll(&mut self) -> Result<Option<Vec<ShareRecord>>> {
+        self.control.clock.process.check()?;
         let ShareControl { handle, clock } = &*self.control;
         let metadata = handle.client().metadata();
         let convert = |error| Error::of_share(error, &metadata.view());
@@ -168,6 +173,7 @@ impl ShareConsumer {
     /// [`ErrorKind::CommitFailed`] if an acknowledgement since the last commit has failed, so that its record may be delivered again. The
     /// consumer stays usable.
     pub async fn commit(&mut self) -> Result<()> {
+        self.control.clock.process.check()?;
         self.commit_per_partition()
             .await
             .into_values()
@@ -179,6 +185,14 @@ impl ShareConsumer {
     pub async fn commit_per_partition(
         &mut self,
     ) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
+        if let Err(error) = self.control.clock.process.check() {
+            // The partitions are behind a lock that the child must not take.
+            return [(
+                TopicPartition::new("", -1),
+                Err(AcknowledgementFailure { error, offsets: Vec::new() }),
+            )]
+            .into();
+        }
         self.control.handle.begin_commit();
         let results = poll_fn(|cx| self.control.handle.poll_commit(cx)).await;
         let results = results.into_iter().map(|(partition, result)| {
@@ -214,6 +228,7 @@ impl ShareConsumer {
     /// # Errors
     /// Like [`commit`](Self::commit).
     pub async fn close(mut self, timeout: Duration) -> Result<()> {
+        self.control.clock.process.check()?;
         self.control.handle.close(self.control.clock.now() + timeout);
         self.driver.ended().await;
         self.commit().await
@@ -229,6 +244,9 @@ impl Drop for ShareConsumer {
 impl ShareControl {
     /// Like [`ShareConsumer::close`], in the background. The consumer's `poll` then returns None.
     pub fn close(&self) {
+        if self.clock.process.is_forked() {
+            return;
+        }
         self.handle.close(self.clock.now() + BACKGROUND_CLOSE_TIMEOUT);
     }
 

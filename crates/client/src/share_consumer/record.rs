@@ -49,26 +49,29 @@ impl ShareRecord {
 
     /// Marks the record as handled.
     pub fn accept(&self) {
-        self.control.handle.acknowledge(&self.locked, AcknowledgeType::Accept);
+        self.acknowledge(AcknowledgeType::Accept);
     }
 
     /// Gives the record back. Any member can get it again, until the group's share.delivery.count.limit.
     pub fn release(&self) {
-        self.control.handle.acknowledge(&self.locked, AcknowledgeType::Release);
+        self.acknowledge(AcknowledgeType::Release);
     }
 
     /// Gives the record up. It is never delivered again, and goes to the group's dead-letter queue if there is one.
     pub fn reject(&self) {
-        self.control.handle.acknowledge(&self.locked, AcknowledgeType::Reject);
+        self.acknowledge(AcknowledgeType::Reject);
     }
 
     /// Begins the lock again (KIP-1222). Unless the record is detached, a later poll returns it again, with the same delivery count.
     pub fn renew(&self) {
-        self.control.handle.acknowledge(&self.locked, AcknowledgeType::Renew);
+        self.acknowledge(AcknowledgeType::Renew);
     }
 
     /// Renews the lock in the background, until the record is acknowledged or the lock covers `limit` from now.
     pub fn keep_locked(&self, limit: Duration) {
+        if self.control.clock.process.is_forked() {
+            return;
+        }
         self.control.handle.keep_locked(&self.locked, self.control.clock.now() + limit);
     }
 
@@ -77,6 +80,9 @@ impl ShareRecord {
     /// Its first acknowledgement is then sent at once. If the record is dropped without one, it is released.
     #[must_use = "dropping a detached record releases it"]
     pub fn detach(mut self) -> Self {
+        if self.control.clock.process.is_forked() {
+            return self;
+        }
         self.is_detached |= self.control.handle.detach(&self.locked);
         self
     }
@@ -88,6 +94,9 @@ impl ShareRecord {
 
     /// Whether the lock has ended, or was lost with the connection or the leader. Another member may have the record now.
     pub fn is_lost(&self) -> bool {
+        if self.control.clock.process.is_forked() {
+            return true;
+        }
         self.locked.is_lost(self.control.clock.now())
     }
 
@@ -118,7 +127,16 @@ impl ShareRecord {
         self.release_on_error(self.record.value_str())
     }
 
+    fn acknowledge(&self, kind: AcknowledgeType) {
+        if !self.control.clock.process.is_forked() {
+            self.control.handle.acknowledge(&self.locked, kind);
+        }
+    }
+
     fn release_on_error<T>(&self, result: Result<T>) -> Result<T> {
+        if self.control.clock.process.is_forked() {
+            return result;
+        }
         result.inspect_err(|_| self.control.handle.release_by_default(&self.locked))
     }
 }

@@ -234,6 +234,11 @@ impl Delivery {
         }
     }
 
+    /// Makes the drop do nothing, so that it takes no lock. For the child of a `fork`.
+    pub fn disown(&mut self) {
+        self.slot = Slot::SEEN;
+    }
+
     /// Continues with the batch that the record was moved to.
     fn follow(&mut self, completion: Arc<BatchCompletion>, index: u32) {
         self.completion = completion;

@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use milena::engines::Process;
 use milena_core::metadata::MetadataHandle;
 use parking_lot::Mutex;
 
@@ -34,6 +35,7 @@ pub(crate) struct EventQueue {
     /// Wakes the program's polls: for events, and also for records and deliveries.
     pub(crate) notifier: Arc<Notifier>,
     pub(crate) fatal: OnceLock<(RDKafkaErrorCode, String)>,
+    pub(crate) process: Process,
 }
 
 impl EventQueue {

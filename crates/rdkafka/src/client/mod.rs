@@ -115,6 +115,7 @@ impl NativeClient {
     }
 
     pub(crate) fn admin(&self) -> milena::Result<Admin> {
+        self.events.process.check()?;
         match &mut *self.admin.lock() {
             Some(admin) => Ok(admin.clone()),
             empty => Ok(empty
@@ -165,6 +166,15 @@ impl NativeClient {
         self.repeat(self.config.millis("statistics.interval.ms"), move || {
             events.push(ClientEvent::Statistics);
         });
+    }
+}
+
+impl Drop for NativeClient {
+    fn drop(&mut self) {
+        if self.events.process.is_forked() {
+            // The tasks and the mock brokers belong to threads of the parent.
+            std::mem::forget((std::mem::take(self.tasks.get_mut()), self.mock.take()));
+        }
     }
 }
 
@@ -272,12 +282,23 @@ impl<C: ClientContext> Client<C> {
 
     /// Returns the error that has made the client unusable, with its reason.
     pub fn fatal_error(&self) -> Option<(RDKafkaErrorCode, String)> {
+        self.is_forked();
         self.native.events.fatal.get().cloned()
     }
 
     /// Returns the cluster that test.mock.num.brokers has started.
     pub fn mock_cluster(&self) -> Option<MockCluster<'_, C>> {
         self.native.mock.clone().map(MockCluster::of)
+    }
+
+    /// Whether this is the child of a fork, where the client must not lock or wait. The first such call reports the fatal error.
+    #[inline]
+    pub(crate) fn is_forked(&self) -> bool {
+        let Err(error) = self.native.events.process.check() else { return false };
+        if self.native.events.fatal.set((RDKafkaErrorCode::Fatal, error.to_string())).is_ok() {
+            self.context.error(KafkaError::Global(RDKafkaErrorCode::Fatal), &error.to_string());
+        }
+        true
     }
 
     pub(crate) fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {

@@ -92,6 +92,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     /// Callbacks still run only in the polls of the consumer, so a member must poll that too. If a rebalance waits for it, a poll of a
     /// partition queue reports `PollExceeded` to the context. Returns None if the partition is negative.
     pub fn split_partition_queue(self: &Arc<Self>, topic: &str, partition: i32) -> Option<PartitionQueue<C>> {
+        if self.client.is_forked() {
+            return None;
+        }
         let name = (partition >= 0).then(|| TopicPartition::new(topic, partition))?;
         let notifier = self.core.queues.lock().split(&name);
         self.core.start_distributor(&self.client.native);
@@ -107,6 +110,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     /// Revokes the partitions, and starts to close the consumer.
     pub fn close_queue(&self) -> KafkaResult<()> {
+        if self.client.is_forked() {
+            return Err(KafkaError::Global(RDKafkaErrorCode::Fatal));
+        }
         let Some(consumer) = self.consumer.lock().take() else { return Ok(()) };
         let mut assignment = self.core.assignment();
         // A second panic would abort the process.
@@ -163,6 +169,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         &self,
         split: Option<&TopicPartition>,
     ) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+        if self.client.is_forked() {
+            return Some(Err(KafkaError::MessageConsumptionFatal(RDKafkaErrorCode::Fatal)));
+        }
         if split.is_none()
             && self.polls().is_notified()
             && let Err(error) = self.run_callbacks()
@@ -283,6 +292,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     /// Replaces the assignment, or adds to it.
     pub(super) fn assign_partitions(&self, added: &TopicPartitionList, replaces: bool) -> KafkaResult<()> {
+        if self.client.is_forked() {
+            return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
+        }
         // After `unsubscribe`, the group must take its partitions back before the program can have its own.
         let is_leaving = || self.core.subscription.lock().is_empty() && self.core.group().is_member();
         if added.count() > 0 && is_leaving() && !self.callbacks.is_locked() {
@@ -334,6 +346,9 @@ impl<C: ConsumerContext> Consumer<C> for BaseConsumer<C> {
 
 impl<C: ConsumerContext> Drop for BaseConsumer<C> {
     fn drop(&mut self) {
+        if self.core.events.process.is_forked() {
+            return;
+        }
         _ = self.close_queue();
         let timeout = if Handle::try_current().is_ok() { ASYNC_DROP_TIMEOUT } else { CLOSE_TIMEOUT };
         if let Some(closing) = self.closing.take()
@@ -386,6 +401,8 @@ impl<C: ConsumerContext> PartitionQueue<C> {
 
 impl<C: ConsumerContext> Drop for PartitionQueue<C> {
     fn drop(&mut self) {
-        self.consumer.core.queues.lock().join(&self.name);
+        if !self.consumer.core.events.process.is_forked() {
+            self.consumer.core.queues.lock().join(&self.name);
+        }
     }
 }

@@ -83,6 +83,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Returns the member's identity. None without a group.id.
     fn group_metadata(&self) -> Option<ConsumerGroupMetadata> {
+        if self.client().is_forked() {
+            return None;
+        }
         let core = &self.base_consumer().core;
         core.has_group.then(|| ConsumerGroupMetadata(core.group_metadata()))
     }
@@ -114,6 +117,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Removes partitions. Fails if one is not assigned.
     fn incremental_unassign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        if self.client().is_forked() {
+            return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
+        }
         let (core, removed) = (&self.base_consumer().core, BTreeSet::from_iter(partitions.partitions()));
         if !removed.iter().all(|name| core.queues.lock().partitions.contains_key(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::InvalidArgument.c_name()));
@@ -129,6 +135,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         offset: Offset,
         _timeout: T,
     ) -> KafkaResult<()> {
+        if self.client().is_forked() {
+            return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
+        }
         offset.to_raw().ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
         let is_assigned =
             self.base_consumer().core.queues.lock().seek(&TopicPartition::new(topic, partition), offset);
@@ -145,6 +154,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         offsets: TopicPartitionList,
         _timeout: T,
     ) -> KafkaResult<TopicPartitionList> {
+        if self.client().is_forked() {
+            return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
+        }
         let mut queues = self.base_consumer().core.queues.lock();
         offsets.update(|name, value| {
             value.error = (!queues.seek(name, value.offset)).then_some(RDKafkaErrorCode::UnknownPartition);
@@ -188,6 +200,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Returns the subscribed topics.
     fn subscription(&self) -> KafkaResult<TopicPartitionList> {
+        if self.client().is_forked() {
+            return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
+        }
         Ok(self
             .base_consumer()
             .core
@@ -308,6 +323,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Stops returning the records of partitions until they are resumed, also after a rebalance.
     fn pause(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        if self.client().is_forked() {
+            return Err(KafkaError::PauseResume(RDKafkaErrorCode::Fatal.description()));
+        }
         partitions
             .partitions()
             .for_each(|name| self.base_consumer().core.queues.lock().set_paused(name, true));
@@ -316,6 +334,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Continues paused partitions at their positions.
     fn resume(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
+        if self.client().is_forked() {
+            return Err(KafkaError::PauseResume(RDKafkaErrorCode::Fatal.description()));
+        }
         partitions
             .partitions()
             .for_each(|name| self.base_consumer().core.queues.lock().set_paused(name, false));

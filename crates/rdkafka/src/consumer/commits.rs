@@ -18,6 +18,9 @@ pub(super) type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;
 impl ConsumerCore {
     /// Fails if the partition is not assigned.
     pub(super) fn store(&self, (name, offset): (TopicPartition, OffsetAndMetadata)) -> KafkaResult<()> {
+        if self.events.process.is_forked() {
+            return Err(KafkaError::StoreOffset(RDKafkaErrorCode::Fatal));
+        }
         let mut queues = self.queues.lock();
         queues
             .partitions

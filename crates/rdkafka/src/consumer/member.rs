@@ -110,6 +110,9 @@ impl ConsumerCore {
     }
 
     pub(super) fn check_group(&self) -> Result<(), RDKafkaErrorCode> {
+        if self.events.process.is_forked() {
+            return Err(RDKafkaErrorCode::Fatal);
+        }
         if self.has_group { Ok(()) } else { Err(RDKafkaErrorCode::UnknownGroup) }
     }
 
@@ -237,6 +240,9 @@ impl ConsumerCore {
     }
 
     pub(super) fn unsubscribe(&self) {
+        if self.events.process.is_forked() {
+            return;
+        }
         if self.is_managed() {
             self.subscription.lock().clear();
             self.group().select(None);

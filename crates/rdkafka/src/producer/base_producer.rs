@@ -76,6 +76,9 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         &self,
         record: BaseRecord<'a, K, P, C::DeliveryOpaque>,
     ) -> Result<(), (KafkaError, BaseRecord<'a, K, P, C::DeliveryOpaque>)> {
+        if self.client.is_forked() {
+            return Err((KafkaError::MessageProduction(RDKafkaErrorCode::Fatal), record));
+        }
         let (mut given, opaque) = record.split();
         let record = Record {
             partition: given.partition.filter(|id| *id != PARTITION_UA),
@@ -96,6 +99,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
     /// Runs callbacks until the timeout has passed. Without a timeout, returns after the first ones.
     pub fn poll<T: Into<Timeout>>(&self, timeout: T) {
         match timeout.into() {
+            _ if self.client.is_forked() => {}
             timeout if timeout.duration().is_zero() => _ = self.run_callbacks(),
             timeout => {
                 _ = self.polls().wait(timeout.deadline(), || {
@@ -167,6 +171,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
     }
 
     fn transactions(&self) -> KafkaResult<&Arc<TransactionHandle>> {
+        self.client.native.events.process.check().map_err(|error| KafkaError::Transaction(error.into()))?;
         self.queue.core().transactions().ok_or_else(|| {
             KafkaError::Transaction(RDKafkaError::new(
                 RDKafkaErrorCode::NotConfigured,
@@ -233,6 +238,9 @@ impl<C: ProducerContext<Part>, Part: Partitioner> Producer<C, Part> for BaseProd
 
 impl<C: ProducerContext<Part>, Part: Partitioner> Drop for BaseProducer<C, Part> {
     fn drop(&mut self) {
+        if self.client.native.events.process.is_forked() {
+            return;
+        }
         self.queue.purge(PurgeConfig::default().queue().inflight());
         self.queue.close();
         self.run_callbacks();
@@ -252,10 +260,15 @@ struct CallbackThread {
     handle: Option<JoinHandle<()>>,
     is_stopped: Arc<AtomicBool>,
     polls: Arc<Notifier>,
+    process: milena::engines::Process,
 }
 
 impl Drop for CallbackThread {
     fn drop(&mut self) {
+        if self.process.is_forked() {
+            // The thread exists only in the parent.
+            return std::mem::forget(self.handle.take());
+        }
         self.is_stopped.store(true, Ordering::SeqCst);
         self.polls.notify();
         // A callback may drop the last clone.
@@ -290,7 +303,15 @@ impl<C: ProducerContext<Part> + 'static, Part: Partitioner + 'static> FromClient
             .spawn(run)
             .map_err(KafkaError::creation)?;
         let polls = Arc::clone(&base.client.native.events.notifier);
-        Ok(Self { thread: Arc::new(CallbackThread { handle: Some(handle), is_stopped, polls }), base })
+        Ok(Self {
+            thread: Arc::new(CallbackThread {
+                handle: Some(handle),
+                is_stopped,
+                polls,
+                process: base.client.native.events.process,
+            }),
+            base,
+        })
     }
 }
 

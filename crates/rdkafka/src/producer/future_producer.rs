@@ -65,10 +65,15 @@ enum SlotContent {
 }
 
 /// [`DeliveryFuture`] with the result type `D`, which depends on the version of rdkafka.
-pub struct DeliveryFutureOf<D>(Arc<DeliverySlot>, PhantomData<fn() -> D>);
+pub struct DeliveryFutureOf<D>(Arc<DeliverySlot>, PhantomData<fn() -> D>, milena::engines::Process);
 
 impl<D: From<Delivery>> DeliveryFutureOf<D> {
     fn poll_result(&self, cx: &Context<'_>) -> Poll<Result<D, (KafkaError, OwnedMessage)>> {
+        if self.2.is_forked() {
+            // The record is in the queue of the parent.
+            let error = KafkaError::MessageProduction(crate::error::RDKafkaErrorCode::Fatal);
+            return Poll::Ready(Err((error, to_message(FutureRecord::<(), ()>::to("")))));
+        }
         let mut content = self.0.0.lock();
         match std::mem::replace(&mut *content, SlotContent::Waiting(None)) {
             SlotContent::Written(delivery) => Poll::Ready(Ok(delivery.into())),
@@ -207,7 +212,7 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
         self.threaded
             .send(record.with_opaque(Arc::clone(&slot)))
             .map_err(|(error, record)| (error, record.split().0))?;
-        Ok(DeliveryFutureOf(slot, PhantomData))
+        Ok(DeliveryFutureOf(slot, PhantomData, self.threaded.base.client.native.events.process))
     }
 
     /// Like [`BaseProducer::poll`]. The program need not call it.

@@ -93,11 +93,17 @@ pub trait Producer<C: ProducerContext<Part> = DefaultProducerContext, Part: Part
 
     /// Returns the number of records whose delivery callback has not returned.
     fn in_flight_count(&self) -> i32 {
+        if self.client().is_forked() {
+            return 0;
+        }
         self.base_producer().queue.unreported().try_into().unwrap_or(i32::MAX)
     }
 
     /// Sends all records without waiting for linger.ms, and runs their callbacks.
     fn flush<T: Into<Timeout>>(&self, timeout: T) -> KafkaResult<()> {
+        if self.client().is_forked() {
+            return Err(KafkaError::Flush(RDKafkaErrorCode::Fatal));
+        }
         self.base_producer()
             .flush_until(timeout.into().deadline())
             .ok_or(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut))
@@ -105,6 +111,9 @@ pub trait Producer<C: ProducerContext<Part> = DefaultProducerContext, Part: Part
 
     /// Fails records. The next poll runs their callbacks.
     fn purge(&self, what: PurgeConfig) {
+        if self.client().is_forked() {
+            return;
+        }
         self.base_producer().queue.purge(what);
     }
 

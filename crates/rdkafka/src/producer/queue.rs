@@ -149,7 +149,7 @@ impl ProduceQueue {
         let appended = if state.held.contains_key(record.topic) {
             None
         } else {
-            self.append(state, record, headers.as_ref(), now, Duration::ZERO, custom)
+            self.append(state, &mut record, headers.as_ref(), now, Duration::ZERO, custom)
                 .map_err(|error| self.events.explain(error))?
         };
         let mut retain = |block: &mut BytesMut, queued| {
@@ -193,10 +193,12 @@ impl ProduceQueue {
     }
 
     /// Passes a record to Milena's producer. Returns None if it must be held.
+    ///
+    /// Stores the choice of the context's partitioner in `record`, so that the next attempt does not ask again.
     fn append(
         &self,
         state: &mut QueuedRecords,
-        record: Record<'_>,
+        record: &mut Record<'_>,
         headers: Option<&OwnedHeaders>,
         now: i64,
         age: Duration,
@@ -220,14 +222,15 @@ impl ProduceQueue {
                     metadata.want_topic(record.topic);
                     return Ok(None);
                 }
+                record.partition = chosen;
                 chosen
             }
-            (None, _) => self.sticky_partition(topic, &record, now),
+            (None, _) => self.sticky_partition(topic, record, now),
         };
         let headers = headers.map_or_else(Vec::new, |all| {
             all.iter().map(|header| milena::Header { key: header.key, value: header.value }).collect()
         });
-        match engines::try_send(&self.producer, Record { partition, headers: &headers, ..record }, age) {
+        match engines::try_send(&self.producer, Record { partition, headers: &headers, ..*record }, age) {
             Ok(delivery) => {
                 let index = delivery.partition();
                 let id = topic
@@ -279,15 +282,18 @@ impl ProduceQueue {
         let (state, now) = (&mut *self.state.lock(), crate::util::current_time_millis());
         for (topic, mut held) in std::mem::take(&mut state.held) {
             let mut last_error = None;
-            while let Some(first) = held.records.pop_front() {
-                let error = match self.append(
+            while let Some(mut first) = held.records.pop_front() {
+                let mut record = first.record.as_record(&topic, first.partition);
+                let appended = self.append(
                     state,
-                    first.record.as_record(&topic, first.partition),
+                    &mut record,
                     first.record.headers.as_ref(),
                     now,
                     first.held_at.elapsed().saturating_sub(HOLD_MIN),
                     custom,
-                ) {
+                );
+                first.partition = record.partition;
+                let error = match appended {
                     Ok(Some((partition, delivery))) => {
                         state.sent.push(partition, delivery, &self.polls, |_, _| first.record);
                         continue;

@@ -298,3 +298,45 @@ fn rdkafka_28_send_is_refused_when_the_commit_has_begun() {
     producer.send(record("next")).unwrap();
     producer.commit_transaction(LONG).unwrap();
 }
+
+/// Counts its calls, and chooses the last partition plus its second field.
+struct CountingPartitioner(std::sync::atomic::AtomicUsize, i32);
+
+impl rdkafka::producer::Partitioner for CountingPartitioner {
+    fn partition(&self, _: &str, _: Option<&[u8]>, count: i32, _: impl Fn(i32) -> bool) -> i32 {
+        self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        count - 1 + self.1
+    }
+}
+
+impl rdkafka::ClientContext for CountingPartitioner {}
+
+impl rdkafka::producer::ProducerContext<Self> for CountingPartitioner {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &rdkafka::producer::DeliveryResult<'_>, (): ()) {
+        let code = result.as_ref().err().and_then(|(error, _)| error.rdkafka_error_code());
+        assert_eq!(code, (self.1 > 0).then_some(Code::UnknownPartition));
+    }
+
+    fn get_custom_partitioner(&self) -> Option<&Self> {
+        Some(self)
+    }
+}
+
+#[test]
+fn accumulator_80_drop_in_asks_its_partitioner_once() {
+    let cluster = TestCluster::new(1, 2);
+    for beyond in [0, 1] {
+        let context = CountingPartitioner(0.into(), beyond);
+        let producer: rdkafka::producer::BaseProducer<_, _> =
+            cluster.config(&[]).create_with_context(context).unwrap();
+        for _ in 0..10 {
+            if let Err((error, _)) = producer.send(record("v").key("k")) {
+                assert_eq!((beyond, error), (1, KafkaError::MessageProduction(Code::UnknownPartition)));
+            }
+        }
+        producer.flush(LONG).unwrap();
+        assert_eq!(producer.context().0.load(std::sync::atomic::Ordering::Relaxed), 10);
+    }
+}
