@@ -148,7 +148,8 @@ impl Admin {
             |names, response| {
                 ItemError::check(response.error_code, response.error_message)?;
                 // Version 2 has no results for single features.
-                let mut results: BTreeMap<_, _> = names.iter().map(|name| (name.clone(), Ok(()))).collect();
+                let implied = names.iter().filter(|_| response.results.is_empty());
+                let mut results: BTreeMap<_, _> = implied.map(|name| (name.clone(), Ok(()))).collect();
                 results.extend(
                     response
                         .results
