@@ -174,10 +174,7 @@ impl ShareConsumer {
     /// consumer stays usable.
     pub async fn commit(&mut self) -> Result<()> {
         self.control.clock.process.check()?;
-        self.commit_per_partition()
-            .await
-            .into_values()
-            .try_for_each(|result| result.map_err(|failure| failure.error))
+        first_error(self.commit_per_partition().await)
     }
 
     /// Like [`commit`](Self::commit), with a result for each partition that has had acknowledgements since the last commit.
@@ -194,6 +191,10 @@ impl ShareConsumer {
             .into();
         }
         self.control.handle.begin_commit();
+        self.acknowledgement_results().await
+    }
+
+    async fn acknowledgement_results(&self) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
         let results = poll_fn(|cx| self.control.handle.poll_commit(cx)).await;
         let results = results.into_iter().map(|(partition, result)| {
             let result = result.map_err(|failed| AcknowledgementFailure {
@@ -227,12 +228,16 @@ impl ShareConsumer {
     ///
     /// # Errors
     /// Like [`commit`](Self::commit).
-    pub async fn close(mut self, timeout: Duration) -> Result<()> {
+    pub async fn close(self, timeout: Duration) -> Result<()> {
         self.control.clock.process.check()?;
         self.control.handle.close(self.control.clock.now() + timeout);
         self.driver.ended().await;
-        self.commit().await
+        first_error(self.acknowledgement_results().await)
     }
+}
+
+fn first_error(results: BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>>) -> Result<()> {
+    results.into_values().try_for_each(|result| result.map_err(|failure| failure.error))
 }
 
 impl Drop for ShareConsumer {

@@ -167,17 +167,34 @@ impl Acknowledgements {
                 self.returning.extend((lock.stage == RecordStage::Returning).then(|| record.clone()));
             }
         }
-        let known = self.results.entry(ended.source.partition.clone()).or_insert(Ok(()));
+        self.results.entry(ended.source.partition.clone()).or_insert(Ok(()));
         // A failed release has the same effect as a successful one.
         let is_harmless = matches!(ended.kind, AcknowledgeType::Gap | AcknowledgeType::Release);
-        let Some(error) = result.err().filter(|_| !is_harmless) else { return };
-        match known {
-            Ok(()) => *known = Err(UnconfirmedOffsets { error, offsets: vec![ended.first..=ended.last] }),
+        if let Some(error) = result.err().filter(|_| !is_harmless) {
+            self.add_failure(&ended.source.partition, ended.first..=ended.last, error);
+        }
+    }
+
+    /// Stores that a record cannot be acknowledged, because the consumer is closed.
+    pub(super) fn fail_record(&mut self, record: &LockedRecord) {
+        let offset = record.record.offset;
+        self.add_failure(record.partition(), offset..=offset, RequestFailure::Closed.into());
+    }
+
+    fn add_failure(
+        &mut self,
+        partition: &TopicPartition,
+        failed: RangeInclusive<i64>,
+        error: LeaderRequestError,
+    ) {
+        match self.results.entry(partition.clone()).or_insert(Ok(())) {
+            known @ Ok(()) => *known = Err(UnconfirmedOffsets { error, offsets: vec![failed] }),
             Err(UnconfirmedOffsets { offsets, .. }) => {
                 let is_full = offsets.len() >= UNCONFIRMED_RANGES_MAX;
-                let joined = offsets.pop_if(|last| is_full || last.end().checked_add(1) == Some(ended.first));
-                let (first, last) = joined.map_or((ended.first, ended.last), RangeInclusive::into_inner);
-                offsets.push(first.min(ended.first)..=last.max(ended.last));
+                let joined =
+                    offsets.pop_if(|last| is_full || last.end().checked_add(1) == Some(*failed.start()));
+                let (first, last) = joined.unwrap_or_else(|| failed.clone()).into_inner();
+                offsets.push(first.min(*failed.start())..=last.max(*failed.end()));
             }
         }
     }

@@ -69,6 +69,8 @@ pub(super) enum RecordStage {
     Returning,
     /// Polls and commits ignore it. Its acknowledgement is sent at once.
     Detached,
+    /// Its lock was lost before it had an acknowledgement. A later one fails.
+    Lost,
     /// Its final acknowledgement is queued or sent.
     Acknowledged,
 }

@@ -79,6 +79,8 @@ pub(super) struct ShareBuffer {
     pub(super) unread: VecDeque<AcquiredBatches>,
     /// The records of the last poll whose acknowledgement is not queued.
     pub(super) polled: Vec<LockedRecord>,
+    /// The records of the last poll that a close has released. Another task may have closed while the application handled them.
+    pub(super) released_by_close: Vec<LockedRecord>,
     /// The number of detached records without an acknowledgement.
     pub(super) detached: usize,
     pub(super) acknowledgements: Acknowledgements,

@@ -105,7 +105,9 @@ impl ShareHandle {
         }
         buffer.flush(self.default_acknowledgement());
         // Otherwise all polls would fail after the application has dropped such a record.
-        buffer.polled.retain(|record| !record.is_lost(now));
+        for record in buffer.polled.extract_if(.., |record| record.is_lost(now)) {
+            record.lock.lock().stage = RecordStage::Lost;
+        }
         if let Some(open) = buffer.polled.first() {
             return Err(ShareError::Unacknowledged(open.partition().clone(), open.record.offset));
         }
@@ -237,9 +239,12 @@ impl ShareHandle {
         });
     }
 
-    /// Sends the acknowledgements of the last poll.
+    /// Sends the acknowledgements of the last poll. Fails for its records if a close has released them.
     pub fn begin_commit(&self) {
         self.change(|buffer| {
+            for record in std::mem::take(&mut buffer.released_by_close) {
+                buffer.acknowledgements.fail_record(&record);
+            }
             buffer.flush(self.default_acknowledgement());
             buffer.acknowledgements.begin_commit();
         });
@@ -261,6 +266,8 @@ impl ShareHandle {
     /// Sends the acknowledgements, releases all other records, closes the sessions and leaves the group, until `deadline`.
     pub fn close(&self, deadline: Instant) {
         publish(&self.buffer, |buffer| {
+            buffer.flush(None);
+            buffer.released_by_close.extend_from_slice(&buffer.polled);
             buffer.flush(Some(AcknowledgeType::Release));
             buffer.enter(SharePhase::Closing);
         });

@@ -195,3 +195,21 @@ fn unreadable_and_renewed_records_can_be_detached() {
     worker.poll_nothing();
     assert_eq!(worker.script().acknowledged, [(1, 1, Renew)]);
 }
+
+#[test]
+fn share_80_late_acknowledgement_of_a_lost_record_fails() {
+    let (mut worker, records) = Worker::holding(1, &[EXPLICIT]);
+    worker.harness.advance(records[0].deadline() - worker.harness.now);
+    worker.poll_nothing();
+    worker.handle.acknowledge(&records[0], Accept);
+    assert_eq!(worker.commit(ms(5)), [Err((Some(ErrorCode::INVALID_RECORD_STATE), vec![0..=0]))]);
+}
+
+/// Another task closes the consumer while the application handles the records.
+#[test]
+fn share_80_commit_of_records_that_a_close_released_fails() {
+    let (mut worker, records) = Worker::holding(3, &[]);
+    worker.handle.acknowledge(&records[0], Accept);
+    worker.close(secs(1));
+    assert_eq!(worker.commit(ms(5)), [Err((None, vec![1..=2]))]);
+}
