@@ -234,7 +234,12 @@ impl GroupConsumer {
         wait(self.0.poll())
     }
 
-    /// Commits all records that `poll` has returned.
+    /// Marks the records of the last poll as handled, like [`GroupConsumer::mark_handled`](crate::GroupConsumer::mark_handled).
+    pub fn mark_handled(&self) {
+        self.0.mark_handled();
+    }
+
+    /// Commits all records that `poll` has returned, or only the stored offsets if you store them.
     ///
     /// # Errors
     /// Like [`GroupConsumer::commit`](crate::GroupConsumer::commit).
@@ -260,7 +265,9 @@ impl GroupConsumer {
         self.0.control()
     }
 
-    /// With auto-commit, commits the returned records. Then leaves the group. Takes at most `timeout`.
+    /// With auto-commit, commits the handled records. Then leaves the group. Takes at most `timeout`.
+    ///
+    /// The records of the last poll count as handled only after [`mark_handled`](Self::mark_handled).
     ///
     /// # Errors
     /// Like [`GroupConsumer::close`](crate::GroupConsumer::close).

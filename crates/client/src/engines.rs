@@ -6,8 +6,8 @@ use milena_core::{
     cluster::TopicPartition,
     config::{ConfigError, ProducerConfig},
     consumer::{
-        FetchedBatches, PartitionError,
-        group::{CommitMode, CommitScope, GroupHandle, MembershipError, OffsetsByPartition},
+        FetchedBatches, PartitionError, RecordOrigin,
+        group::{CommitMode, CommitScope, GroupHandle, MembershipError, RecordOffsets},
     },
     producer::ProducerShared,
     record::Record,
@@ -63,11 +63,16 @@ pub fn now(control: &GroupControl) -> Instant {
 /// Like [`GroupControl::commit_offsets`], but the commit starts with the call, not with the first poll.
 pub fn commit(
     control: &GroupControl,
-    offsets: OffsetsByPartition,
+    offsets: RecordOffsets,
 ) -> impl Future<Output = Result<()>> + Send + use<> {
-    let pending = control.handle.commit(CommitScope::Offsets(offsets), CommitMode::Sync, now(control));
+    let pending = control.handle.commit(CommitScope::Records(offsets), CommitMode::Sync, now(control));
     let control = control.clone();
     async move { control.commit_outcome(control.unless_refused(pending).await?) }
+}
+
+/// Returns the topic and the assignment from which a record was read.
+pub fn record_origin(record: &ConsumerRecord) -> RecordOrigin {
+    record.origin
 }
 
 /// Converts the error of a partition.

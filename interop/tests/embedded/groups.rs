@@ -105,6 +105,7 @@ async fn coordinator_41_kafkas_tools_work_with_a_consumer_group() -> Result<()> 
         .build()?;
     by_pattern.subscribe_pattern(Pattern::for_broker("sha.*"))?;
     tokio::time::timeout(LIMIT, by_pattern.poll()).await??;
+    by_pattern.mark_handled();
     by_pattern.close(LIMIT).await?;
     broker.shutdown().await?;
     let dump = dump_offsets_topic(folder.path())?;

@@ -178,6 +178,7 @@ async fn members(admin: &Admin, bootstrap: &str) -> Result<()> {
     let mut member = builder.set("auto.offset.reset", "earliest").build()?;
     member.subscribe(["calls"])?;
     member.poll().await?;
+    member.mark_handled();
     // A static member stays in its group.
     member.close(LIMIT).await?;
     assert_eq!(

@@ -5,7 +5,7 @@ use std::{fmt, str, sync::Arc};
 use bytes::Bytes;
 use milena_core::{
     cluster::TopicPartition,
-    consumer::{BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of},
+    consumer::{BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of},
     record::{Record, RecordBuf},
 };
 use milena_protocol::records::{
@@ -41,6 +41,7 @@ pub struct ConsumerRecords {
     batches: Vec<AnyRecordBatch>,
     bookmark: Bookmark,
     origin: BatchOrigin,
+    record_origin: RecordOrigin,
 }
 
 /// A record from a partition. Key, value and headers are slices of the fetch response, and can keep the whole
@@ -66,6 +67,8 @@ pub struct ConsumerRecord {
     pub value: Option<Bytes>,
     /// The headers in order; a key may occur more than once.
     pub headers: Headers,
+    /// Keeps a commit of this record from affecting a later assignment, or a new topic with the same name.
+    pub(crate) origin: RecordOrigin,
 }
 
 impl ConsumerRecord {
@@ -82,6 +85,7 @@ impl ConsumerRecord {
             key: None,
             value: None,
             headers: Headers::default(),
+            origin: RecordOrigin::default(),
         }
     }
 
@@ -158,6 +162,7 @@ impl From<&ConsumerRecord> for RecordBuf {
 
 impl ConsumerRecords {
     pub(crate) fn new(fetched: FetchedBatches) -> Self {
+        let record_origin = fetched.record_origin();
         let TopicPartition { topic, partition } = fetched.partition;
         Self {
             topic,
@@ -168,6 +173,7 @@ impl ConsumerRecords {
             batches: fetched.batches,
             bookmark: fetched.bookmark,
             origin: fetched.origin,
+            record_origin,
         }
     }
 
@@ -262,6 +268,7 @@ impl Cursor {
             key: record.key,
             value: record.value,
             headers: record.headers,
+            origin: records.record_origin,
         }))
     }
 
@@ -328,6 +335,7 @@ mod tests {
             batches,
             bookmark: Bookmark::default(),
             origin: BatchOrigin::default(),
+            record_origin: RecordOrigin::default(),
         }
     }
 

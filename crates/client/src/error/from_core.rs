@@ -242,7 +242,10 @@ impl Error {
     /// The error of a failed commit. `view` is the client's metadata at that time.
     pub(crate) fn of_commit(error: CommitError, view: &MetadataView) -> Self {
         match &error {
-            CommitError::NotOwned(partition) => {
+            CommitError::Incomplete(partition) => {
+                Details::new(ErrorKind::Corrupt, Fault::Peer, error.clone()).at(partition)
+            }
+            CommitError::NotOwned(partition) | CommitError::TopicRecreated(partition) => {
                 Details::new(ErrorKind::CommitFailed, Fault::Environment, error.clone()).at(partition)
             }
             CommitError::Refused { code, .. } | CommitError::Unavailable { code, .. } => {

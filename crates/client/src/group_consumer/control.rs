@@ -49,7 +49,9 @@ impl GroupControl {
     }
 
     /// Commits all records that `poll` has returned, like
-    /// [`GroupConsumer::commit`](super::GroupConsumer::commit).
+    /// [`GroupConsumer::commit`](super::GroupConsumer::commit). So call it from the task that has handled them, or from a callback.
+    ///
+    /// With [partition readers](super::Partitions), it leaves out the records of each reader's last poll.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
@@ -67,12 +69,15 @@ impl GroupControl {
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
-        self.commit_offsets([(partition_of(last_handled), offset_after(last_handled))]).await
+        let (partition, offset) = (partition_of(last_handled), offset_after(last_handled));
+        check_start(&partition, StartAt::Offset(offset.offset), true)?;
+        self.commit_scope(CommitScope::Records([(partition, (offset, last_handled.origin))].into())).await
     }
 
     /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next record to handle.
     ///
-    /// An offset without a leader epoch gets it from the last fetch of its partition, if it lies there.
+    /// An offset without a leader epoch gets it from the last fetch of its partition, if it lies there. A number does not show from
+    /// which assignment it is: prefer [`commit_record`](Self::commit_record) for work that can outlast a rebalance.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
@@ -90,7 +95,7 @@ impl GroupControl {
         self.commit_scope(CommitScope::Offsets(offsets)).await
     }
 
-    /// Starts a commit of all records that `poll` has returned, and does not retry it. Await the future for the result, or drop it:
+    /// Starts a [commit](Self::commit), and does not retry it. Await the future for the result, or drop it:
     /// the commit is sent in either case, in order with all other commits. Kafka: `commitAsync`.
     ///
     /// # Errors
@@ -169,7 +174,11 @@ impl GroupControl {
         if self.clock.process.is_forked() {
             return;
         }
-        self.handle.store(&partition_of(last_handled), &offset_after(last_handled));
+        self.handle.store_record(
+            &partition_of(last_handled),
+            &offset_after(last_handled),
+            last_handled.origin,
+        );
     }
 
     /// Returns the identity of the current membership. It changes before the callbacks of a rebalance run.

@@ -30,7 +30,9 @@ use milena_core::{
     cluster::{PartitionInfo, TopicPartition},
     consumer::{
         FetchedBatches, OffsetAndTimestamp, StartAt,
-        group::{GroupEvent, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection},
+        group::{
+            GroupEvent, GroupHandle, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection,
+        },
     },
 };
 use milena_metrics::Metrics;
@@ -186,7 +188,7 @@ impl GroupConsumer {
 
     /// Replaces the assigned partitions. The consumer does not share them with the members of its group, but it commits offsets
     /// for the group, and [`StartAt::Committed`] continues at these. A partition that stays with the same start keeps its
-    /// position and its pause.
+    /// position and its pause. Auto-commit first commits the [handled](Self::mark_handled) records.
     ///
     /// # Errors
     /// A partition or an offset is negative, or the consumer subscribes to topics: call [`unsubscribe`](Self::unsubscribe)
@@ -236,8 +238,8 @@ impl GroupConsumer {
         }
     }
 
-    /// Releases all partitions and leaves the group. The returned records count as handled: with auto-commit, their offsets are
-    /// committed.
+    /// Releases all partitions and leaves the group. With auto-commit, the handled records are committed. As with
+    /// [`close`](Self::close), those of the last poll do not count as handled.
     ///
     /// If this future is dropped, the next `unsubscribe`, `poll` or `close` completes it.
     ///
@@ -245,6 +247,7 @@ impl GroupConsumer {
     /// The first error of the [`RebalanceListener`].
     pub async fn unsubscribe(&mut self) -> Result<()> {
         self.control.clock.process.check()?;
+        self.control.handle.take_back_last_poll();
         self.end_source();
         let _poll = PollGuard::new(&self.control, None);
         self.callbacks.run_until_left(&self.control).await
@@ -270,6 +273,7 @@ impl GroupConsumer {
     pub(crate) async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         self.control.clock.process.check()?;
         if self.source == PartitionSource::None {
+            self.mark_handled();
             self.unsubscribe().await?;
         }
         self.check_source()?;
@@ -288,7 +292,14 @@ impl GroupConsumer {
         }
     }
 
-    /// Commits all records that `poll` has returned, and waits for the answer.
+    /// Marks the records of the last poll as handled, as the next poll would. Call it before [`close`](Self::close) if your loop has
+    /// ended without an error. It has no effect if you [store](Self::store) offsets.
+    pub fn mark_handled(&self) {
+        self.control.handle.release_records();
+    }
+
+    /// Commits all records that `poll` has returned, and waits for the answer. If you [store](Self::store) offsets, it commits only
+    /// those.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
@@ -305,20 +316,27 @@ impl GroupConsumer {
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
-    /// Like [`commit`](Self::commit).
+    /// Like [`commit`](Self::commit). Also [`ErrorKind::CommitFailed`] if the partition was revoked since the record's poll, or its
+    /// topic was deleted and created again.
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
         self.control.commit_record(last_handled).await
     }
 
-    /// Marks this record and all earlier ones of its partition as handled, for the next auto-commit. From the first call on,
-    /// auto-commit commits only records that were marked so. Set `enable.auto.offset.store=false` if a second poll
-    /// can come before the first call.
+    /// Marks this record and all earlier ones of its partition as handled. From the first call on, auto-commit and
+    /// [`commit`](Self::commit) cover only records that were marked so, also after a seek. Set `enable.auto.offset.store=false` if a
+    /// commit or a second poll can come before the first call.
+    ///
+    /// The call is ignored if the partition was revoked since the record's poll, or its topic was deleted and created again.
     pub fn store(&self, last_handled: &ConsumerRecord) {
         self.control.store(last_handled);
     }
 
     /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its
     /// [control](Self::control).
+    ///
+    /// **A record counts as handled when the stream is asked for the next one.** `for_each_concurrent`, `buffered`, `chunks` and
+    /// spawned tasks ask before the work has ended, so a crash would skip records. With them, set `enable.auto.offset.store=false`,
+    /// and [store](GroupControl::store) the finished records in their order: `buffered` keeps it, `for_each_concurrent` does not.
     ///
     /// Dropping the stream loses no records: the next poll returns those that the stream has not returned.
     pub fn stream(&mut self) -> GroupStream<'_> {
@@ -377,8 +395,11 @@ impl GroupConsumer {
         self.control.lookups().offsets_for_times(times).await
     }
 
-    /// With auto-commit, commits the returned records. Then releases the partitions, leaves the group, and closes the
-    /// connections. Takes at most `timeout`.
+    /// With auto-commit, commits the handled records. Then releases the partitions, leaves the group, and closes the
+    /// connections. Takes at most `timeout`, and keeps a third of it, at most 5 s, for the last commit and for leaving.
+    ///
+    /// The records of the last poll do not count as handled, because your work on them may have failed. The group gets them again,
+    /// unless you call [`mark_handled`](Self::mark_handled) or [`commit`](Self::commit) first.
     ///
     /// If this future is dropped, the consumer leaves its group in the background.
     ///
@@ -396,14 +417,17 @@ impl GroupConsumer {
     pub async fn close_with(mut self, timeout: Duration, operation: GroupMembershipOperation) -> Result<()> {
         self.control.clock.process.check()?;
         self.control.handle.set_leave_operation(operation);
-        let deadline = self.control.clock.now() + timeout;
+        let (now, release_timeout) = (self.control.clock.now(), GroupHandle::release_timeout(timeout));
         let client = self.control.handle.consumer().client().clone();
-        let left = client.until(deadline, self.unsubscribe()).await;
+        let left = client.until(now + release_timeout, self.unsubscribe()).await;
         let obstacle = self.control.handle.leave_obstacle();
-        self.control.handle.close(deadline);
+        self.control.handle.close(now + timeout);
         self.driver.ended().await;
         left.unwrap_or_else(|| {
-            let text = format!("close has timed out after {} ms waiting for {obstacle}", timeout.as_millis());
+            let text = format!(
+                "close has timed out after {} ms waiting for {obstacle}",
+                release_timeout.as_millis()
+            );
             Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
         })
     }

@@ -76,6 +76,8 @@ impl Partitions {
 
     /// Ends all readers and waits until they are dropped; they can still commit. Then closes the consumer. Takes at most `timeout`.
     ///
+    /// If a reader is busy for too long, the consumer still auto-commits the handled records and leaves its group.
+    ///
     /// # Errors
     /// Like [`GroupConsumer::close`].
     pub async fn close(self, timeout: Duration) -> Result<()> {

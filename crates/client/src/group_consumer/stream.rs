@@ -28,8 +28,10 @@ enum StreamState<'a> {
 
 /// The records of a [`GroupConsumer`] as a `Stream`, made by [`GroupConsumer::stream`].
 ///
-/// With each request for a record, the records before it count as handled. A [commit](super::GroupControl::commit)
-/// covers the records that the stream has returned. The stream continues after an error.
+/// **With each request for a record, the records before it count as handled.** So `for_each_concurrent` and `buffered` would commit
+/// records whose work has not ended: [`GroupConsumer::stream`] says what to do instead.
+///
+/// A [commit](super::GroupControl::commit) covers the records that the stream has returned. The stream continues after an error.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct GroupStream<'a> {
     state: StreamState<'a>,

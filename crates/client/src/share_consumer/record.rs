@@ -7,7 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use milena_core::consumer::share::{AcknowledgeType, LockedRecord};
+use milena_core::consumer::{
+    RecordOrigin,
+    share::{AcknowledgeType, LockedRecord},
+};
 
 use super::ShareControl;
 use crate::{consumer::ConsumerRecord, error::Result};
@@ -37,6 +40,7 @@ impl ShareRecord {
             key: content.key,
             value: content.value,
             headers: content.headers,
+            origin: RecordOrigin::default(),
         };
         Self {
             delivery_count: locked.delivery_count,

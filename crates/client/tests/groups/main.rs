@@ -1,6 +1,7 @@
 //! Tests of consumer groups with an embedded broker and real sockets.
 
 mod callbacks;
+mod commits;
 mod many_members;
 mod queues;
 mod reading;
@@ -79,11 +80,12 @@ async fn group_continues_at_its_committed_offsets() -> TestResult {
     let mut consumer = member(&broker).build()?;
     consumer.subscribe_pattern(Pattern::new("x|t.*")?)?;
     assert_eq!(read(&mut consumer, 30).await?, (30..60).collect::<Vec<_>>());
+    consumer.mark_handled();
     consumer.close(LIMIT).await?;
     let mut consumer = member(&broker).build()?;
     consumer.subscribe_matching(|topic| topic == "t")?;
     produce(&broker, 3, 60..61).await?;
-    assert_eq!(read(&mut consumer, 1).await?, [60], "close has committed what was read");
+    assert_eq!(read(&mut consumer, 1).await?, [60], "consumer_83: close has committed what was marked");
     broker.shutdown().await?;
     Ok(())
 }
@@ -142,6 +144,7 @@ async fn consumer_05_assigned_partitions_need_no_member() -> TestResult {
         consumer.assign([(partition.clone(), StartAt::Committed)])?;
         assert!(consumer.subscribe(["t"]).is_err(), "consumer_01: not both");
         assert_eq!(read(&mut consumer, expected.len()).await?, expected);
+        consumer.mark_handled();
         consumer.close(LIMIT).await?;
         produce(&broker, 2, 20..22).await?;
     }
@@ -195,6 +198,7 @@ async fn field_38_seek_in_the_callback_has_priority() -> TestResult {
     let mut first = member(&broker).build()?;
     first.subscribe(["t"])?;
     read(&mut first, 10).await?;
+    first.mark_handled();
     first.close(LIMIT).await?;
     let events = Arc::new(Mutex::new(Vec::new()));
     let listener = Listener { start: StartAt::Offset(7), events: Arc::clone(&events) };

@@ -2,6 +2,8 @@
 
 use std::sync::Weak;
 
+use milena_protocol::Uuid;
+
 use super::FetchId;
 use crate::cluster::TopicPartition;
 
@@ -11,6 +13,28 @@ pub struct BatchOrigin {
     pub(super) buffer: Option<Weak<dyn StopPartition>>,
     pub(super) id: FetchId,
 }
+
+/// The topic and the assignment from which a record was read. The default is that of an offset without a record.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RecordOrigin {
+    pub(super) topic_id: Uuid,
+    pub(super) id: FetchId,
+}
+
+impl RecordOrigin {
+    pub(super) fn is_known(self) -> bool {
+        self.id != FetchId::default()
+    }
+}
+
+/// All origins are equal, so that a record equals the same record from another poll or consumer.
+impl PartialEq for RecordOrigin {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for RecordOrigin {}
 
 /// The consumer's buffer. It holds the batches, so they know it only by this trait.
 pub(super) trait StopPartition: Send + Sync {

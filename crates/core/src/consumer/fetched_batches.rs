@@ -11,7 +11,7 @@ use milena_protocol::{
 use parking_lot::Mutex;
 
 use super::{
-    BatchOrigin, ConsumerConfig, FetchPosition, PartitionError,
+    BatchOrigin, ConsumerConfig, FetchPosition, PartitionError, RecordOrigin,
     shared_response::{COPIED_SLICE_MAX, SharedResponse},
 };
 use crate::cluster::TopicPartition;
@@ -124,6 +124,11 @@ impl FetchedBatches {
             *batch = copied;
         }
         self.bookmark = Bookmark::default();
+    }
+
+    /// Returns the origin of the records, after a poll has returned these batches.
+    pub fn record_origin(&self) -> RecordOrigin {
+        RecordOrigin { topic_id: self.topic_id, id: self.origin.id }
     }
 
     /// No batches, at a position.

@@ -137,10 +137,12 @@ impl Fetcher {
     /// to the old log.
     fn leave_deleted_log(&self, partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         let topic_id = turn.client.metadata.cluster().topic_id(&partition.topic).unwrap_or(Uuid::ZERO);
+        if turn.state.subscription.get(partition).is_some_and(|known| known.topic_id.is_zero()) {
+            turn.state.buffer.note_topic_id(partition, topic_id);
+        }
         if !turn.state.subscription.update_topic_id(partition, topic_id) {
             return;
         }
-        turn.state.group.forget_committed(partition);
         if self.config.reset_lookup().is_some() {
             tracing::warn!(%partition, "the topic was deleted and created again: resetting the position");
             turn.state.subscription.await_reset(partition);

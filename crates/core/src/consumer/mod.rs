@@ -42,7 +42,7 @@ mod subscription_state;
 use std::sync::Arc;
 
 pub use crate::admin::OffsetAndTimestamp;
-pub use batch_origin::BatchOrigin;
+pub use batch_origin::{BatchOrigin, RecordOrigin};
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
@@ -87,7 +87,7 @@ impl ConsumerState {
             };
             if self.subscription.apply(&partition, wanted) {
                 let is_committed = wanted.start == FetchStart::At(StartAt::Committed);
-                self.group.note_start(partition, is_committed);
+                self.group.unpositioned.extend(is_committed.then_some(partition));
                 needs_committed |= is_committed;
             }
         }
@@ -149,6 +149,7 @@ impl ConsumerEngine {
         config.client.max_in_flight = IN_FLIGHT_MAX;
         let config = Arc::new(config);
         let buffer = Arc::new(FetchBuffer::new(&config));
+        buffer.randomize_ids(seed);
         let subscription = SubscriptionState::new(&config.client, seed ^ 4);
         let GroupMetadata { group_id, instance_id, .. } = group.member.clone();
         let state = ConsumerState { subscription, buffer: Arc::clone(&buffer), group };

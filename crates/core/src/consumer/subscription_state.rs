@@ -33,6 +33,11 @@ const OLDER_EPOCH_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) struct FetchId(u64);
 
 impl FetchId {
+    /// Returns a first id that is far from those of other consumers, and from the end of the range.
+    pub(super) fn from_seed(seed: u64) -> Self {
+        Self((seed << 32) >> 1)
+    }
+
     /// Moves to the next id, and returns it.
     pub(super) fn advance(&mut self) -> Self {
         self.0 += 1;

@@ -56,3 +56,14 @@ fn consumer_72_operation_decides_whether_a_member_leaves() {
         );
     }
 }
+
+#[test]
+fn consumer_85_failing_commit_leaves_time_for_the_leave() {
+    let mut world = World::of_one(1, &[]);
+    world.group().partition_errors.insert(partition(0), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    world.append(5);
+    world.run(secs(1));
+    world.members[0].close(secs(3));
+    world.run(secs(3));
+    assert!(world.group().members.is_empty());
+}

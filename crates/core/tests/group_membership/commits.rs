@@ -5,7 +5,7 @@ use milena_core::consumer::{
     group::{CommitMode, CommitScope},
 };
 use milena_protocol::{
-    messages::{FetchResponse, FetchableTopicResponse, fetch_response::PartitionData},
+    messages::{FetchResponse, FetchableTopicResponse, OffsetCommitResponse, fetch_response::PartitionData},
     records::EndTransactionMarker,
 };
 
@@ -13,6 +13,7 @@ use super::*;
 use crate::support::{Reply, assert_gaps};
 
 const MANUAL: (&str, &str) = ("enable.auto.commit", "false");
+const STORING: (&str, &str) = ("enable.auto.offset.store", "false");
 const LOADING: ErrorCode = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
 
 /// The records before the marker at offset 9 were compacted away.
@@ -56,7 +57,7 @@ fn consumer_20_offset_of_a_deleted_topic_is_not_committed() {
         world.peer().cluster.create("t", &[1]);
         world.run(secs(3));
         let pending = world.members[0].commit_all();
-        assert!(outcome(&mut world, pending).is_ok());
+        assert_eq!(outcome(&mut world, pending).is_ok(), committed.is_some(), "consumer_80");
         assert_eq!(world.group().committed.get(&partition(0)), committed);
     }
 }
@@ -221,4 +222,157 @@ fn consumer_69_rebalance_waits_for_a_commit_of_the_callback() {
     let pending = world.members[0].commit_all();
     world.members[0].polls = true;
     assert!(outcome(&mut world, pending).is_ok());
+}
+
+/// A member that has handled 20 records and committed them. Then a delayed OffsetCommit has arrived.
+fn with_delayed_commit(set: &[(&str, &str)]) -> World {
+    let mut world = World::of_one(1, set);
+    world.append(20);
+    world.run(secs(2));
+    let pending = world.members[0].commit_all();
+    assert!(outcome(&mut world, pending).is_ok());
+    assert_eq!(world.group().committed.insert(partition(0), 10), Some(20));
+    world
+}
+
+#[test]
+fn consumer_80_commit_of_an_unchanged_offset_is_sent() {
+    let mut world = with_delayed_commit(&[MANUAL]);
+    let pending = world.members[0].commit_all();
+    assert!(outcome(&mut world, pending).is_ok());
+    assert_eq!(world.group().committed[&partition(0)], 20);
+}
+
+#[test]
+fn consumer_80_auto_commit_repairs_a_delayed_commit() {
+    for closes in [false, true] {
+        let mut world = with_delayed_commit(&[]);
+        if closes {
+            world.members[0].close(secs(1));
+        }
+        world.run(secs(6));
+        assert_eq!(world.group().committed[&partition(0)], 20);
+    }
+}
+
+#[test]
+fn consumer_80_response_without_the_partition_is_an_error() {
+    let mut world = World::of_one(1, &[MANUAL]);
+    world.peer().script(ApiKey::OffsetCommit, |request, _| request.answer(&OffsetCommitResponse::default()));
+    let pending = world.members[0].commit(0, 5);
+    let error = outcome(&mut world, pending).expect_err("not confirmed").to_string();
+    assert!(error.contains("t-0"), "{error}");
+}
+
+/// A member that has polled 500 records, and stored the first 300.
+fn with_stored_offset(set: &[(&str, &str)]) -> World {
+    let mut world = World::of_one(1, &[set, &[STORING]].concat());
+    world.append(500);
+    world
+        .run_until(secs(20), |world| world.members[0].handle.consumer().position(&partition(0)) == Some(500));
+    world.members[0].handle.store(&partition(0), &300.into());
+    world
+}
+
+#[test]
+fn consumer_82_commit_covers_only_stored_offsets() {
+    for (scope, mode) in [
+        (CommitScope::All, CommitMode::Sync),
+        (CommitScope::All, CommitMode::Async),
+        (CommitScope::Partition(partition(0)), CommitMode::Sync),
+    ] {
+        let mut world = with_stored_offset(&[MANUAL]);
+        let pending = world.members[0].handle.commit(scope, mode, world.members[0].harness.now);
+        assert!(outcome(&mut world, pending).is_ok());
+        assert_eq!(world.group().committed[&partition(0)], 300);
+    }
+}
+
+#[test]
+fn consumer_82_seek_can_only_lower_the_stored_offset() {
+    for (start, committed) in [
+        (StartAt::Offset(700), 300),
+        (StartAt::End, 300),
+        (StartAt::Offset(100), 100),
+        (StartAt::Beginning, 0),
+    ] {
+        let mut world = with_stored_offset(&[]);
+        world.members[0].handle.consumer().seek(&partition(0), start);
+        world.run(secs(6));
+        assert_eq!(world.group().committed[&partition(0)], committed, "{start:?}");
+    }
+}
+
+#[test]
+fn consumer_82_assigned_start_is_not_a_stored_offset() {
+    for start in [StartAt::Offset(7), StartAt::End] {
+        let mut world = World::new(1);
+        world.append(9);
+        world.add_unsubscribed(&[STORING]);
+        world.members[0].polls = false;
+        world.members[0].handle.assign([(partition(0), start)].into(), world.members[0].harness.now);
+        world.run(secs(6));
+        assert_eq!(world.group().committed.get(&partition(0)), None, "{start:?}");
+    }
+}
+
+#[test]
+fn consumer_83_assign_does_not_commit_the_last_poll() {
+    let mut world = World::new(1);
+    world.append(9);
+    world.add_unsubscribed(&[("max.poll.records", "3")]);
+    world.members[0].polls = false;
+    world.members[0].handle.assign([(partition(0), StartAt::Beginning)].into(), world.members[0].harness.now);
+    world.run(secs(1));
+    world.members[0].take_records();
+    world.members[0].take_records();
+    let unhandled = world.members[0].handle.consumer().position(&partition(0));
+    world.members[0].handle.assign(BTreeMap::new(), world.members[0].harness.now);
+    world.run(secs(1));
+    assert_eq!((world.group().committed[&partition(0)], unhandled), (3, Some(5)));
+}
+
+/// The position is in the new topic already, but the application has only seen the old one.
+#[test]
+fn consumer_84_plain_offset_is_of_the_topic_that_was_read() {
+    let mut world = World::of_one(1, &[MANUAL, ("metadata.max.age.ms", "1000")]);
+    world.append(10);
+    world.run(secs(1));
+    world.group().logs.insert(partition(0), 0);
+    world.peer().cluster.create("t", &[1]);
+    world.run(secs(3));
+    let pending = world.members[0].commit(0, 10);
+    assert!(outcome(&mut world, pending).is_err());
+    assert_eq!(world.group().committed.get(&partition(0)), None);
+}
+
+/// No fetch has returned records, and auto.offset.reset does not move the position.
+#[test]
+fn consumer_84_idle_position_is_not_committed_for_a_new_topic() {
+    let mut world = World::new(1);
+    world.append(7);
+    world.add_unsubscribed(&[("auto.offset.reset", "none"), ("metadata.max.age.ms", "1000")]);
+    world.members[0].handle.assign([(partition(0), StartAt::Offset(7))].into(), world.members[0].harness.now);
+    world.run(secs(6));
+    world.peer().cluster.create("t", &[1]);
+    world.run(secs(3));
+    assert_eq!(world.group().committed.remove(&partition(0)), Some(7));
+    world.run(secs(6));
+    assert_eq!(world.group().committed.get(&partition(0)), None);
+}
+
+/// The commit waits for the auto-commit after the callback. It must not fail because the partition is gone by then.
+#[test]
+fn consumer_80_commit_after_revoked_leaves_its_partitions_out() {
+    let mut world = World::of_one(2, &[COOPERATIVE]);
+    world.add(&[COOPERATIVE]);
+    while let event @ RebalanceEvent::Assigned(_) = world.enter_callback() {
+        world.members[0].handle.complete_rebalance_event(&event, true);
+    }
+    let revoked = world.enter_callback();
+    world.members[0].handle.complete_rebalance_event(&revoked, true);
+    world.members[0].harness.poll();
+    let pending = world.members[0].commit_all();
+    let result = outcome(&mut world, pending);
+    assert!(!matches!(result, Err(CommitError::NotOwned(_))), "{result:?}");
 }

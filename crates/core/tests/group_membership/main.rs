@@ -261,15 +261,12 @@ fn field_26_former_coordinator_is_left_at_once() {
     world.add(&[]);
     world.settle();
     for node in [3, 2, 3] {
-        let before = world.members[0].harness.peer.asked(ApiKey::Heartbeat).len();
+        world.peer().requests.clear();
         world.group().node = node;
         world.run(secs(12));
-        let asked = world.members[0].harness.peer.asked(ApiKey::Heartbeat).split_off(before);
-        assert_eq!(
-            asked.iter().filter(|beat| beat.broker != node).count(),
-            1,
-            "the broker is no longer the coordinator"
-        );
+        let misrouted = [ApiKey::Heartbeat, ApiKey::OffsetCommit]
+            .map(|api| world.peer().asked(api).iter().filter(|sent| sent.broker != node).count());
+        assert_eq!(misrouted.iter().max(), Some(&1), "the broker is no longer the coordinator");
     }
     assert_eq!(world.group().generation, 1);
 }

@@ -81,3 +81,29 @@ fn field_31_reader_of_a_lost_partition_cannot_commit() {
     world.run_until(secs(1), needs_reader);
     assert_eq!(read(&mut world), Some(0));
 }
+
+#[test]
+fn consumer_81_next_reader_starts_at_the_confirmed_commit() {
+    for (auto_commit, is_refused, start) in
+        [("false", true, 0), ("true", true, 0), ("false", false, 5), ("true", false, 5)]
+    {
+        let mut world = with_reader(&[("enable.auto.commit", auto_commit)]);
+        world.refuse(ApiKey::OffsetCommit, ErrorCode::OFFSET_METADATA_TOO_LARGE, is_refused.into());
+        let member = &world.members[0];
+        let pending =
+            member.handle.commit(CommitScope::Partition(partition(0)), CommitMode::Sync, member.harness.now);
+        assert_eq!(outcome(&mut world, pending).is_err(), is_refused);
+        drop_reader(&world);
+        world.run_until(secs(1), needs_reader);
+        assert_eq!(read(&mut world), Some(start), "{auto_commit}");
+    }
+}
+
+#[test]
+fn consumer_86_commit_of_all_spares_a_busy_reader() {
+    let mut world = with_reader(&[("enable.auto.commit", "false")]);
+    assert_eq!(read(&mut world), Some(5));
+    let pending = world.members[0].commit_all();
+    assert!(outcome(&mut world, pending).is_ok());
+    assert_eq!(world.group().committed[&partition(0)], 5);
+}

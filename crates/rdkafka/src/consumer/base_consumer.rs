@@ -128,7 +128,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         let (core, exit_delay) = (Arc::clone(&self.core), has_duties.then(ExitDelay::new));
         let close_at = Instant::now() + CLOSE_TIMEOUT;
         _ = self.closing.set(self.core.runtime.spawn(async move {
-            _ = tokio::time::timeout_at(close_at.into(), core.commits.closed()).await;
+            // The rest of the time is for leaving the group. The commits continue meanwhile.
+            _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.commits.closed()).await;
             if let Err(error) = consumer.close(close_at.saturating_duration_since(Instant::now())).await {
                 core.events.explain(error);
             }

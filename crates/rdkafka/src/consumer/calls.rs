@@ -6,9 +6,12 @@ use std::{
 };
 
 use milena::{GroupMetadata, OffsetSpec, TopicPartition, Uuid};
-use milena_core::producer::{ConsumedOffset, TransactionOffsets};
+use milena_core::{
+    consumer::RecordOrigin,
+    producer::{ConsumedOffset, TransactionOffsets},
+};
 
-use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext};
+use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext, member::ConsumerCore};
 use crate::{
     Offset, TopicPartitionList,
     client::Client,
@@ -166,17 +169,20 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Commits these offsets as they are. Each is the offset of the next record to handle.
     fn commit(&self, offsets: &TopicPartitionList, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer().commit_with(mode, |core| core.commit(offsets.to_commit()))
+        let offsets =
+            offsets.to_commit().into_iter().map(|(name, offset)| (name, (offset, RecordOrigin::default())));
+        self.base_consumer().commit_with(mode, |core| core.commit(&mut core.queues.lock(), offsets.collect()))
     }
 
     /// Commits the stored offsets. It is no error if there are none.
     fn commit_consumer_state(&self, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer().commit_with(mode, |core| core.commit_stored(&core.queues.lock(), |_| true))
+        self.base_consumer().commit_with(mode, ConsumerCore::commit_stored)
     }
 
     /// Commits the offset after this record.
     fn commit_message(&self, message: &BorrowedMessage<'_>, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer().commit_with(mode, |core| core.commit([message.next_offset()].into()))
+        self.base_consumer()
+            .commit_with(mode, |core| core.commit(&mut core.queues.lock(), [message.next_offset()].into()))
     }
 
     /// Stores `offset + 1` for the next commit.
@@ -185,12 +191,13 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             .checked_add(1)
             .filter(|next| *next >= 0)
             .ok_or(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument))?;
-        self.base_consumer().core.store((TopicPartition::new(topic, partition), next.into()))
+        self.base_consumer().core.store(&TopicPartition::new(topic, partition), next.into(), None)
     }
 
     /// Stores the offset after this record for the next commit.
     fn store_offset_from_message(&self, message: &BorrowedMessage<'_>) -> KafkaResult<()> {
-        self.base_consumer().core.store(message.next_offset())
+        let (name, (offset, origin)) = message.next_offset();
+        self.base_consumer().core.store(&name, offset, Some(origin))
     }
 
     /// Stores these offsets as they are for the next commit.

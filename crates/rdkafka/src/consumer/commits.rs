@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use milena::{OffsetAndMetadata, TopicPartition, engines};
-use milena_core::consumer::group::OffsetsByPartition;
+use milena_core::consumer::{
+    RecordOrigin,
+    group::{OffsetsByPartition, RecordOffsets},
+};
 use tokio::task::JoinHandle;
 
 use super::{member::ConsumerCore, queues::FetchQueues};
@@ -16,18 +19,23 @@ use crate::{
 /// The result of a commit. None if there was nothing to commit.
 pub(super) type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;
 impl ConsumerCore {
-    /// Fails if the partition is not assigned.
-    pub(super) fn store(&self, (name, offset): (TopicPartition, OffsetAndMetadata)) -> KafkaResult<()> {
+    /// Stores the offset after a record. Without an origin, the record is one of the last that the partition has returned.
+    ///
+    /// Fails if the partition is not assigned, or was revoked since the record's poll.
+    pub(super) fn store(
+        &self,
+        name: &TopicPartition,
+        offset: OffsetAndMetadata,
+        origin: Option<RecordOrigin>,
+    ) -> KafkaResult<()> {
         if self.events.process.is_forked() {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::Fatal));
         }
         let mut queues = self.queues.lock();
-        queues
-            .partitions
-            .get_mut(&name)
-            .ok_or(KafkaError::StoreOffset(RDKafkaErrorCode::State))?
-            .offsets
-            .stored = Some(offset);
+        let is_owned = origin.is_none_or(|origin| self.group().owns_record(name, origin));
+        let partition = queues.partitions.get_mut(name).filter(|_| is_owned);
+        let offsets = &mut partition.ok_or(KafkaError::StoreOffset(RDKafkaErrorCode::State))?.offsets;
+        offsets.stored = Some((offset, origin.unwrap_or(offsets.origin)));
         Ok(())
     }
 
@@ -35,58 +43,90 @@ impl ConsumerCore {
     pub(super) fn store_list(&self, list: &TopicPartitionList) -> KafkaResult<()> {
         let (mut offsets, mut results) = (list.to_commit(), Vec::new());
         list.update(|name, value| {
-            let Some(result) = offsets.remove_entry(name).map(|offset| self.store(offset)) else { return };
+            let Some(result) = offsets.remove(name).map(|offset| self.store(name, offset, None)) else {
+                return;
+            };
             value.error = result.as_ref().err().and_then(KafkaError::rdkafka_error_code);
             results.push(result);
         });
         results.into_iter().reduce(Result::or).unwrap_or(Ok(()))
     }
 
+    /// Commits the stored offsets that have changed, as librdkafka does.
     pub(super) fn auto_commit(
         self: &Arc<Self>,
-        queues: &FetchQueues,
+        queues: &mut FetchQueues,
         is_included: impl Fn(&TopicPartition) -> bool,
     ) {
-        if self.commits_automatically {
-            self.commit_stored(queues, is_included);
+        if !self.commits_automatically {
+            return;
         }
+        let included = queues.partitions.iter().filter(|(name, _)| is_included(name));
+        let changed = included
+            .filter_map(|(name, partition)| Some((name.clone(), partition.offsets.unsettled()?.clone())));
+        let changed = changed.collect();
+        self.commit(queues, changed);
     }
 
-    /// Commits the stored offsets that have changed. The caller's lock keeps an older offset from overtaking a newer one.
-    pub(super) fn commit_stored(
+    /// Commits the stored offsets. For one that needs no commit, the last commit is repeated: the coordinator may have another by now.
+    pub(super) fn commit_stored(self: &Arc<Self>) -> StartedCommit {
+        let queues = &mut *self.queues.lock();
+        let stored = queues.partitions.iter().filter_map(|(name, partition)| {
+            let offsets = &partition.offsets;
+            let stored = offsets.stored.as_ref()?;
+            Some((name.clone(), offsets.unsettled().or(offsets.last_sent.as_ref()).unwrap_or(stored).clone()))
+        });
+        let stored = stored.collect();
+        self.commit(queues, stored)
+    }
+
+    /// Starts a commit. Milena retries it, and keeps the order of the calls. The lock of `queues` keeps an older offset from overtaking
+    /// a newer one.
+    pub(super) fn commit(
         self: &Arc<Self>,
-        queues: &FetchQueues,
-        is_included: impl Fn(&TopicPartition) -> bool,
+        queues: &mut FetchQueues,
+        offsets: RecordOffsets,
     ) -> StartedCommit {
-        let changed =
-            queues.partitions.iter().filter(|(name, _)| is_included(name)).filter_map(|(name, partition)| {
-                let stored = partition
-                    .offsets
-                    .stored
-                    .as_ref()
-                    .filter(|stored| Some(stored.offset) != partition.offsets.settled)?;
-                Some((name.clone(), stored.clone()))
-            });
-        self.commit(changed.collect())
-    }
-
-    /// Starts a commit. Milena retries it, and keeps the order of the calls.
-    pub(super) fn commit(self: &Arc<Self>, offsets: OffsetsByPartition) -> StartedCommit {
         if offsets.is_empty() {
             return None;
         }
+        let mut sent = OffsetsByPartition::new();
+        for (name, offset) in &offsets {
+            sent.insert(name.clone(), offset.0.clone());
+            if let Some(partition) =
+                queues.partitions.get_mut(name).filter(|_| self.is_current(name, offset.1))
+            {
+                partition.offsets.last_sent = Some(offset.clone());
+            }
+        }
         let (core, running) = (Arc::clone(self), self.commits.subscribe());
-        let result = engines::commit(&self.control, offsets.clone());
+        let result = engines::commit(&self.control, offsets);
         Some(self.runtime.spawn(async move {
             let result = result.await.map_err(|error| KafkaError::ConsumerCommit(core.events.explain(error)));
             if result.is_ok() {
-                core.note_committed(&offsets);
+                core.note_committed(&sent);
+            } else {
+                core.forget_deleted_topics();
             }
-            let list = TopicPartitionList::of(offsets.keys().map(|name| (name.clone(), Offset::Invalid)));
-            core.events.push(ClientEvent::Commit(result.clone(), list.with_committed(&offsets)));
+            let list = TopicPartitionList::of(sent.keys().map(|name| (name.clone(), Offset::Invalid)));
+            core.events.push(ClientEvent::Commit(result.clone(), list.with_committed(&sent)));
             drop(running);
             result
         }))
+    }
+
+    fn is_current(&self, name: &TopicPartition, origin: RecordOrigin) -> bool {
+        self.group().owns_record(name, origin) && !self.group().is_topic_replaced(name, origin)
+    }
+
+    /// Drops the offsets of deleted topics. Otherwise all commits would fail until the new topic has records.
+    fn forget_deleted_topics(&self) {
+        for (name, partition) in &mut self.queues.lock().partitions {
+            let offsets = &mut partition.offsets;
+            for offset in [&mut offsets.stored, &mut offsets.last_sent] {
+                offset.take_if(|(_, origin)| self.group().is_topic_replaced(name, *origin));
+            }
+        }
     }
 
     fn note_committed(&self, committed: &OffsetsByPartition) {
@@ -98,7 +138,7 @@ impl ConsumerCore {
             };
             offsets.committed = Some(committed.offset);
             // Auto-commit must not go back behind a commit of the program.
-            offsets.settled = offsets.stored.as_ref().map(|stored| stored.offset.min(committed.offset));
+            offsets.settled = offsets.stored.as_ref().map(|(stored, _)| stored.offset.min(committed.offset));
         }
     }
 }

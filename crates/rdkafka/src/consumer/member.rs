@@ -79,7 +79,7 @@ impl ConsumerCore {
         }
         let (committer, checker) = (Arc::clone(&core), Arc::clone(&core));
         client.repeat(config.millis("auto.commit.interval.ms"), move || {
-            committer.auto_commit(&committer.queues.lock(), |_| true);
+            committer.auto_commit(&mut committer.queues.lock(), |_| true);
         });
         client.repeat(config.millis("max.poll.interval.ms") / 4, move || checker.check_polls());
         core.events.notifier.notify();

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, iter::Peekable};
 
 use milena::{ConsumerRecord, OffsetAndMetadata, engines::FetchedRecords};
-use milena_core::consumer::{FetchedBatches, SparseResponses};
+use milena_core::consumer::{FetchedBatches, RecordOrigin, SparseResponses};
 
 use crate::{Offset, statistics::Partition, topic_partition_list::NO_OFFSET};
 
@@ -38,13 +38,36 @@ impl UnreadFetch {
 pub(super) struct ConsumedOffsets {
     /// The offset after the last record or marker that the program has passed.
     pub(super) position: Option<i64>,
-    pub(super) stored: Option<OffsetAndMetadata>,
+    /// The origin of that record. An offset that the program stores as a number belongs to the same topic.
+    pub(super) origin: RecordOrigin,
+    pub(super) stored: Option<(OffsetAndMetadata, RecordOrigin)>,
+    /// The last commit that was started.
+    pub(super) last_sent: Option<(OffsetAndMetadata, RecordOrigin)>,
     /// The last successful commit.
     pub(super) committed: Option<i64>,
     /// The last stored offset that needs no commit.
     pub(super) settled: Option<i64>,
     /// Where the end of the partition was last reported.
     pub(super) end: Option<i64>,
+}
+
+impl ConsumedOffsets {
+    /// Returns the stored offset if it needs a commit.
+    pub(super) fn unsettled(&self) -> Option<&(OffsetAndMetadata, RecordOrigin)> {
+        self.stored.as_ref().filter(|(stored, _)| Some(stored.offset) != self.settled)
+    }
+
+    /// Takes back a stored offset that may lie past the target of a seek, because the program wants those records again.
+    pub(super) fn seek(&mut self, target: Offset) {
+        (self.position, self.origin) = (None, RecordOrigin::default());
+        self.stored = self.stored.take().and_then(|(stored, origin)| match target {
+            Offset::Offset(offset) if offset < stored.offset => {
+                (self.committed < Some(offset)).then(|| (offset.into(), origin))
+            }
+            Offset::Offset(_) | Offset::End => Some((stored, origin)),
+            _ => None,
+        });
+    }
 }
 
 pub(super) struct ConsumedPartition {
@@ -125,7 +148,7 @@ impl ConsumedPartition {
                     self.totals.1 + record.value.as_ref().map_or(0, |value| value.len() as u64),
                 );
             }
-            let mut position = fetch.from;
+            let (mut position, origin) = (fetch.from, fetch.fetched.record_origin());
             if fetch.records().peek().is_none() {
                 // The markers may be of a later leader.
                 leader_epoch = leader_epoch.filter(|_| position == fetch.until);
@@ -133,9 +156,10 @@ impl ConsumedPartition {
                 self.unread_bytes -= fetch.bytes;
                 self.unread.pop_front();
             }
-            self.offsets.position = Some(position);
+            (self.offsets.position, self.offsets.origin) = (Some(position), origin);
             if stores_offsets {
-                self.offsets.stored = Some(OffsetAndMetadata::from(position).leader_epoch(leader_epoch));
+                self.offsets.stored =
+                    Some((OffsetAndMetadata::from(position).leader_epoch(leader_epoch), origin));
             }
             if let Some(record) = next {
                 return Some(Ok(record));
@@ -184,7 +208,7 @@ impl ConsumedPartition {
     /// `in_log` has the first offset of the log, the next one to fetch, and the end.
     pub(super) fn describe(&self, in_log: Option<[i64; 3]>, out: &mut Partition) {
         let ConsumedOffsets { position, committed, end, .. } = self.offsets;
-        let stored = self.offsets.stored.as_ref().map(|stored| stored.offset);
+        let stored = self.offsets.stored.as_ref().map(|(stored, _)| stored.offset);
         [out.app_offset, out.stored_offset, out.committed_offset, out.eof_offset] =
             [position, stored, committed, end].map(|offset| offset.unwrap_or(NO_OFFSET));
         out.desired = true;

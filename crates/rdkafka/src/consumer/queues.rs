@@ -237,7 +237,7 @@ impl FetchQueues {
         let Some(partition) = self.partitions.get_mut(name) else { return false };
         let (bytes, end) = (partition.unread_bytes, self.core.position_in_log(name).map(|[.., end]| end));
         partition.clear();
-        partition.offsets.position = None;
+        partition.offsets.seek(offset);
         // In a fetch session, the broker does not mention a partition again while it has no new records.
         if let Some(end) =
             end.filter(|end| self.reports_ends && [Offset::End, Offset::Offset(*end)].contains(&offset))

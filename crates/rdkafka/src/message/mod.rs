@@ -15,6 +15,7 @@ use std::{
 pub use conversions::{FromBytes, ToBytes};
 pub use headers::{BorrowedHeaders, Header, Headers, HeadersIter, OwnedHeaders};
 use milena::{ConsumerRecord, OffsetAndMetadata, TimestampType, TopicPartition};
+use milena_core::consumer::RecordOrigin;
 
 use crate::{error::KafkaError, util::millis_to_epoch};
 
@@ -122,11 +123,14 @@ impl BorrowedMessage<'_> {
     }
 
     /// Returns the offset to commit when this record is handled.
-    pub(crate) fn next_offset(&self) -> (TopicPartition, OffsetAndMetadata) {
+    pub(crate) fn next_offset(&self) -> (TopicPartition, (OffsetAndMetadata, RecordOrigin)) {
         let ConsumerRecord { topic, partition, offset, leader_epoch, .. } = &self.record;
         (
             TopicPartition::new(Arc::clone(topic), *partition),
-            OffsetAndMetadata::from(offset + 1).leader_epoch(*leader_epoch),
+            (
+                OffsetAndMetadata::from(offset + 1).leader_epoch(*leader_epoch),
+                milena::engines::record_origin(&self.record),
+            ),
         )
     }
 

@@ -193,3 +193,28 @@ fn rdkafka_11_statistics_have_the_lag() {
     let partition = &statistics.topics["t"].partitions[&0];
     assert_eq!((partition.hi_offset, partition.consumer_lag, partition.stored_offset), (9, 8, 1));
 }
+
+/// The other consumer's commit has the effect of a delayed OffsetCommit.
+#[test]
+fn rdkafka_60_commit_of_an_unchanged_offset_is_sent() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer = cluster.consumer(1, &[("enable.auto.commit", "false")]);
+    while next_offset(&consumer) < 4 {}
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
+    cluster.consumer(0, &[]).commit(&list(1, Offset::Offset(2)), CommitMode::Sync).unwrap();
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
+    assert_eq!(cluster.committed(), Offset::Offset(5));
+}
+
+/// The program has failed at offset 4, and wants that record again.
+#[test]
+fn rdkafka_62_seek_back_lowers_the_stored_offset() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer = cluster.consumer(1, &[("auto.commit.interval.ms", "0")]);
+    while next_offset(&consumer) < 4 {}
+    consumer.seek("t", 0, Offset::Offset(4), LONG).unwrap();
+    drop(consumer);
+    assert_eq!(cluster.committed(), Offset::Offset(4));
+}

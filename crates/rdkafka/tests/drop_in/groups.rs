@@ -239,3 +239,42 @@ async fn rdkafka_21_exit_waits_for_the_last_commit() {
     assert!(program.status.success(), "{program:?}");
     assert_eq!(cluster.committed(), Offset::Offset(1));
 }
+
+#[test]
+fn rdkafka_61_offset_of_a_deleted_topic_is_not_committed() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    let properties = [("auto.commit.interval.ms", "0"), ("statistics.interval.ms", "5")];
+    let consumer = cluster.consumer(1, &properties);
+    assert_eq!(next_offset(&consumer), 0);
+    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
+    milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
+    cluster.0.create_topic("t", 1, 1).unwrap();
+    // The end of the new log shows that the consumer has moved there.
+    assert_eventually(|| {
+        _ = consumer.poll(SHORT);
+        let statistics = consumer.context().statistics.lock();
+        let partition = statistics.topics.get("t").and_then(|topic| topic.partitions.get(&0));
+        partition.is_some_and(|known| (known.app_offset, known.next_offset, known.hi_offset) == (1, 0, 0))
+    });
+    drop(consumer);
+    assert_eq!(cluster.committed(), Offset::Invalid);
+}
+
+#[test]
+fn rdkafka_61_message_of_an_earlier_ownership_is_refused() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer = member::<Recorder>(&cluster, "t", &[]);
+    let old = consumer.poll(LONG).unwrap().unwrap();
+    while next_offset(&consumer) < 4 {}
+    consumer.unsubscribe();
+    assert_eventually(|| {
+        _ = consumer.poll(SHORT);
+        consumer.assignment().unwrap().count() == 0
+    });
+    consumer.subscribe(&["t"]).unwrap();
+    next_offset(&consumer);
+    assert!(consumer.store_offset_from_message(&old).is_err());
+    assert!(consumer.commit_message(&old, CommitMode::Sync).is_err());
+}

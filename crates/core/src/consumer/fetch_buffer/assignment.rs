@@ -33,6 +33,7 @@ impl FetchBuffer {
     /// Adds partitions of a group. They are not fetched before [`open`](Self::open).
     pub(in crate::consumer) fn announce(&self, partitions: &BTreeSet<TopicPartition>) {
         self.with(|state| {
+            state.has_been_member = true;
             for partition in partitions {
                 state.add(partition.clone(), StartAt::Committed, Ownership::Announced);
             }
@@ -110,7 +111,7 @@ impl FetchBuffer {
         })
     }
 
-    /// Goes back to the last commit, for a new reader. With auto-commit, the handled records count as committed.
+    /// Goes back to the last confirmed commit, for a new reader. With auto-commit, the handled records count as committed.
     pub(in crate::consumer) fn rewind(&self, partition: &TopicPartition, auto_commit: bool) {
         self.with(|state| {
             let Some(BufferedPartition { progress, start, .. }) = state.partitions.get(partition) else {
@@ -168,7 +169,11 @@ impl FetchBuffer {
 impl BufferState {
     fn add(&mut self, partition: TopicPartition, start: StartAt, ownership: Ownership) {
         self.drop_queue(&partition);
-        self.partitions.insert(partition, BufferedPartition::new(self.last_id.advance(), start, ownership));
+        let mut buffered = BufferedPartition::new(self.last_id.advance(), start, ownership);
+        if self.stores_offsets && start != StartAt::Committed {
+            buffered.progress.keep_stored(&PartitionProgress::default());
+        }
+        self.partitions.insert(partition, buffered);
     }
 
     fn set_ownership(&mut self, partitions: &BTreeSet<TopicPartition>, ownership: Ownership) {
@@ -205,7 +210,11 @@ impl BufferState {
         buffered.start = start;
         buffered.health = PartitionHealth::Good;
         buffered.unread = UnreadRecords::default();
-        (buffered.progress, buffered.progress_since) = (PartitionProgress::new(start), buffered.id);
+        buffered.progress_since = buffered.id;
+        let before = std::mem::replace(&mut buffered.progress, PartitionProgress::new(start));
+        if self.stores_offsets {
+            buffered.progress.keep_stored(&before);
+        }
         true
     }
 }

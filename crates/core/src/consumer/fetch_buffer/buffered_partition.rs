@@ -75,10 +75,16 @@ pub(super) struct PartitionProgress {
     pub(super) position: Option<FetchPosition>,
     /// All records before this position are handled.
     pub(super) handled: Option<FetchPosition>,
-    /// The application's last commit, or the start.
+    /// The application's last commit that the coordinator has confirmed, or the start.
     pub(super) committed: Option<FetchPosition>,
+    /// The application's last commit, until the coordinator confirms it.
+    pub(super) unconfirmed: Option<FetchPosition>,
+    /// Whether the records before the start count as handled.
+    pub(super) is_start_handled: bool,
     /// The topic that the positions belong to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
+    /// The topic of the last polled records. It lags behind `topic_id` when the topic was created again.
+    pub(super) polled_topic_id: Uuid,
     pub(super) high_watermark: Option<i64>,
     /// A seek that takes effect if the open transaction commits.
     pub(super) deferred_seek: Option<StartAt>,
@@ -167,7 +173,10 @@ impl PartitionProgress {
             position,
             handled: position,
             committed: position,
+            unconfirmed: None,
+            is_start_handled: true,
             topic_id,
+            polled_topic_id: Uuid::ZERO,
             high_watermark: None,
             deferred_seek: None,
             log_start_offset: 0,
@@ -180,17 +189,70 @@ impl PartitionProgress {
             .filter(|position| self.committed.is_none_or(|committed| committed.offset != position.offset))
     }
 
+    /// Returns the position up to which the application has declared its records as handled, also by a commit without a result.
+    pub(super) fn committable(&self) -> Option<FetchPosition> {
+        let unconfirmed =
+            self.unconfirmed.zip(self.position).map(|(commit, position)| earlier(commit, position));
+        self.handled.into_iter().chain(unconfirmed).max_by_key(|position| position.offset)
+    }
+
+    /// Whether the positions can belong to this topic.
+    pub(super) fn is_of_topic(&self, topic_id: Uuid) -> bool {
+        self.topic_id.is_zero() || topic_id.is_zero() || self.topic_id == topic_id
+    }
+
+    /// Notes a commit of the application. A lower offset than before also takes back what was handled.
+    pub(super) fn begin_commit(&mut self, position: FetchPosition) {
+        self.handled = self.handled.map(|handled| earlier(position, handled));
+        self.unconfirmed = Some(position);
+    }
+
+    /// Notes that the coordinator has accepted a commit of the application. A later commit with a lower offset has priority.
+    pub(super) fn confirm_commit(&mut self, position: FetchPosition) {
+        let Some(last) = self.unconfirmed else { return };
+        let confirmed = earlier(position, last);
+        self.committed = Some(confirmed);
+        self.handled = self.handled.filter(|handled| handled.offset > confirmed.offset).or(Some(confirmed));
+        self.unconfirmed.take_if(|last| last.offset == position.offset);
+    }
+
+    /// Keeps a start that the application has chosen out of commits. Only what was stored before it counts as handled.
+    pub(super) fn keep_stored(&mut self, before: &Self) {
+        let stored = before.committable().filter(|_| before.is_of_topic(self.topic_id));
+        self.handled = stored.map(|stored| self.position.map_or(stored, |start| earlier(stored, start)));
+        self.is_start_handled = false;
+        if stored.is_some() && self.topic_id.is_zero() {
+            self.topic_id = before.topic_id;
+        }
+    }
+
     /// Moves the position without passing records. It counts as handled if all records before it were. After a move
     /// back, no record past it counts as handled.
     pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
-        let is_new_log = !self.topic_id.is_zero() && !topic_id.is_zero() && self.topic_id != topic_id;
+        let is_new_log = !self.is_of_topic(topic_id);
         let before = self.position.replace(position).map(|before| before.offset);
-        for follower in [&mut self.handled, &mut self.committed] {
-            let offset = follower.map(|follower| follower.offset);
-            if is_new_log || offset == before || offset.min(before) > Some(position.offset) {
+        let is_past = |follower: &FetchPosition| {
+            follower.offset > position.offset && before.is_none_or(|before| before > position.offset)
+        };
+        for (follower, follows_start) in
+            [(&mut self.handled, self.is_start_handled), (&mut self.committed, true)]
+        {
+            let is_level =
+                follower.map(|follower| follower.offset) == before && (follows_start || before.is_some());
+            if is_new_log {
+                *follower = follows_start.then_some(position);
+            } else if is_level || follower.as_ref().is_some_and(is_past) {
                 *follower = Some(position);
             }
         }
-        self.topic_id = topic_id;
+        self.unconfirmed.take_if(|commit| is_new_log || is_past(commit));
+        if !topic_id.is_zero() {
+            self.topic_id = topic_id;
+        }
     }
+}
+
+/// Returns the lower position, or the first of two at the same offset.
+fn earlier(first: FetchPosition, second: FetchPosition) -> FetchPosition {
+    if second.offset < first.offset { second } else { first }
 }

@@ -62,6 +62,8 @@ struct BufferState {
     last_id: FetchId,
     /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
     lost: Option<TopicPartition>,
+    /// Whether a group has ever assigned partitions. Other members may then own those that this consumer has lost.
+    has_been_member: bool,
     /// Whether a `TransactLoop` reads. A seek then waits for the transaction that has records of its partition, and records wait
     /// for the commit of their partition's start.
     is_transactional: bool,
@@ -132,6 +134,11 @@ impl FetchBuffer {
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
         result
+    }
+
+    /// Makes the ids differ from those of other consumers, whose records must not pass as records of this one.
+    pub(super) fn randomize_ids(&self, seed: u64) {
+        self.with(|state| state.last_id = FetchId::from_seed(seed));
     }
 
     pub(super) fn limit_unread(&self, bytes: usize) {

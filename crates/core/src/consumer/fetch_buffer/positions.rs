@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 
 use milena_protocol::Uuid;
 
-use super::{FetchBuffer, buffered_partition::PartitionProgress};
+use super::{
+    BufferState, FetchBuffer,
+    buffered_partition::{BufferedPartition, PartitionProgress},
+};
 use crate::{
     cluster::TopicPartition,
-    consumer::{FetchId, FetchPosition},
+    consumer::{FetchId, FetchPosition, RecordOrigin},
 };
 
 impl FetchBuffer {
@@ -73,6 +76,24 @@ impl FetchBuffer {
         });
     }
 
+    /// Moves the position back before the unhandled records of the last poll, so that no commit covers them.
+    pub(in crate::consumer) fn take_back_last_poll(&self) {
+        self.with(|state| {
+            let Some(partition) = state.reader.last_polled.take().filter(|_| !state.stores_offsets) else {
+                return;
+            };
+            let Some(progress) = state.partitions.get_mut(&partition).map(|known| &mut known.progress) else {
+                return;
+            };
+            let offsets = progress.committable().zip(progress.position);
+            if let Some((handled, _)) = offsets.filter(|(handled, position)| handled.offset < position.offset)
+            {
+                progress.position = Some(handled);
+                state.lost = Some(partition);
+            }
+        });
+    }
+
     /// Whether the last poll of the shared reader has returned records of one of these partitions.
     pub(in crate::consumer) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         self.with(|state| {
@@ -86,41 +107,131 @@ impl FetchBuffer {
     }
 
     /// Marks all records before this position as handled. From now on, polls do not do that.
-    pub(in crate::consumer) fn store(&self, partition: &TopicPartition, position: FetchPosition) {
+    ///
+    /// Ignores a record of an earlier assignment or of a deleted topic (field_31).
+    pub(in crate::consumer) fn store(
+        &self,
+        partition: &TopicPartition,
+        position: FetchPosition,
+        origin: RecordOrigin,
+    ) {
         self.with(|state| {
             state.stores_offsets = true;
-            let Some(buffered) = state.partitions.get_mut(partition) else { return };
-            // A record from before the start belongs to an earlier assignment (field_31).
-            if buffered.progress.committed.is_some_and(|committed| committed.offset <= position.offset) {
-                buffered.progress.handled = Some(position);
+            let is_owned = state.owns_record(partition, origin);
+            let Some(buffered) = state.partitions.get_mut(partition).filter(|_| is_owned) else { return };
+            let progress = &mut buffered.progress;
+            let Some(start) = progress.committed.filter(|_| progress.is_of_topic(origin.topic_id)) else {
+                return;
+            };
+            // After a seek back, the application wants the later records again, although it may have handled them.
+            let is_valid = if origin.is_known() && origin.id < buffered.progress_since {
+                position.offset <= start.offset
+                    && progress.handled.is_none_or(|handled| handled.offset < position.offset)
+            } else {
+                start.offset <= position.offset
+            };
+            if is_valid {
+                progress.handled = Some(position);
             }
         });
     }
 
-    /// Notes a commit of the application, so that auto-commit does not write a lower offset. Returns the id of the topic that the
-    /// position belongs to; None if the partition is not assigned.
-    pub(in crate::consumer) fn mark_committed(
+    /// Whether the application may commit a record: it has had the partition without a break since the poll.
+    pub(in crate::consumer) fn owns_record(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
+        self.with(|state| state.owns_record(partition, origin))
+    }
+
+    /// Whether the position of a partition has moved to a new topic with the name of the record's topic.
+    pub(in crate::consumer) fn is_topic_replaced(
+        &self,
+        partition: &TopicPartition,
+        origin: RecordOrigin,
+    ) -> bool {
+        self.with_progress(partition, |progress| !progress.is_of_topic(origin.topic_id)) == Some(true)
+    }
+
+    /// Binds a position that was found without the metadata to its topic.
+    pub(in crate::consumer) fn note_topic_id(&self, partition: &TopicPartition, topic_id: Uuid) {
+        self.with_progress(partition, |progress| {
+            if progress.topic_id.is_zero() {
+                progress.topic_id = topic_id;
+            }
+        });
+    }
+
+    /// Notes the commit of an offset that the application has named. Returns the id of the topic that the offset belongs to.
+    ///
+    /// An offset without a record belongs to the topic of the last polled records, unless it is the position.
+    pub(in crate::consumer) fn begin_commit(
         &self,
         partition: &TopicPartition,
         position: FetchPosition,
-    ) -> Option<Uuid> {
-        self.with_progress(partition, |progress| {
-            (progress.handled, progress.committed) = (Some(position), Some(position));
-            progress.topic_id
+        origin: RecordOrigin,
+    ) -> Uuid {
+        let begin = |progress: &mut PartitionProgress| {
+            let is_position = progress.position.is_some_and(|current| current.offset == position.offset);
+            let polled = if is_position { Uuid::ZERO } else { progress.polled_topic_id };
+            let known = [origin.topic_id, polled].into_iter().find(|id| !id.is_zero());
+            let topic_id = known.unwrap_or(progress.topic_id);
+            if progress.is_of_topic(topic_id) {
+                progress.begin_commit(position);
+            }
+            topic_id
+        };
+        self.with_progress(partition, begin).unwrap_or(origin.topic_id)
+    }
+
+    /// Notes a commit of the polled records of one partition, or of all but `released`. Returns the offsets with their topic ids.
+    ///
+    /// If the application stores offsets, or other tasks read the partitions, the commit covers only the handled records.
+    pub(in crate::consumer) fn begin_commit_of_polled(
+        &self,
+        of: Option<&TopicPartition>,
+        released: &BTreeSet<TopicPartition>,
+    ) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+        self.with(|state| {
+            let covers_polled = !state.stores_offsets && (of.is_some() || !state.is_split);
+            let wanted = match of {
+                Some(partition) => state.partitions.range_mut(partition..=partition),
+                None => state.partitions.range_mut::<TopicPartition, _>(..),
+            };
+            let begin = |(partition, buffered): (&TopicPartition, &mut BufferedPartition)| {
+                let progress = &mut buffered.progress;
+                let position = if covers_polled { progress.position } else { progress.committable() }?;
+                progress.begin_commit(position);
+                Some((partition.clone(), position, progress.topic_id))
+            };
+            wanted.filter(|(partition, _)| !released.contains(partition)).filter_map(begin).collect()
         })
     }
 
-    /// Like [`mark_committed`](Self::mark_committed), for all known positions. Returns them with their topic ids.
-    pub(in crate::consumer) fn mark_all_committed(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
-        self.collect(|progress| {
-            (progress.handled, progress.committed) = (progress.position, progress.position);
-            progress.position
-        })
+    /// Notes that the coordinator has accepted an offset of the application. Ignored after a seek or an assignment since `id`.
+    pub(in crate::consumer) fn confirm_commit(
+        &self,
+        partition: &TopicPartition,
+        position: FetchPosition,
+        id: FetchId,
+    ) {
+        self.with(|state| {
+            if let Some(buffered) =
+                state.partitions.get_mut(partition).filter(|known| known.progress_since <= id)
+            {
+                buffered.progress.confirm_commit(position);
+            }
+        });
+    }
+
+    /// Notes that a transaction has committed a position.
+    pub(in crate::consumer) fn mark_committed(&self, partition: &TopicPartition, position: FetchPosition) {
+        self.with_progress(partition, |progress| {
+            progress.begin_commit(position);
+            progress.confirm_commit(position);
+        });
     }
 
     /// Returns the handled positions with their topic ids.
     pub(in crate::consumer) fn handled(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
-        self.collect(|progress| progress.handled)
+        self.collect(|progress| progress.committable())
     }
 
     /// Returns the positions that have moved since the last commit, with their topic ids.
@@ -165,5 +276,15 @@ impl FetchBuffer {
     /// Whether the application has had a partition without a break since `id`.
     pub(in crate::consumer) fn is_owned_since(&self, partition: &TopicPartition, id: FetchId) -> bool {
         self.with(|state| state.partitions.get(partition).is_some_and(|buffered| buffered.assigned.0 <= id))
+    }
+}
+
+impl BufferState {
+    fn owns_record(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
+        match self.partitions.get(partition) {
+            _ if !origin.is_known() => true,
+            Some(buffered) => (buffered.assigned.0..=self.last_id).contains(&origin.id),
+            None => !self.has_been_member,
+        }
     }
 }

@@ -147,6 +147,7 @@ impl BufferState {
         if let Some((current, offset)) = buffered.rest() {
             let mut part = current.part(offset, config.max_poll_records);
             part.origin.id = buffered.id;
+            buffered.progress.polled_topic_id = part.topic_id;
             if self.reader.stream.is_open {
                 self.reader.stream.partition = Some(partition.clone());
                 self.reader.stream.next_offset.store(offset, Ordering::Relaxed);
@@ -211,7 +212,8 @@ impl BufferState {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
         (buffered.id, buffered.health) = (self.last_id.advance(), PartitionHealth::Failed);
         buffered.unread = UnreadRecords::default();
-        for position in [&mut buffered.progress.position, &mut buffered.progress.handled] {
+        let progress = &mut buffered.progress;
+        for position in [&mut progress.position, &mut progress.handled, &mut progress.unconfirmed] {
             if position.is_some_and(|position| position.offset > offset) {
                 *position = Some(FetchPosition::new(offset));
             }

@@ -7,7 +7,7 @@ use milena_protocol::{Uuid, messages::fetch_response::PartitionData};
 use super::*;
 use crate::{
     consumer::{
-        BatchOrigin, FetchPosition, StartAt, fetched_batches::tests::batch_at,
+        BatchOrigin, FetchPosition, RecordOrigin, StartAt, fetched_batches::tests::batch_at,
         shared_response::SharedResponse,
     },
     signal::Signal,
@@ -258,6 +258,6 @@ fn offsets_are_stored_again_after_a_truncation() {
     buffer.set_position(id, &partition(0), FetchPosition::new(9), Uuid::ZERO);
     buffer.mark_committed(&partition(0), FetchPosition::new(8));
     buffer.set_position(id, &partition(0), FetchPosition::new(3), Uuid::ZERO);
-    buffer.store(&partition(0), FetchPosition::new(4));
+    buffer.store(&partition(0), FetchPosition::new(4), RecordOrigin::default());
     assert_eq!(buffer.handled()[0].1.offset, 4);
 }

@@ -3,17 +3,16 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
-    time::Duration,
 };
 
-use milena_protocol::{ErrorCode, messages::OffsetCommitRequest};
+use milena_protocol::{ErrorCode, Uuid, messages::OffsetCommitRequest};
 
 use super::{
     CommitError, CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol, MembershipError,
     group_channel::GroupChannel,
     group_requests::is_temporary,
     offset_calls::{CommitCall, OffsetsToCommit, to_commit},
-    offset_requests::{TopicIds, commit_errors, commit_request},
+    offset_requests::{TopicIds, commit_request, commit_results},
     retry_schedule::RetrySchedule,
 };
 use crate::{
@@ -21,7 +20,7 @@ use crate::{
     client::{Completion, RequestManager, UnsentRequest},
     cluster::TopicPartition,
     consumer::{ConsumerState, subscription_state::RETRY_MIN},
-    metadata::RefreshReason,
+    metadata::{Metadata, RefreshReason},
     network::RequestToken,
     time::Instant,
 };
@@ -29,8 +28,8 @@ use crate::{
 /// An asynchronous commit fails if this many calls wait.
 const CALLS_MAX: usize = 10_000;
 
-/// Unchanged offsets are sent again at this interval. The offsets of a consumer that is not a member would expire otherwise.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(600);
+/// A close keeps this part of its time for leaving the group, if the last commit does not end.
+const LEAVE_SHARE: u32 = 4;
 
 /// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the order of the calls.
 #[derive(Debug)]
@@ -50,6 +49,8 @@ struct CommitInFlight {
 }
 
 /// Commits offsets, for calls of the application and for auto-commit.
+///
+/// It sends unchanged offsets too. The coordinator may have others by now, for example from a delayed request (consumer_80).
 #[derive(Debug)]
 pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
@@ -61,7 +62,8 @@ pub(super) struct CommitManager {
     /// The error of the last commit. None after a success.
     last_error: Option<CommitError>,
     auto_commit_at: Instant,
-    renew_at: Instant,
+    /// When a close stops waiting for commits, and lets the member leave.
+    leave_at: Instant,
     is_closing: bool,
 }
 
@@ -75,7 +77,7 @@ impl CommitManager {
             retry: RetrySchedule::new(&config.consumer.client, seed),
             last_error: None,
             auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
-            renew_at: Instant::ORIGIN,
+            leave_at: Instant::FAR_FUTURE,
             is_closing: false,
         }
     }
@@ -109,7 +111,7 @@ impl CommitManager {
         }
     }
 
-    /// Returns the handled offsets that are not committed yet, if auto-commit is due.
+    /// Returns the handled offsets, if auto-commit is due.
     fn take_auto_commit(&mut self, turn: &ConsumerTurn<'_>) -> OffsetsToCommit {
         let group = &turn.state.group;
         if !self.config.auto_commit || turn.now < self.auto_commit_at && group.released.is_none() {
@@ -120,30 +122,33 @@ impl CommitManager {
         } else {
             turn.now + self.config.auto_commit_interval.max(RETRY_MIN)
         };
-        let mut handled = turn.state.buffer.handled();
-        handled.retain(|(partition, position, _)| group.committed.get(partition) != Some(&position.offset));
+        let (metadata, mut handled) = (&turn.client.metadata, turn.state.buffer.handled());
+        // Older brokers know only the name of a topic, and a missing one may be created again at any moment.
+        handled.retain(|(partition, _, id)| {
+            !is_recreated(partition, *id, metadata)
+                && metadata.missing_topic_answered_at(&partition.topic).is_none()
+        });
         to_commit(handled)
     }
 
     /// Takes the waiting calls, and adds their offsets. Fails those with a partition that has had another owner since the call.
-    fn merge_calls(&mut self, offsets: &mut OffsetsToCommit, state: &ConsumerState) -> Vec<CommitCall> {
+    fn merge_calls(&mut self, offsets: &mut OffsetsToCommit, turn: &ConsumerTurn<'_>) -> Vec<CommitCall> {
         let mut calls = Vec::new();
-        for call in self.calls.drain(..) {
+        for mut call in self.calls.drain(..) {
             let is_foreign = |partition: &&TopicPartition| {
-                call.owned_since.is_some_and(|id| !state.buffer.is_owned_since(partition, id))
+                call.is_subscribed && !turn.state.buffer.is_owned_since(partition, call.last_id)
             };
-            let is_needed = |partition: &TopicPartition, offset| {
-                call.is_explicit
-                    || offsets.contains_key(partition)
-                    || state.group.committed.get(partition) != Some(&offset)
-            };
-            let needed: Vec<_> =
-                call.offsets.iter().filter(|(partition, (of, _))| is_needed(partition, of.offset)).collect();
-            if let Some(foreign) = needed.iter().map(|(partition, _)| *partition).find(is_foreign) {
+            if let Some(foreign) = call.offsets.keys().find(is_foreign) {
                 call.fail(CommitError::NotOwned(foreign.clone()));
                 continue;
             }
-            offsets.extend(needed.into_iter().map(|(partition, offset)| (partition.clone(), offset.clone())));
+            let recreated = call
+                .offsets
+                .extract_if(.., |partition, (_, id)| is_recreated(partition, *id, &turn.client.metadata));
+            if let Some((partition, _)) = recreated.last() {
+                call.recreated = Some(partition);
+            }
+            offsets.extend(call.offsets.clone());
             calls.push(call);
         }
         calls
@@ -151,31 +156,18 @@ impl CommitManager {
 
     /// Sends the offsets of all waiting calls and of auto-commit in one request.
     fn commit(&mut self, turn: &mut ConsumerTurn<'_>) {
-        if turn.now >= self.renew_at {
-            turn.state.group.committed.clear();
-            self.renew_at = turn.now + RENEWAL_INTERVAL;
-        }
         // The last auto-commit must follow the calls, because it may have newer offsets.
         let is_last = self.calls.is_empty() || !self.is_closing;
         let mut offsets = if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
         let is_automatic = !offsets.is_empty();
         // A call from before these positions must not be sent after them.
         self.take_calls(turn);
-        let calls = self.merge_calls(&mut offsets, turn.state);
-        // An offset in a deleted topic would skip records of a new one with its name.
-        let cluster = turn.client.metadata.cluster();
-        offsets.retain(|partition, (_, id)| {
-            id.is_zero() || cluster.topic_id(&partition.topic).is_none_or(|current| current == *id)
-        });
+        let calls = self.merge_calls(&mut offsets, turn);
         let group = &mut turn.state.group;
         if offsets.is_empty() {
-            calls.iter().for_each(|call| call.slot.complete(Ok(Ok(()))));
+            calls.iter().for_each(|call| call.complete(None));
             turn.poll_again |= group.released.take().is_some() || !calls.is_empty();
             return;
-        }
-        // Without an answer, the coordinator may have the old offset or the new one.
-        for partition in offsets.keys() {
-            group.committed.remove(partition);
         }
         let topic_ids = TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
         let request = commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
@@ -201,7 +193,7 @@ impl CommitManager {
     fn complete(
         &mut self,
         commit: CommitInFlight,
-        errors: &BTreeMap<TopicPartition, ErrorCode>,
+        results: &BTreeMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
         // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends the retries.
@@ -209,7 +201,7 @@ impl CommitManager {
         let exists =
             |partition: &TopicPartition| cluster.partition(&partition.topic, partition.partition).is_some();
         if let Some((partition, &code)) =
-            errors.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
+            results.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
         {
             turn.client.metadata.request_update(RefreshReason::Stale(code));
             return self.fail(
@@ -219,19 +211,20 @@ impl CommitManager {
                 turn,
             );
         }
-        let error_in = |offsets: &OffsetsToCommit| {
-            let (partition, code) = errors.iter().find(|(partition, _)| offsets.contains_key(partition))?;
-            Some(CommitError::Partition { partition: partition.clone(), code: *code })
+        let error_of = |partition: &TopicPartition| match results.get(partition) {
+            Some(&ErrorCode::NONE) => None,
+            Some(&code) => Some(CommitError::Partition { partition: partition.clone(), code }),
+            None => Some(CommitError::Incomplete(partition.clone())),
         };
         for call in &commit.calls {
-            call.slot.complete(Ok(error_in(&call.offsets).map_or(Ok(()), Err)));
+            for (partition, (offset, _)) in call.offsets.iter().filter(|(of, _)| error_of(of).is_none()) {
+                turn.state.buffer.confirm_commit(partition, offset.position(), call.last_id);
+            }
+            call.complete(call.offsets.keys().find_map(error_of));
         }
-        self.note_outcome(error_in(&commit.offsets), &commit);
+        self.note_outcome(commit.offsets.keys().find_map(error_of), &commit);
         self.retry.reset();
-        let group = &mut turn.state.group;
-        let accepted = commit.offsets.into_iter().filter(|(partition, _)| !errors.contains_key(partition));
-        group.committed.extend(accepted.map(|(partition, (of, _))| (partition, of.offset)));
-        group.released.take_if(|_| commit.ends_release);
+        turn.state.group.released.take_if(|_| commit.ends_release);
     }
 
     /// Logs the first of consecutive errors. If auto-commit cannot recover from it, the next poll returns it.
@@ -298,6 +291,12 @@ impl CommitManager {
     }
 }
 
+/// Whether an offset is of a deleted topic, and would skip records of a new one with its name.
+fn is_recreated(partition: &TopicPartition, topic_id: Uuid, metadata: &Metadata) -> bool {
+    let current = metadata.cluster().topic_id(&partition.topic);
+    !topic_id.is_zero() && current.is_some_and(|current| current != topic_id)
+}
+
 /// Whether the error concerns the whole commit, although brokers report it for each partition.
 fn is_of_group(code: &ErrorCode) -> bool {
     [
@@ -334,28 +333,36 @@ impl RequestManager<ConsumerState> for CommitManager {
             None if turn.now < send_at => send_at,
             None => self.auto_commit_at,
         };
-        self.calls.front().map_or(commit_at, |call| call.deadline.min(commit_at))
+        let poll_at = if turn.now < self.leave_at { commit_at.min(self.leave_at) } else { commit_at };
+        self.calls.front().map_or(poll_at, |call| call.deadline.min(poll_at))
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
         let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else { return };
-        let errors = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
-            Ok(response) => commit_errors(response, &commit.topic_ids),
+        let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
+            Ok(response) => commit_results(response, &commit.topic_ids),
             Err(failure) => return self.fail(commit, &failure.clone().into(), is_temporary(&failure), turn),
         };
-        match errors.values().copied().find(is_of_group) {
+        match results.values().copied().find(is_of_group) {
             Some(code) => self.handle_refusal(commit, code, turn),
-            None => self.complete(commit, &errors, turn),
+            None => self.complete(commit, &results, turn),
         }
     }
 
-    /// Waits for the application's commits, and then commits the handled offsets.
+    /// Waits for the application's commits, and then commits the handled offsets. A member waits only until `leave_at`.
     fn close(&mut self, turn: &mut ConsumerTurn<'_>) -> bool {
-        if !std::mem::replace(&mut self.is_closing, true) && self.config.auto_commit {
-            self.auto_commit_at = turn.now;
+        if !std::mem::replace(&mut self.is_closing, true) {
+            if self.config.auto_commit {
+                self.auto_commit_at = turn.now;
+            }
+            let time_left = self.channel.lock().calls.close_at.map(|close_at| close_at - turn.now);
+            self.leave_at =
+                time_left.map_or(Instant::FAR_FUTURE, |left| turn.now + (left - left / LEAVE_SHARE));
         }
         self.take_calls(turn);
-        self.in_flight.is_none() && self.calls.is_empty() && self.auto_commit_at == Instant::FAR_FUTURE
+        let must_leave = turn.now >= self.leave_at && turn.state.group.member.has_generation();
+        must_leave
+            || self.in_flight.is_none() && self.calls.is_empty() && self.auto_commit_at == Instant::FAR_FUTURE
     }
 }
 

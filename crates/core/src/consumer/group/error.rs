@@ -88,6 +88,12 @@ pub enum CommitError {
     /// The partition has moved to another member, which now commits its offsets.
     #[error("{0} does not belong to this member any more, and its offset was not committed")]
     NotOwned(TopicPartition),
+    /// The offset is of a deleted topic. It would skip records of the new topic with that name.
+    #[error("the offset of {0} was not committed: the topic was deleted and created again")]
+    TopicRecreated(TopicPartition),
+    /// The coordinator's response has no result for the partition.
+    #[error("the offset of {0} may not be committed: the coordinator's response lacks the partition")]
+    Incomplete(TopicPartition),
     /// The coordinator refused the commit, for example because the member's generation has ended.
     #[error("offsets of group `{group}` were not committed: {code}: {}", .code.message())]
     Refused {

@@ -112,6 +112,8 @@ pub(super) struct QueuedCalls {
     pub(super) lookups: Vec<CommittedCall>,
     /// The error for new calls, if they are refused.
     pub(super) refusal: Option<AdminError>,
+    /// The deadline of the first close.
+    pub(super) close_at: Option<Instant>,
 }
 
 /// The content of a [`GroupChannel`].
@@ -129,6 +131,8 @@ pub(super) struct ChannelState {
     pub(super) events: VecDeque<RebalanceEvent>,
     /// Whether the callback of the last completed event has returned an error.
     pub(super) has_callback_failed: bool,
+    /// Partitions whose `revoked` callback has returned, until they are removed. Later commits leave them out.
+    pub(super) released: BTreeSet<TopicPartition>,
     errors: VecDeque<MembershipError>,
     pub(super) waker: Option<Waker>,
 }
@@ -281,6 +285,7 @@ impl GroupChannel {
     /// Forgets these partitions with their positions (field_31).
     pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.remove(partitions);
+        self.lock().released.clear();
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Nothing));
     }
 

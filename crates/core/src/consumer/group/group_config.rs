@@ -50,7 +50,7 @@ settings! {
     "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis;
     /// Whether the consumer commits handled offsets automatically.
     "enable.auto.commit" auto_commit: bool = true, boolean;
-    /// Whether a poll marks the records of the previous one as handled. If not, auto-commit writes only stored offsets. The name
+    /// Whether a poll marks the records of the previous one as handled. If not, auto-commit and `commit` write only stored offsets. The name
     /// is librdkafka's.
     "enable.auto.offset.store" auto_offset_store: bool = true, boolean;
     /// The time between two automatic commits.

@@ -4,11 +4,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     task::{Context, Poll},
+    time::Duration,
 };
 
 use super::{
     CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata,
-    GroupProtocol, MemberState, MembershipError, OffsetsByPartition, RebalanceEvent, TopicSelection,
+    GroupProtocol, MemberState, MembershipError, OffsetsByPartition, RebalanceEvent, RecordOffsets,
+    TopicSelection,
     classic_membership::ClassicMembership,
     commit_manager::CommitManager,
     consumer_membership::ConsumerMembership,
@@ -20,11 +22,18 @@ use super::{
 use crate::{
     admin::{AdminError, OffsetAndMetadata, Pending, Slot},
     cluster::TopicPartition,
-    consumer::{ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, StartAt},
+    consumer::{
+        ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, RecordOrigin, StartAt,
+    },
     producer::{ConsumedOffset, TransactionFailure, TransactionOffsets},
     signal::Signal,
     time::{Instant, WallClock},
 };
+
+/// A close keeps this part of its timeout for the last commit and for leaving the group.
+const CLOSE_RESERVE_SHARE: u32 = 3;
+/// The most time that a close keeps for them.
+const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
 
 /// The future result of a commit. Dropping it does not cancel the commit.
 pub type PendingCommit = Pending<Result<(), CommitError>>;
@@ -101,12 +110,11 @@ impl GroupHandle {
         self.driver().notify();
     }
 
-    /// Replaces the partitions of a consumer that is not a member. With auto-commit, the old positions are committed first.
+    /// Replaces the partitions of a consumer that is not a member. With auto-commit, the handled records are committed first.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>, now: Instant) {
-        self.consumer.buffer.mark_handled(None);
         if self.config.auto_commit {
             let handled = |_: &ChannelState| Ok(to_commit(self.consumer.buffer.handled()));
-            drop(self.queue_commit(handled, false, CommitMode::Sync, now));
+            drop(self.queue_commit(handled, CommitMode::Sync, now));
         }
         self.consumer.assign(starts);
     }
@@ -142,8 +150,14 @@ impl GroupHandle {
         }
     }
 
+    /// Returns how much of its timeout a close may wait for callbacks and readers, before it calls [`close`](Self::close).
+    pub fn release_timeout(close_timeout: Duration) -> Duration {
+        close_timeout - (close_timeout / CLOSE_RESERVE_SHARE).min(CLOSE_RESERVE_MAX)
+    }
+
     /// Commits the handled offsets, leaves the group, and ends the driver, at `deadline` at the latest.
     pub fn close(&self, deadline: Instant) {
+        self.channel.lock().calls.close_at.get_or_insert(deadline);
         self.channel.refuse(AdminError::Closed);
         self.consumer.buffer.close();
         drop(self.consumer.mailbox.refuse(AdminError::Closed));
@@ -171,6 +185,11 @@ impl GroupHandle {
         if self.channel.lock().polls.wakes_driver {
             self.driver().notify();
         }
+    }
+
+    /// Gives up the unhandled records of the last poll. No commit covers them, and a rebalance does not wait for them.
+    pub fn take_back_last_poll(&self) {
+        self.consumer.buffer.take_back_last_poll();
     }
 
     /// Returns whether the member has left because of max.poll.interval.ms since the last call.
@@ -257,6 +276,9 @@ impl GroupHandle {
         let mut state = self.channel.lock();
         if state.events.pop_front_if(|front| front == event).is_some() {
             state.has_callback_failed = !has_succeeded;
+            if let RebalanceEvent::Revoked(partitions) = event {
+                state.released.extend(partitions.iter().cloned());
+            }
         }
         drop(state);
         self.driver().notify();
@@ -307,7 +329,7 @@ impl GroupHandle {
         self.consumer.poll_take(Some(partition), cx)
     }
 
-    /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last commit.
+    /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last confirmed commit.
     pub fn end_reading(&self, partition: &TopicPartition, now: Instant) {
         self.consumer.buffer.rewind(partition, self.config.auto_commit);
         self.channel.lock().readers.get_or_insert_default().end_reader(partition, now);
@@ -319,14 +341,12 @@ impl GroupHandle {
 impl GroupHandle {
     /// Commits offsets within default.api.timeout.ms. Commits take effect in the order of the calls.
     pub fn commit(&self, scope: CommitScope, mode: CommitMode, now: Instant) -> PendingCommit {
-        let is_explicit = matches!(scope, CommitScope::Offsets(_));
-        self.queue_commit(|state| self.offsets_of(scope, state), is_explicit, mode, now)
+        self.queue_commit(|state| self.offsets_of(scope, state), mode, now)
     }
 
     fn queue_commit(
         &self,
         offsets: impl FnOnce(&ChannelState) -> Result<OffsetsToCommit, CommitError>,
-        is_explicit: bool,
         mode: CommitMode,
         now: Instant,
     ) -> PendingCommit {
@@ -334,8 +354,8 @@ impl GroupHandle {
         // The positions are read under this lock, so that a later call never has older ones.
         let mut state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
+        let last_id = self.consumer.buffer.last_id();
         let offsets = offsets(&state);
-        let owned_since = is_subscribed.then(|| self.consumer.buffer.last_id());
         match (&state.calls.refusal, offsets) {
             (Some(refusal), _) => slot.complete(Err(refusal.clone())),
             (None, Err(error)) => slot.complete(Ok(Err(error))),
@@ -343,8 +363,9 @@ impl GroupHandle {
                 let deadline = now + self.config.consumer.api_timeout;
                 state.calls.commits.push(CommitCall {
                     offsets,
-                    is_explicit,
-                    owned_since,
+                    recreated: None,
+                    last_id,
+                    is_subscribed,
                     mode,
                     called_at: now,
                     deadline,
@@ -360,32 +381,42 @@ impl GroupHandle {
     fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit, CommitError> {
         let buffer = &self.consumer.buffer;
         let has_old_reader =
-            |partition: &&TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
-        let lost = match (&scope, state.events.front()) {
-            (CommitScope::All, Some(RebalanceEvent::Lost(lost))) => lost.first(),
-            (CommitScope::All, _) => None,
-            (CommitScope::Partition(partition), _) => Some(partition).filter(has_old_reader),
-            (CommitScope::Offsets(offsets), _) => offsets.keys().find(has_old_reader),
-        };
-        if let Some(partition) = lost {
-            return Err(CommitError::NotOwned(partition.clone()));
-        }
-        let offsets = match scope {
-            CommitScope::All => return Ok(to_commit(buffer.mark_all_committed())),
-            CommitScope::Offsets(offsets) => offsets,
-            CommitScope::Partition(partition) => {
-                let offset = buffer.position(&partition).map(OffsetAndMetadata::of_position);
-                offset.map(|offset| (partition, offset)).into_iter().collect()
+            |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
+        let offsets: RecordOffsets = match scope {
+            CommitScope::All => {
+                if let Some(RebalanceEvent::Lost(lost)) = state.events.front()
+                    && let Some(partition) = lost.first()
+                {
+                    return Err(CommitError::NotOwned(partition.clone()));
+                }
+                return Ok(to_commit(buffer.begin_commit_of_polled(None, &state.released)));
             }
+            CommitScope::Partition(partition) if has_old_reader(&partition) => {
+                return Err(CommitError::NotOwned(partition));
+            }
+            CommitScope::Partition(partition) => {
+                return Ok(to_commit(buffer.begin_commit_of_polled(Some(&partition), &state.released)));
+            }
+            CommitScope::Offsets(offsets) => offsets
+                .into_iter()
+                .map(|(partition, offset)| (partition, (offset, RecordOrigin::default())))
+                .collect(),
+            CommitScope::Records(offsets) => offsets,
         };
-        let mark = |(partition, mut offset): (TopicPartition, OffsetAndMetadata)| {
-            // Without an epoch, the next member cannot notice a truncated log (field_32).
-            offset.leader_epoch =
-                offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
-            let topic_id = buffer.mark_committed(&partition, offset.position()).unwrap_or_default();
-            (partition, (offset, topic_id))
-        };
-        Ok(offsets.into_iter().map(mark).collect())
+        for (partition, (_, origin)) in &offsets {
+            if has_old_reader(partition) || !buffer.owns_record(partition, *origin) {
+                return Err(CommitError::NotOwned(partition.clone()));
+            }
+        }
+        let begin =
+            |(partition, (mut offset, origin)): (TopicPartition, (OffsetAndMetadata, RecordOrigin))| {
+                // Without an epoch, the next member cannot notice a truncated log (field_32).
+                offset.leader_epoch =
+                    offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
+                let topic_id = buffer.begin_commit(&partition, offset.position(), origin);
+                (partition, (offset, topic_id))
+            };
+        Ok(offsets.into_iter().map(begin).collect())
     }
 
     /// Asks the coordinator for the committed offsets of these partitions, within default.api.timeout.ms.
@@ -402,9 +433,26 @@ impl GroupHandle {
         pending
     }
 
-    /// Marks all records before this offset as handled. From the first call on, auto-commit commits only such offsets.
+    /// Like [`store_record`](Self::store_record), for an offset in the current assignment.
     pub fn store(&self, partition: &TopicPartition, offset: &OffsetAndMetadata) {
-        self.consumer.buffer.store(partition, offset.position());
+        self.store_record(partition, offset, RecordOrigin::default());
+    }
+
+    /// Marks all records before this offset as handled. From the first call on, commits cover only such offsets.
+    ///
+    /// `origin` is that of the last handled record. A record of an earlier assignment or of a deleted topic is ignored.
+    pub fn store_record(&self, partition: &TopicPartition, offset: &OffsetAndMetadata, origin: RecordOrigin) {
+        self.consumer.buffer.store(partition, offset.position(), origin);
+    }
+
+    /// Whether the consumer has had the partition of a record without a break since its poll.
+    pub fn owns_record(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
+        self.consumer.buffer.owns_record(partition, origin)
+    }
+
+    /// Whether the topic of a record was deleted, and the consumer has moved to a new one with its name.
+    pub fn is_topic_replaced(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
+        self.consumer.buffer.is_topic_replaced(partition, origin)
     }
 }
 

@@ -1,9 +1,6 @@
 //! [`MemberState`]: the state that the managers of a member share.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use milena_protocol::ErrorCode;
 
@@ -40,9 +37,7 @@ impl GroupMetadata {
 pub(in crate::consumer) struct MemberState {
     pub(in crate::consumer) member: GroupMetadata,
     /// Partitions whose committed offsets must be fetched.
-    pub(super) unpositioned: BTreeSet<TopicPartition>,
-    /// The offsets that the coordinator has. Commits of positions do not send them again.
-    pub(super) committed: BTreeMap<TopicPartition, i64>,
+    pub(in crate::consumer) unpositioned: BTreeSet<TopicPartition>,
     /// Partitions that the commit in progress may change. Their committed offsets are fetched after it.
     pub(super) committing: BTreeSet<TopicPartition>,
     /// Revoked partitions, until the commit of their last offsets has succeeded or failed.
@@ -54,19 +49,4 @@ pub(in crate::consumer) struct MemberState {
     pub(super) epoch_known_at: Instant,
     /// The error of a refused commit, if the membership must react to it.
     pub(super) commit_refusal: Option<ErrorCode>,
-}
-
-impl MemberState {
-    /// Notes that the coordinator has deleted the offset of a partition with its topic.
-    pub(in crate::consumer) fn forget_committed(&mut self, partition: &TopicPartition) {
-        self.committed.remove(partition);
-    }
-
-    /// Notes that a partition was assigned or has had a seek. Another member may have committed since it was last read here.
-    pub(in crate::consumer) fn note_start(&mut self, partition: TopicPartition, is_at_committed: bool) {
-        self.committed.remove(&partition);
-        if is_at_committed {
-            self.unpositioned.insert(partition);
-        }
-    }
 }

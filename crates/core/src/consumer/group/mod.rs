@@ -65,7 +65,7 @@ pub use group_handle::{GroupHandle, PendingCommit, PendingCommitted};
 pub(super) use group_requests::{is_temporary, to_millis};
 pub use member_state::GroupMetadata;
 pub(super) use member_state::MemberState;
-pub use offset_calls::{CommitMode, CommitScope, OffsetsByPartition};
+pub use offset_calls::{CommitMode, CommitScope, OffsetsByPartition, RecordOffsets};
 pub(super) use retry_schedule::RetrySchedule;
 pub use topic_selection::{TopicFilter, TopicSelection};
 pub use transact_loop::TransactLoop;

@@ -8,7 +8,7 @@ use super::CommitError;
 use crate::{
     admin::{OffsetAndMetadata, Slot},
     cluster::TopicPartition,
-    consumer::{FetchId, FetchPosition},
+    consumer::{FetchId, FetchPosition, RecordOrigin},
     time::Instant,
 };
 
@@ -25,15 +25,20 @@ impl OffsetAndMetadata {
 /// The offsets of a group by partition.
 pub type OffsetsByPartition = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
+/// Offsets by partition, each with the origin of the record before it.
+pub type RecordOffsets = BTreeMap<TopicPartition, (OffsetAndMetadata, RecordOrigin)>;
+
 /// The offsets to commit.
 #[derive(Clone, Debug)]
 pub enum CommitScope {
-    /// All records that polls have returned.
+    /// All records that polls have returned. With stored offsets or partition readers, only the handled ones.
     All,
-    /// All records of this partition that polls have returned.
+    /// All records of this partition that polls have returned. With stored offsets, only the handled ones.
     Partition(TopicPartition),
     /// These offsets.
     Offsets(OffsetsByPartition),
+    /// The offsets after these records. The commit fails for a record of an earlier assignment or of a deleted topic.
+    Records(RecordOffsets),
 }
 
 /// Whether a commit is repeated after a retriable error.
@@ -58,10 +63,12 @@ pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -
 #[derive(Debug)]
 pub(super) struct CommitCall {
     pub(super) offsets: OffsetsToCommit,
-    /// Whether the application has named the offsets. They are then sent even if the coordinator should have them.
-    pub(super) is_explicit: bool,
-    /// The member must have owned the partitions without a break since this id. None without a subscription.
-    pub(super) owned_since: Option<FetchId>,
+    /// A partition that was removed from `offsets`, because its topic was deleted and created again.
+    pub(super) recreated: Option<TopicPartition>,
+    /// The id of the last assignment or seek before the call.
+    pub(super) last_id: FetchId,
+    /// Whether the consumer has a subscription. It must then have owned the partitions without a break since `last_id`.
+    pub(super) is_subscribed: bool,
     pub(super) mode: CommitMode,
     pub(super) called_at: Instant,
     pub(super) deadline: Instant,
@@ -69,6 +76,12 @@ pub(super) struct CommitCall {
 }
 
 impl CommitCall {
+    /// Ends the call with the first error of its partitions, if there is one.
+    pub(super) fn complete(&self, error: Option<CommitError>) {
+        let error = error.or_else(|| self.recreated.clone().map(CommitError::TopicRecreated));
+        self.slot.complete(Ok(error.map_or(Ok(()), Err)));
+    }
+
     pub(super) fn fail(&self, error: CommitError) {
         self.slot.complete(Ok(Err(error)));
     }

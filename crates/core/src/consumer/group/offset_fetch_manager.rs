@@ -112,7 +112,7 @@ impl OffsetFetchManager {
                 offset.map_err(LeaderRequestError::Refused)
             });
             match offset {
-                Ok(offset) => self.start(partition, offset, turn.state),
+                Ok(offset) => self.start(&partition, offset, turn.state),
                 Err(error) => self.ask_again(partition, error, turn),
             }
         }
@@ -125,7 +125,7 @@ impl OffsetFetchManager {
 
     fn start(
         &self,
-        partition: TopicPartition,
+        partition: &TopicPartition,
         committed: Option<OffsetAndMetadata>,
         state: &mut ConsumerState,
     ) {
@@ -133,14 +133,13 @@ impl OffsetFetchManager {
         match committed {
             Some(committed) => {
                 // If the leader's epoch is newer, the position is validated first (field_32).
-                state.move_to(&partition, committed.position(), committed.leader_epoch);
-                state.group.committed.insert(partition, committed.offset);
+                state.move_to(partition, committed.position(), committed.leader_epoch);
             }
             None if self.config.consumer.reset_lookup().is_some() => {
-                state.subscription.await_reset(&partition);
+                state.subscription.await_reset(partition);
             }
             None => {
-                state.fail(&partition, PartitionError::NotCommitted { group: self.config.group_id.clone() });
+                state.fail(partition, PartitionError::NotCommitted { group: self.config.group_id.clone() });
             }
         }
     }

@@ -91,19 +91,19 @@ pub(super) fn commit_request(
     Versioned::new(request).at_least(versions.min).at_most(versions.max)
 }
 
-/// Returns the partitions whose offsets were refused.
-pub(super) fn commit_errors(
+/// Returns the error code of each partition in a response.
+pub(super) fn commit_results(
     response: OffsetCommitResponse,
     topic_ids: &TopicIds,
 ) -> BTreeMap<TopicPartition, ErrorCode> {
-    let mut errors = BTreeMap::new();
+    let mut results = BTreeMap::new();
     for topic in response.topics {
         let name = topic_ids.name(topic.name, topic.topic_id);
-        for of in topic.partitions.iter().filter(|of| !of.error_code.is_ok()) {
-            errors.insert(TopicPartition::new(Arc::clone(&name), of.partition_index), of.error_code);
+        for of in topic.partitions {
+            results.insert(TopicPartition::new(Arc::clone(&name), of.partition_index), of.error_code);
         }
     }
-    errors
+    results
 }
 
 /// Fetches the committed offsets of partitions. The broker returns a retriable error while a transaction with such an offset is

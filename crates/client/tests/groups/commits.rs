@@ -1,0 +1,141 @@
+//! Which records a commit covers.
+
+use milena::ConsumerRecord;
+
+use super::*;
+
+type Checked<T> = Result<T, Box<dyn std::error::Error>>;
+
+async fn poll_records(consumer: &mut GroupConsumer) -> Checked<Vec<ConsumerRecord>> {
+    let records = tokio::time::timeout(LIMIT, consumer.poll()).await??.ok_or("closed")?;
+    Ok(records.iter().collect::<milena::Result<_>>()?)
+}
+
+async fn committed(broker: &Broker) -> Checked<Option<i64>> {
+    Ok(member(broker).build()?.control().committed([first()]).await?.remove(&first()))
+}
+
+/// Writes one batch, so that the polls do not depend on timing.
+async fn produce_batch(broker: &Broker, count: usize) -> TestResult {
+    let producer = Producer::builder(broker.bootstrap()).set("linger.ms", "60000").build()?;
+    for _ in 0..count {
+        drop(producer.send(Record::to("t").partition(0)).await?);
+    }
+    Ok(producer.close(LIMIT).await?)
+}
+
+/// Subscribes, and polls the offsets 0 to 4, and then 5 to 9.
+async fn in_second_poll(
+    builder: milena::GroupConsumerBuilder,
+) -> Checked<(GroupConsumer, Vec<ConsumerRecord>)> {
+    let mut consumer = builder.set("max.poll.records", "5").build()?;
+    consumer.subscribe(["t"])?;
+    let mut records = poll_records(&mut consumer).await?;
+    records.extend(poll_records(&mut consumer).await?);
+    assert_eq!(records.len(), 10);
+    Ok((consumer, records))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_83_close_does_not_commit_the_last_poll() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce_batch(&broker, 10).await?;
+    in_second_poll(member(&broker)).await?.0.close(LIMIT).await?;
+    assert_eq!(committed(&broker).await?, Some(5));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_83_commit_in_revoked_spares_the_last_poll() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce_batch(&broker, 10).await?;
+    let listener = Listener { start: StartAt::Beginning, events: Arc::default() };
+    let builder = member(&broker).auto_commit(false).rebalance_listener(listener);
+    in_second_poll(builder).await?.0.unsubscribe().await?;
+    assert_eq!(committed(&broker).await?, Some(5));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_83_close_spares_the_last_record_of_a_stream() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce_batch(&broker, 10).await?;
+    let mut consumer = member(&broker).build()?;
+    consumer.subscribe(["t"])?;
+    let mut stream = consumer.stream();
+    while stream.next().await.ok_or("closed")??.offset < 3 {}
+    drop(stream);
+    consumer.close(LIMIT).await?;
+    assert_eq!(committed(&broker).await?, Some(3));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_82_record_from_before_a_seek_does_not_pass_it() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce_batch(&broker, 10).await?;
+    let (consumer, records) =
+        in_second_poll(member(&broker).set("enable.auto.offset.store", "false")).await?;
+    consumer.control().seek(&first(), StartAt::Offset(4))?;
+    consumer.store(&records[2]);
+    consumer.store(&records[8]);
+    consumer.close(LIMIT).await?;
+    assert_eq!(committed(&broker).await?, Some(3));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_84_record_of_an_earlier_ownership_is_refused() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce_batch(&broker, 20).await?;
+    let (mut consumer, old) = in_second_poll(member(&broker).auto_commit(false)).await?;
+    consumer.commit().await?;
+    consumer.unsubscribe().await?;
+    let outside = consumer.commit_record(&old[1]).await;
+    consumer.subscribe(["t"])?;
+    poll_records(&mut consumer).await?;
+    for result in [outside, consumer.commit_record(&old[1]).await] {
+        assert_eq!(result.map_err(|error| error.kind()), Err(ErrorKind::CommitFailed));
+    }
+    assert_eq!(committed(&broker).await?, Some(10));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_84_record_of_a_deleted_topic_is_refused() -> TestResult {
+    for protocol in ["consumer", "classic"] {
+        let (broker, _dir) = broker(1).await?;
+        produce_batch(&broker, 10).await?;
+        let builder = member(&broker).set("group.protocol", protocol).set("fetch.max.wait.ms", "20");
+        let (mut consumer, old) = in_second_poll(builder.set("enable.auto.offset.store", "false")).await?;
+        let admin = Admin::new(broker.bootstrap())?;
+        admin.delete_topics(["t"]).await?.all()?;
+        admin.create_topic(NewTopic::new("t").partitions(1)).await?;
+        produce_batch(&broker, 20).await?;
+        assert_eq!(poll_records(&mut consumer).await?[0].offset, 0);
+        consumer.store(&old[9]);
+        let result = consumer.commit_record(&old[9]).await;
+        consumer.close(LIMIT).await?;
+        assert_eq!(committed(&broker).await?, Some(0), "{protocol}");
+        assert_eq!(result.map_err(|error| error.kind()), Err(ErrorKind::CommitFailed));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_85_close_commits_and_leaves_with_a_busy_reader() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce_batch(&broker, 10).await?;
+    let mut consumer = member(&broker).set("max.poll.records", "5").build()?;
+    consumer.subscribe(["t"])?;
+    let mut partitions = consumer.into_partitions();
+    let mut reader = partitions.next().await?.ok_or("closed")?;
+    for _ in 0..2 {
+        reader.poll().await?;
+    }
+    let error = partitions.close(Duration::from_secs(1)).await.expect_err("the reader is not dropped");
+    assert_eq!((error.kind(), committed(&broker).await?), (ErrorKind::Timeout, Some(5)));
+    let group = Admin::new(broker.bootstrap())?.describe_groups(["g"]).await?.one()?;
+    assert!(group.members.is_empty());
+    Ok(())
+}
