@@ -152,7 +152,7 @@ impl Member {
             match self.poll(consumer).await {
                 Some(Ok(Some(records))) => {
                     let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
-                    self.progress.lock().unread.remove(&partition);
+                    self.progress.lock().note_first_records(&partition, &records);
                     if let Some(next_offset) = printer.print(&records, i64::MAX)?
                         && self.commit_interval.is_some()
                     {
@@ -193,7 +193,10 @@ impl Member {
     async fn commit(&self, control: &GroupControl) -> milena::Result<()> {
         let offsets = self.progress.lock().offsets_to_commit(control);
         if !offsets.is_empty() {
-            control.commit_offsets(offsets).await?;
+            control
+                .commit_offsets(offsets)
+                .await
+                .inspect_err(|error| self.progress.lock().drop_refused(error))?;
             self.progress.lock().uncommitted.clear();
         }
         Ok(())
@@ -262,6 +265,24 @@ impl RebalanceListener for Member {
 }
 
 impl MemberProgress {
+    /// Keeps the start of a partition for a commit, in case its first records cannot be written out.
+    fn note_first_records(&mut self, partition: &TopicPartition, records: &ConsumerRecords) {
+        if self.unread.remove(partition)
+            && let Some(Ok(first)) = records.iter().next()
+        {
+            self.uncommitted.insert(partition.clone(), first.offset);
+        }
+    }
+
+    /// Drops an offset that can never be committed, for example because its topic was created again.
+    fn drop_refused(&mut self, error: &milena::Error) {
+        if let (ErrorKind::CommitFailed, Some(topic), Some(partition)) =
+            (error.kind(), error.topic(), error.partition())
+        {
+            self.uncommitted.remove(&TopicPartition::new(topic, partition));
+        }
+    }
+
     fn offsets_to_commit(&mut self, control: &GroupControl) -> BTreeMap<TopicPartition, i64> {
         self.unread.retain(|partition| {
             let start = control.position(partition);

@@ -1,5 +1,7 @@
 //! `milena consume -g` and `milena groups`.
 
+use std::io::Read as _;
+
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -36,6 +38,18 @@ fn closed_output_commits_nothing() {
     drop(member.stdout());
     // Larger than a pipe, in case the child of another test still holds its other end.
     sandbox.run_with(&words("produce -t t"), "x".repeat(200_000)).ok();
+    member.finish().ok();
+    assert_eq!(committed(&sandbox), Some(10));
+}
+
+/// Otherwise the next run would look its start up again, and `-o end` would skip the records.
+#[test]
+fn consumer_83_closed_output_still_commits_the_start() {
+    let sandbox = with_ten_records();
+    sandbox.run_with(&words("produce -t t"), "x".repeat(200_000)).ok();
+    let mut member = sandbox.start(&words("consume -g g -t t -o 10 -X auto.commit.interval.ms=60000"));
+    // The record is larger than a pipe, so its write fails when this end is dropped.
+    member.stdout().read_exact(&mut [0; 1]).expect("the start of the record");
     member.finish().ok();
     assert_eq!(committed(&sandbox), Some(10));
 }
