@@ -295,7 +295,9 @@ impl GroupConsumer {
     /// Marks the records of the last poll as handled, as the next poll would. Call it before [`close`](Self::close) if your loop has
     /// ended without an error. It has no effect if you [store](Self::store) offsets.
     pub fn mark_handled(&self) {
-        self.control.handle.release_records();
+        if !self.control.clock.process.is_forked() {
+            self.control.handle.release_records();
+        }
     }
 
     /// Commits all records that `poll` has returned, and waits for the answer. If you [store](Self::store) offsets, it commits only
