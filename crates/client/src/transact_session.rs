@@ -3,7 +3,10 @@
 use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 use milena_core::{
-    consumer::{FetchedBatches, IsolationLevel, group::TransactLoop},
+    consumer::{
+        FetchedBatches, IsolationLevel,
+        group::{GroupHandle, TransactLoop},
+    },
     metrics::SensorId,
     producer::TransactionError,
     record::Record,
@@ -131,15 +134,15 @@ impl TransactSession {
         &self.producer
     }
 
-    /// Waits for the end of the last transaction, and then leaves the group. Takes at most `timeout`. If this future is dropped, both
-    /// happen in the background.
+    /// Waits for the end of the last transaction, and then leaves the group. Takes at most `timeout`, and keeps a part of it for leaving.
+    /// If this future is dropped, both happen in the background.
     ///
     /// # Errors
     /// Those of [`TransactionalProducer::close`] and [`GroupConsumer::close`].
     pub async fn close(self, timeout: Duration) -> Result<()> {
         let clock = self.consumer.control().clock;
         let deadline = clock.now() + timeout;
-        let closed = self.producer.close(timeout).await;
+        let closed = self.producer.close(GroupHandle::release_timeout(timeout)).await;
         closed.and(self.consumer.close(deadline - clock.now()).await)
     }
 }
