@@ -19,8 +19,9 @@ use tokio::{
 };
 
 use crate::{
+    clock::Clock,
     receive_buffer::ReceiveBuffer,
-    transport::{ChannelBuilder, Connector, alert_or},
+    transport::{ChannelBuilder, Connector, ProgressReporter, alert_or},
 };
 
 /// The maximum number of slices in one vectored write.
@@ -46,10 +47,12 @@ pub(crate) async fn run(
     (host, address): (&str, SocketAddr),
     mut frames: mpsc::UnboundedReceiver<Outgoing>,
     events: mpsc::Sender<Event>,
+    clock: &Clock,
     max_frame: usize,
 ) {
     let serve = async {
         let stream = channels.connector.connect(host, address).await?;
+        let stream = ProgressReporter::new(stream, connection, &events, clock);
         // Before TLS, or the core would start more connections to a broker whose handshakes are already slow.
         report(&events, Event::Connected { connection }).await?;
         let Some(tls) = &channels.security.tls else {

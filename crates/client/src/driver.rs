@@ -42,7 +42,7 @@ const EVENT_QUEUE: usize = 1024;
 /// The maximum number of events that the engine handles before it runs its next turn.
 const EVENTS_PER_TURN: usize = 256;
 
-/// If the driver wakes this long after its deadline, the process was stopped or busy, and its connections
+/// If the driver wakes this long after its last turn, the process may have been stopped or busy, and its connections
 /// could not read either.
 const LATE: Duration = Duration::from_millis(10);
 /// How often a late driver yields, so that its connections can read: the runtime first checks the sockets, then runs
@@ -202,12 +202,12 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 }
                 continue;
             }
-            self.wait(self.engine.next_timeout()).await;
+            self.wait(now, self.engine.next_timeout()).await;
         }
     }
 
     /// Waits for events, a signal or the deadline, and passes the events to the engine.
-    async fn wait(&mut self, deadline: Option<Instant>) {
+    async fn wait(&mut self, last_turn_at: Instant, deadline: Option<Instant>) {
         let timeout = async {
             match deadline {
                 Some(at) => sleep_until(self.clock.to_tokio(at)).await,
@@ -228,7 +228,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         };
         // After a pause of the process, timeouts have expired although answers have arrived. Read these answers first, as
         // Kafka's client does. Otherwise the engine would suspect all brokers and close their connections.
-        if deadline.is_some_and(|at| self.clock.now() >= at + LATE) {
+        // It would also send new records on connections that the brokers have closed meanwhile (unhealthy_64).
+        if self.clock.now() >= last_turn_at + LATE {
             for _ in 0..YIELDS_WHEN_LATE {
                 yield_now().await;
             }
@@ -249,9 +250,19 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             Command::Connect { connection, host, address, .. } => {
                 let (frames, queue) = mpsc::unbounded_channel();
                 let (channels, name) = (Arc::clone(&self.channels), Arc::clone(&host));
-                let (report, max_frame) = (self.report.clone(), self.max_frame);
+                let (report, clock, max_frame) =
+                    (self.report.clone(), Arc::clone(&self.clock), self.max_frame);
                 let _task = OwnedTask::spawn(async move {
-                    connection::run(connection, &channels, (&name, address), queue, report, max_frame).await;
+                    connection::run(
+                        connection,
+                        &channels,
+                        (&name, address),
+                        queue,
+                        report,
+                        &clock,
+                        max_frame,
+                    )
+                    .await;
                 });
                 self.connections.insert(connection, Handle { frames, _task, host, login: None });
             }
@@ -492,6 +503,70 @@ mod tests {
         peer.write_all(&[0, 0, 0, 4, 0, 0, 0, 1])?;
         answer.send(())?;
         assert!(reported.recv()?, "the timeout was handled before the answer");
+        Ok(())
+    }
+
+    /// An engine whose thread stands still until the peer has closed the connection and a caller has queued a record.
+    /// It reports whether it knows of the close in its next turn.
+    struct WakesWithRecord {
+        clock: Arc<Clock>,
+        signal: Arc<Signal>,
+        connect: Option<Command>,
+        peer: std::net::TcpListener,
+        has_paused: bool,
+        is_connected: bool,
+        report: Option<std::sync::mpsc::Sender<bool>>,
+    }
+
+    impl Engine for WakesWithRecord {
+        fn handle_event(&mut self, event: Event, _: Instant) {
+            self.is_connected = matches!(event, Event::Connected { .. });
+        }
+
+        fn poll(&mut self, now: Instant) {
+            if let Some(report) = self.report.take_if(|_| self.has_paused) {
+                let _ = report.send(!self.is_connected);
+            } else if self.is_connected {
+                drop(self.peer.accept());
+                self.signal.notify();
+                while self.clock.now() < now + LATE * 2 {
+                    std::hint::spin_loop();
+                }
+                self.has_paused = true;
+            }
+        }
+
+        fn poll_command(&mut self) -> Option<Command> {
+            self.connect.take()
+        }
+
+        fn next_timeout(&self) -> Option<Instant> {
+            None
+        }
+
+        fn is_closed(&self) -> bool {
+            self.report.is_none()
+        }
+    }
+
+    #[test]
+    fn unhealthy_64_close_is_noticed_before_a_send_after_a_pause() -> Result<(), Box<dyn std::error::Error>> {
+        let peer = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let (clock, signal) = (Arc::new(Clock::new()), Arc::<Signal>::default());
+        let (connection, address) = (ConnectionId(1), peer.local_addr()?);
+        let (report, reported) = std::sync::mpsc::channel();
+        let engine = WakesWithRecord {
+            clock: Arc::clone(&clock),
+            signal: Arc::clone(&signal),
+            connect: Some(Command::Connect { connection, node: 1, host: "localhost".into(), address }),
+            peer,
+            has_paused: false,
+            is_connected: false,
+            report: Some(report),
+        };
+        let channels = ChannelBuilder::plaintext(TcpConnector::default());
+        let _driver = spawn("milena-test", engine, signal, clock, channels, 1 << 20)?;
+        assert!(reported.recv()?, "the record would go to a closed connection");
         Ok(())
     }
 

@@ -103,6 +103,11 @@ pub enum Event {
         /// The connection.
         connection: ConnectionId,
     },
+    /// A socket that was full has accepted more bytes, so the peer has received earlier ones.
+    Progressed {
+        /// The connection.
+        connection: ConnectionId,
+    },
     /// The connection failed, was closed by the broker, or was lost.
     Disconnected {
         /// The connection.

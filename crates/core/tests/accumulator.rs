@@ -57,7 +57,7 @@ fn accumulator_22_batch_is_ready_after_linger_ms() {
 
 #[test]
 fn accumulator_22_full_batch_is_ready_at_once() {
-    let mut test = Test::warm(lingering(), 1, &[1]);
+    let mut test = Test::warm(lingering(), 1, &[1]).with_proven_link();
     let _small = test.send(0, &large(10_000));
     test.harness.advance(ms(1));
     assert_eq!(test.values(0).len(), 0);
@@ -68,7 +68,7 @@ fn accumulator_22_full_batch_is_ready_at_once() {
 
 #[test]
 fn accumulator_22_batches_grow_while_their_broker_is_busy() {
-    let mut test = Test::warm(lingering(), 1, &[1]);
+    let mut test = Test::warm(lingering(), 1, &[1]).with_proven_link();
     for _ in 0..2 {
         test.fault(Fault::Slow(ms(20)));
     }
@@ -181,7 +181,7 @@ fn accumulator_22_partition_waits_with_one_request_in_flight() {
 
 #[test]
 fn accumulator_23_large_record_has_its_own_batch() {
-    let mut test = Test::warm(lingering(), 1, &[1]);
+    let mut test = Test::warm(lingering(), 1, &[1]).with_proven_link();
     let small = test.send(0, "small");
     let topic = test.topic();
     let big = large(1_000_000);
@@ -434,7 +434,7 @@ fn accumulator_26_too_large_record_fails_alone() {
 
 /// Sends ten large records. The first requests have these faults. Returns the number of errors and of records in the log.
 fn send_large_batch(faults: &[Fault]) -> (usize, usize) {
-    let mut test = Test::warm(lingering(), 1, &[1]);
+    let mut test = Test::warm(lingering(), 1, &[1]).with_proven_link();
     faults.iter().for_each(|fault| test.fault(fault.clone()));
     let sent: Vec<Delivery> = (0..10).map(|_| test.send(0, &large(5_000))).collect();
     let errors = test.outcomes(sent).iter().filter(|outcome| outcome.is_err()).count();
@@ -464,9 +464,10 @@ fn accumulator_26_batch_is_split_after_an_unknown_result() {
 /// The topic's max.message.bytes was lowered between the attempts.
 #[test]
 fn accumulator_26_pieces_of_a_written_batch_are_no_duplicates() {
-    let (errors, written) =
-        send_large_batch(&[Fault::WriteAndLose, Fault::Refuse(ErrorCode::MESSAGE_TOO_LARGE)]);
-    assert!(errors > 0 && written == 10, "{errors} errors, {written} written");
+    let too_large = Fault::Refuse(ErrorCode::MESSAGE_TOO_LARGE);
+    // The third request has the first piece, and the fourth one the whole batch again.
+    let faults = [Fault::WriteAndLose, too_large.clone(), Fault::None, too_large];
+    assert_eq!(send_large_batch(&faults), (4, 10), "the first batch has four records");
 }
 
 /// The topic's max.message.bytes may have been increased.

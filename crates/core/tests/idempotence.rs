@@ -154,20 +154,19 @@ fn idempotence_33_later_batches_resolve_an_expired_one() {
 }
 
 #[test]
-fn idempotence_33_later_acknowledgement_proves_earlier_ones() {
+fn idempotence_60_later_acknowledgement_proves_nothing() {
     let mut config = short_lived();
     config.client.request_timeout = secs(20);
     let mut test = Test::warm(config, 1, &[1]);
     test.fault(Fault::WriteAndRefuse(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND));
-    let first = test.send_now(0, "a");
+    let mut first = test.send_now(0, "a");
     let second = test.send_now(0, "b");
-    // "b" is acknowledged, so "a" must be written too, even though its offset stays unknown.
     for _ in 0..5 {
         test.fault(Fault::Swallow);
     }
     test.outcome(second).expect("written");
-    let metadata = test.outcome(first).expect("written as well");
-    assert_eq!(metadata.offset, None);
+    test.harness.advance(secs(5));
+    assert!(matches!(first.result(), Some(Err(ProduceError::TimedOut { .. }))) && first.maybe_written());
     assert_eq!(test.values(0), ["a", "b"]);
 }
 

@@ -68,6 +68,9 @@ fn moving_batches_to_new_leaders_is_linear() {
 #[test]
 fn requeueing_refused_batches_is_linear() {
     assert_linear(|test, partitions| {
+        // After a pause, a partition has only one batch in flight.
+        let first = send_to_all(test, partitions);
+        assert_written(test, first);
         for _ in 0..2 {
             test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
         }

@@ -1,6 +1,8 @@
 //! Tests of the whole producer with simulated brokers in virtual time.
 
+mod producer_links;
 mod producer_metrics;
+mod producer_results;
 mod producer_support;
 mod support;
 
@@ -169,7 +171,8 @@ fn every_version_of_produce_is_understood() {
 
 #[test]
 fn invalid_record_and_its_batch_get_different_errors() {
-    let mut test = Test::warm(ProducerConfig { linger: ms(5), ..config() }, 1, &[1]);
+    let config = ProducerConfig { linger: ms(5), idempotence: false, retries: 0, ..config() };
+    let mut test = Test::warm(config, 1, &[1]);
     let error = BatchIndexAndErrorMessage {
         batch_index: 1,
         batch_index_error_message: Some("the key is missing".to_owned()),
@@ -191,7 +194,7 @@ fn invalid_record_and_its_batch_get_different_errors() {
         assert!(mate.is_retriable() && !errors[1].is_retriable());
     }
     let next = test.send(0, "d");
-    test.outcome(next).expect("the producer continues with a new epoch");
+    test.outcome(next).expect("the producer continues");
     assert_eq!(test.values(0), ["d"]);
     test.settle();
 }
@@ -355,7 +358,7 @@ impl Wake for Wakes {
 
 #[test]
 fn thousands_of_deliveries_of_one_batch_are_woken_once_each() {
-    let mut test = Test::warm(ProducerConfig { linger: ms(5), ..config() }, 1, &[1]);
+    let mut test = Test::warm(ProducerConfig { linger: ms(5), batch_size: 100_000, ..config() }, 1, &[1]);
     let topic = test.topic();
     let mut deliveries: Vec<Delivery> = (0..5_000).map(|_| test.send_to(&topic, 0, "")).collect();
     let wakes = Arc::new(Wakes::default());

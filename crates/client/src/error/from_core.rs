@@ -62,39 +62,18 @@ impl Error {
         of_authentication(failure).into()
     }
 
-    /// The error of a record that was sent `attempts` times without success.
-    pub(crate) fn of_delivery(error: &ProduceError, attempts: u32) -> Self {
-        let is_unknown = match error {
-            ProduceError::TimedOut { .. }
-            | ProduceError::Disconnected { .. }
-            | ProduceError::Authentication { .. }
-            | ProduceError::Fatal { .. }
-            | ProduceError::DriverLost
-            | ProduceError::Closed => attempts > 0,
-            ProduceError::Refused { code, .. } => match *code {
-                // A leader can return these after the append, and its followers may have the batch.
-                ErrorCode::REQUEST_TIMED_OUT
-                | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
-                | ErrorCode::NOT_LEADER_OR_FOLLOWER
-                | ErrorCode::KAFKA_STORAGE_ERROR
-                | ErrorCode::UNKNOWN_SERVER_ERROR => true,
-                // Earlier attempts were at least as large.
-                ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => false,
-                // The refusal says nothing about an earlier attempt without a response.
-                _ => attempts > 1,
-            },
-            _ => false,
-        };
-        Details { maybe_written: is_unknown, ..of_produce(error) }.into()
+    /// The error of a record that was not delivered.
+    pub(crate) fn of_delivery(error: &ProduceError, maybe_written: bool) -> Self {
+        Details { maybe_written, ..of_produce(error) }.into()
     }
 
     /// The error of a flush or close that has not delivered all records.
-    pub(crate) fn of_undelivered(Undelivered { records, error }: Undelivered) -> Self {
+    pub(crate) fn of_undelivered(Undelivered { records, error, maybe_written }: Undelivered) -> Self {
         let text = match records {
             1 => format!("1 record was not delivered: {error}"),
             _ => format!("{records} records were not delivered; the first one: {error}"),
         };
-        Details { cause: text.into(), ..of_produce(&error) }.into()
+        Details { cause: text.into(), maybe_written, ..of_produce(&error) }.into()
     }
 
     /// The error of missing metadata. `view` is the client's metadata at that time.
@@ -421,22 +400,4 @@ fn of_leader(error: LeaderRequestError, view: Option<&MetadataView>) -> Details 
 /// If the client knows only bootstrap addresses, no broker has answered yet.
 fn timeout_kind(view: &MetadataView) -> ErrorKind {
     if view.cluster.is_bootstrap() { ErrorKind::Unreachable } else { ErrorKind::Timeout }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn refusal_of_a_retry_does_not_deny_the_write() {
-        for (code, attempts, maybe_written) in [
-            (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 1, false),
-            (ErrorCode::TOPIC_AUTHORIZATION_FAILED, 2, true),
-            (ErrorCode::NOT_LEADER_OR_FOLLOWER, 1, true),
-            (ErrorCode::MESSAGE_TOO_LARGE, 2, false),
-        ] {
-            let error = ProduceError::Refused { topic: "t".into(), partition: 0, code, message: None };
-            assert_eq!(Error::of_delivery(&error, attempts).maybe_written(), maybe_written, "{code}");
-        }
-    }
 }

@@ -197,6 +197,8 @@ impl Error {
     }
 
     /// Whether the record may have been written despite the error. Sending it again may then write it twice.
+    ///
+    /// False only if the record was never sent, or brokers have refused every attempt. For `flush` and `close` it covers all their records.
     pub fn maybe_written(&self) -> bool {
         self.0.maybe_written
     }

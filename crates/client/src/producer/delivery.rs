@@ -53,7 +53,7 @@ impl Delivery {
 
     #[cold]
     fn failed(&self, error: &producer::ProduceError) -> Error {
-        Error::of_delivery(error, self.attempts())
+        Error::of_delivery(error, self.0.maybe_written())
     }
 }
 

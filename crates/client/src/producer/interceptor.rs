@@ -90,7 +90,7 @@ impl BatchObserver for Interceptors {
     fn batch_completed(&self, batch: &CompletedBatch<'_>) {
         let info = RecordInfo { topic: batch.topic(), partition: batch.partition() };
         for outcome in batch.outcomes() {
-            let outcome = outcome.map_err(|error| Error::of_delivery(&error, batch.attempts()));
+            let outcome = outcome.map_err(|error| Error::of_delivery(&error, batch.maybe_written()));
             for interceptor in &self.0 {
                 let call = || interceptor.on_acknowledgement(&info, outcome.as_ref());
                 if catch_unwind(AssertUnwindSafe(call)).is_err() {

@@ -26,7 +26,7 @@ use milena_core::{
     cluster::{PartitionInfo, TopicInfo},
     metadata::MetadataWait,
     metrics::SensorId,
-    producer::{Append, AppendError, MemoryWait, PoolClosed, ProducerShared, Reservation},
+    producer::{Append, AppendError, MemoryWait, PoolClosed, ProducerShared, Reservation, Undelivered},
     record::Record,
     time::Instant,
 };
@@ -278,9 +278,11 @@ impl Producer {
         self.driver.ended().await;
         // A record can be in both counts.
         let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
-        failures
-            .max_by_key(|failed| failed.records)
-            .map_or(Ok(()), |failed| Err(Error::of_undelivered(failed)))
+        let failed = failures.reduce(|one, other| {
+            let maybe_written = one.maybe_written || other.maybe_written;
+            Undelivered { maybe_written, ..std::cmp::max_by_key(one, other, |failed| failed.records) }
+        });
+        failed.map_or(Ok(()), |failed| Err(Error::of_undelivered(failed)))
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.

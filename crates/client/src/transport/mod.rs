@@ -4,11 +4,13 @@
 //! - `tcp`: plain TCP sockets (`security.protocol=PLAINTEXT`).
 //! - `tls`: TLS on top of such a stream.
 
+mod progress;
 mod tcp;
 mod tls;
 
 use std::{io, net::SocketAddr};
 
+pub(crate) use progress::ProgressReporter;
 pub(crate) use tcp::TcpConnector;
 pub(crate) use tls::alert_or;
 use tokio::io::{AsyncRead, AsyncWrite};

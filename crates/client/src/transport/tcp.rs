@@ -7,6 +7,13 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use super::Connector;
 
+/// The limit for the bytes in a socket that TCP has not sent yet. It does not limit the bytes in flight.
+///
+/// Linux would accept 4 MiB. On a slow link, the client could not see for minutes that they move, and they would still use the link
+/// after the connection is closed.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+const UNSENT_BYTES_MAX: u32 = 256 << 10;
+
 /// Opens plain TCP connections.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TcpConnector {
@@ -24,6 +31,9 @@ impl TcpConnector {
         // Nagle's algorithm would delay small requests (field_18).
         socket.set_nodelay(true)?;
         socket.set_keepalive(true)?;
+        // Ignore the error: some sandboxes lack the option, and the connection works without it.
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         if let Some(bytes) = self.send_buffer {
             socket.set_send_buffer_size(bytes)?;
         }

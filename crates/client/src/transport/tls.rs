@@ -29,13 +29,13 @@ struct PlaintextListener;
 
 impl<C: Connector> ChannelBuilder<C> {
     /// Runs the TLS handshake on a new stream.
-    pub(crate) async fn start_tls(
+    pub(crate) async fn start_tls<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         source: &TlsConfigSource,
-        stream: C::Stream,
+        stream: S,
         host: &str,
         address: SocketAddr,
-    ) -> io::Result<TlsStream<BufReader<C::Stream>>> {
+    ) -> io::Result<TlsStream<BufReader<S>>> {
         let name = tls::server_name(host).map_err(io::Error::other)?;
         let connector = TlsConnector::from(source.current().await.map_err(io::Error::other)?);
         let stream = BufReader::with_capacity(READ_BUFFER_SIZE, stream);

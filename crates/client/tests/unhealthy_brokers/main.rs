@@ -15,3 +15,4 @@ mod dead_hosts;
 mod observed;
 mod reach;
 mod support;
+mod unknown_results;

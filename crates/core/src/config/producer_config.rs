@@ -124,7 +124,7 @@ settings! {
     "transaction.two.phase.commit.enable" two_phase_commit: bool = false, boolean;
     /// How long a batch waits for more records until it is full.
     "linger.ms" linger: Duration = Duration::from_millis(5), millis;
-    /// The size at which a batch is sent without waiting for linger.ms. It may grow further while its broker
+    /// The size at which a batch is sent without waiting for linger.ms. With idempotence, it may grow further while its broker
     /// is busy.
     "batch.size" batch_size: usize = 16 << 10, between::<0, INT_MAX, _>;
     /// The memory for all unacknowledged batches in bytes.

@@ -7,14 +7,14 @@ use milena_protocol::{ApiKey, VersionRange};
 use rand::rngs::SmallRng;
 
 use super::{
-    ConnectionId, Lane, NodeId, NodeLane,
+    ConnectionId, Lane, LinkCapacity, NodeId, NodeLane,
     channel::Channel,
     connect_race::{ADDRESSES_MAX, ConnectRace},
     handshake::{self, BrokerIdentity, ChannelSecurity, Handshake},
     in_flight_requests::InFlightRequest,
     other_clusters::OtherClusters,
     outage::{FailedAttempt, Outage, elapsed},
-    rival::{OPEN_AFTER, REPEAT_AFTER, Rival},
+    rival::{OPEN_AFTER, REPEAT_AFTER, Rival, slowest_transfer},
     suspicion::ResponseTimes,
 };
 use crate::{
@@ -24,6 +24,9 @@ use crate::{
 
 /// The reason if a handshake waits too long for the SASL mechanism.
 pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
+
+/// More than a cluster has brokers.
+const FORMER_LINKS_MAX: usize = 1_024;
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +110,9 @@ pub(super) struct NodeConnection {
     pub(super) retry_at: Instant,
     /// The usual response times.
     pub(super) response_times: ResponseTimes,
+    pub(super) link: LinkCapacity,
+    /// When bytes or batches have last moved, or will move again after a throttle time. Silence and timeouts count from here.
+    moved_at: Instant,
     /// The time of the last response.
     pub(super) answered_at: Instant,
     /// When the node became suspected. `None` after its next response.
@@ -148,6 +154,8 @@ impl NodeConnection {
             setup_deadline: Instant::FAR_FUTURE,
             retry_at: Instant::ORIGIN,
             response_times: ResponseTimes::default(),
+            link: LinkCapacity::default(),
+            moved_at: Instant::ORIGIN,
             answered_at: Instant::ORIGIN,
             suspected_since: None,
             retiring: false,
@@ -221,7 +229,8 @@ impl NodeConnection {
 
     /// The earliest timeout of the requests in flight.
     pub(super) fn next_deadline(&self) -> Instant {
-        let deadline = self.channel.as_ref().and_then(|channel| channel.in_flight.next_deadline());
+        let deadline =
+            self.channel.as_ref().and_then(|channel| channel.in_flight.next_deadline(self.moved_at));
         deadline.unwrap_or(Instant::FAR_FUTURE)
     }
 
@@ -266,17 +275,26 @@ impl NodeConnection {
     fn silent_since(&self) -> Option<Instant> {
         // Responses come in order, so a request waits at least until the one before it has its response.
         let oldest = self.oldest().filter(|_| self.state == ConnectionState::Ready)?;
-        Some(oldest.sent_at.max(self.answered_at) + oldest.may_wait)
+        Some(
+            oldest.sent_at.max(self.answered_at).max(self.moved_at).max(self.throttled_until)
+                + oldest.may_wait,
+        )
+    }
+
+    /// The silence after which the node is suspected.
+    fn silence_bound(&self, floor: Duration) -> Duration {
+        self.response_times.bound(floor).max(self.link.expected_transfer_time())
     }
 
     /// When to open a rival connection, or to repeat the requests on it, if this connection stays silent.
     pub(super) fn rival_at(&self, floor: Duration) -> Option<Instant> {
         let silent_since = self.silent_since()?;
-        let bound = self.response_times.bound(floor);
+        let (bound, in_flight) = (self.silence_bound(floor), &self.channel.as_ref()?.in_flight);
         match &self.rival {
             Some(rival) => Some(rival.next_at(silent_since + bound * REPEAT_AFTER)),
-            None if self.last_address.is_some() && self.channel.as_ref()?.in_flight.are_repeatable() => {
-                Some(silent_since + bound * OPEN_AFTER)
+            None if self.last_address.is_some() && in_flight.are_repeatable() => {
+                let transfer = slowest_transfer(in_flight.iter().map(|request| request.bytes).sum());
+                Some(silent_since + transfer.max(bound * OPEN_AFTER))
             }
             None => None,
         }
@@ -292,17 +310,37 @@ impl NodeConnection {
             ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
                 Some(self.connecting_since + floor)
             }
-            ConnectionState::Ready => Some(self.silent_since()? + self.response_times.bound(floor)),
+            ConnectionState::Ready => Some(self.silent_since()? + self.silence_bound(floor)),
         }
     }
 
     /// Handles a response.
     pub(super) fn answered(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
         if let Some(floor) = floor {
-            let took = now - request.sent_at.max(self.answered_at);
+            let took = now - request.sent_at.max(self.answered_at).max(self.throttled_until);
             self.response_times.record_response_time(took.saturating_sub(request.may_wait), floor);
         }
+        self.link.record_round_trip(now - request.sent_at);
+        if request.measures_link() {
+            let took = now - (request.sent_at + self.link.round_trip()).max(self.answered_at);
+            self.link.record_response(request.bytes, took, request.timeout);
+            self.record_progress(now);
+        }
         self.answered_at = now;
+    }
+
+    /// Starts the timeouts of the requests in flight again, because they only wait for their turn on the link (unhealthy_60).
+    pub(super) fn record_progress(&mut self, at: Instant) {
+        self.moved_at = self.moved_at.max(at);
+    }
+
+    /// Handles a throttle time. The broker does not read the requests in flight before its end (unhealthy_61).
+    pub(super) fn throttle(&mut self, time: Duration, request_timeout: Duration, now: Instant) {
+        self.throttled_until = self.throttled_until.max(now + time);
+        self.link.record_throttle(time, request_timeout);
+        if self.oldest().is_some_and(InFlightRequest::measures_link) {
+            self.record_progress(now + time);
+        }
     }
 
     /// Starts an attempt to connect: to the next address, or with a DNS lookup if there is none.
@@ -402,6 +440,8 @@ impl NodeConnection {
 pub(super) struct ClusterConnectionStates {
     nodes: BTreeMap<NodeLane, NodeConnection>,
     by_connection: BTreeMap<ConnectionId, NodeLane>,
+    /// The links of removed brokers. A rebootstrap removes all of them, often because of a request that was too large.
+    former_links: BTreeMap<NodeLane, LinkCapacity>,
 }
 
 impl ClusterConnectionStates {
@@ -424,7 +464,10 @@ impl ClusterConnectionStates {
 
     /// Returns the node's connection. Adds it if necessary.
     pub(super) fn get_or_insert(&mut self, node: &Arc<Node>) -> &mut NodeConnection {
-        self.nodes.entry(node.id.into()).or_insert_with(|| NodeConnection::new(Arc::clone(node)))
+        self.nodes.entry(node.id.into()).or_insert_with(|| NodeConnection {
+            link: self.former_links.remove(&node.id.into()).unwrap_or_default(),
+            ..NodeConnection::new(Arc::clone(node))
+        })
     }
 
     /// Adds another connection to a known node.
@@ -457,7 +500,11 @@ impl ClusterConnectionStates {
     }
 
     pub(super) fn remove(&mut self, node: NodeLane) {
-        self.nodes.remove(&node);
+        let Some(removed) = self.nodes.remove(&node).filter(|_| node.lane == Lane::Main) else { return };
+        if self.former_links.len() == FORMER_LINKS_MAX {
+            self.former_links.pop_first();
+        }
+        self.former_links.insert(node, removed.link);
     }
 
     /// Assigns a socket to a node.

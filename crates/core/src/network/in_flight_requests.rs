@@ -17,6 +17,8 @@ pub(super) struct InFlightRequest {
     pub(super) api: ApiKey,
     pub(super) version: i16,
     pub(super) sent_at: Instant,
+    /// The size of the frame. 0 in the handshake.
+    pub(super) bytes: usize,
     pub(super) timeout: Duration,
     /// How long the broker may intentionally delay the response (such as fetch.max.wait.ms).
     pub(super) may_wait: Duration,
@@ -31,6 +33,11 @@ pub(super) struct InFlightRequest {
 impl InFlightRequest {
     pub(super) fn is_handshake(&self) -> bool {
         !matches!(self.purpose, Purpose::Client(_))
+    }
+
+    /// Whether the request has batches, and its response will show that the link has carried them.
+    pub(super) fn measures_link(&self) -> bool {
+        self.api == ApiKey::Produce && self.expects_response
     }
 
     pub(super) fn deadline(&self) -> Instant {
@@ -75,9 +82,9 @@ impl InFlightRequests {
         self.queue.pop_front()
     }
 
-    /// The earliest deadline of these requests.
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.queue.iter().map(InFlightRequest::deadline).min()
+    /// The earliest deadline of these requests. No timeout starts before `moved_at`.
+    pub(super) fn next_deadline(&self, moved_at: Instant) -> Option<Instant> {
+        self.queue.iter().map(|request| request.sent_at.max(moved_at) + request.timeout).min()
     }
 
     /// The request that the next response belongs to.

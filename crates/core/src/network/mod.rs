@@ -9,6 +9,7 @@ mod connect_race;
 mod connection_metrics;
 mod handshake;
 mod in_flight_requests;
+mod link_capacity;
 mod network_client;
 mod node_api_versions;
 mod node_lane;
@@ -22,6 +23,7 @@ mod versioned;
 pub use crate::{cluster::NodeId, engine::ConnectionId};
 pub(crate) use attempts::Attempts;
 pub use cluster_connection_states::ConnectionState;
+pub(crate) use link_capacity::LinkCapacity;
 pub use network_client::{
     DisconnectCause, LeastLoaded, NetworkClient, NodeReadiness, NodeStateChange, StateChange,
 };

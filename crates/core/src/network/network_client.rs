@@ -19,8 +19,8 @@ use rand::{SeedableRng, rngs::SmallRng};
 pub use selection::{LeastLoaded, NodeReadiness};
 
 use super::{
-    ClientRequest, ClientResponse, ConnectionId, ConnectionState, Lane, NodeApiVersions, NodeId, NodeLane,
-    OtherCluster, RequestFailure, RequestOwner, RequestToken,
+    ClientRequest, ClientResponse, ConnectionId, ConnectionState, Lane, LinkCapacity, NodeApiVersions,
+    NodeId, NodeLane, OtherCluster, RequestFailure, RequestOwner, RequestToken,
     cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection},
     connect_race::ConnectRace,
     connection_metrics::ConnectionMetrics,
@@ -385,6 +385,11 @@ impl NetworkClient {
         self.nodes.get(node.into()).map_or(0, NodeConnection::in_flight)
     }
 
+    /// The sizes that the way to the node is known to carry.
+    pub(crate) fn link_capacity(&self, node: NodeId) -> LinkCapacity {
+        self.nodes.get(node.into()).map(|state| state.link).unwrap_or_default()
+    }
+
     /// How long the oldest request in flight has been waiting.
     pub fn oldest_wait(&self, node: impl Into<NodeLane>, now: Instant) -> Option<Duration> {
         Some(now - self.nodes.get(node.into())?.oldest()?.sent_at)
@@ -461,7 +466,7 @@ impl NetworkClient {
     /// Sends no requests to the node for `time`, because the broker has requested this (KIP-219). Never shortens an earlier throttling.
     pub fn throttle(&mut self, node: impl Into<NodeLane>, time: Duration, now: Instant) {
         if let Some(state) = self.nodes.get_mut(node.into()) {
-            state.throttled_until = state.throttled_until.max(now + time);
+            state.throttle(time, self.request_timeout, now);
         }
     }
 
@@ -507,6 +512,7 @@ impl NetworkClient {
                     api,
                     version,
                     sent_at: now,
+                    bytes: frame.len(),
                     timeout: request.timeout,
                     may_wait: request.may_wait,
                     expects_response: request.expects_response,

@@ -18,6 +18,15 @@ pub(super) const OPEN_AFTER: u32 = 2;
 /// slow follower on a healthy connection, and repeating it costs both sides.
 pub(super) const REPEAT_AFTER: u32 = 6;
 
+/// The client opens the rival only when a link of this speed would have carried all requests in flight. A slow link looks like a dead
+/// one, and a second copy would take half of it. Kafka's producer needs about this speed too (unhealthy_63).
+const SLOWEST_BYTES_PER_SECOND: u64 = 4 << 10;
+
+/// Returns how long these bytes may be on a slow link.
+pub(super) fn slowest_transfer(bytes: usize) -> Duration {
+    Duration::from_millis(bytes as u64 * 1_000 / SLOWEST_BYTES_PER_SECOND)
+}
+
 /// The client replaces a socket that does not connect within this time, because TCP repeats a lost SYN at growing intervals.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -34,9 +34,9 @@ pub(crate) enum Outcome {
         /// The timestamp of all records, if the topic uses LogAppendTime.
         log_append_time: Option<i64>,
     },
-    /// The batch has failed. As far as the client knows, no record was written.
+    /// The batch has failed. [`Delivery::maybe_written`] shows whether a broker may have it.
     Failed(ProduceError),
-    /// The broker has rejected the batch because of some of its records (KIP-467).
+    /// The broker has rejected the batch because of some of its records, which are sorted by index (KIP-467).
     Refused { code: ErrorCode, records: Arc<[(u32, Option<Arc<str>>)]> },
     /// The records were moved to other batches. Sorted by the index of the first record.
     Split(Vec<Piece>),
@@ -52,11 +52,6 @@ pub(crate) struct Piece {
     pub(crate) completion: Arc<BatchCompletion>,
 }
 
-impl Outcome {
-    /// Written at an unknown offset.
-    pub(crate) const WRITTEN: Self = Self::Acknowledged { base_offset: None, log_append_time: None };
-}
-
 /// The result of a batch, shared by the batch and the [`Delivery`] of each record. It is set once.
 pub struct BatchCompletion {
     topic: Arc<str>,
@@ -64,6 +59,8 @@ pub struct BatchCompletion {
     partition: AtomicI32,
     /// How often the records were sent.
     attempts: AtomicU32,
+    /// The attempts that no broker has refused before its append. Each of them may have written the records.
+    unrefused_attempts: AtomicU32,
     /// The number of records. 0 while the batch accepts more.
     records: AtomicU32,
     unseen: Arc<UnseenFailures>,
@@ -108,6 +105,22 @@ impl BatchCompletion {
 
     pub(crate) fn note_sent(&self) {
         self.attempts.fetch_add(1, Ordering::Relaxed);
+        self.unrefused_attempts.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Notes that one attempt has certainly not written the records.
+    pub(crate) fn note_refused(&self) {
+        self.unrefused_attempts.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// The number of attempts that may have written the records, including one in flight.
+    pub(crate) fn unrefused_attempts(&self) -> u32 {
+        self.unrefused_attempts.load(Ordering::Relaxed)
+    }
+
+    /// Whether any attempt may have written the records.
+    pub(crate) fn maybe_written(&self) -> bool {
+        self.unrefused_attempts() > 0
     }
 
     fn resolve(&self, outcome: Outcome) {
@@ -162,7 +175,8 @@ impl BatchCompletion {
             Outcome::Failed(error) => Some(error.clone()),
             Outcome::Refused { code, records } => {
                 let (topic, partition, code) = (Arc::clone(&self.topic), self.partition(), *code);
-                Some(match records.iter().find(|(refused, _)| *refused == index) {
+                let place = records.binary_search_by_key(&index, |(refused, _)| *refused);
+                Some(match place.ok().and_then(|place| records.get(place)) {
                     Some((_, message)) => {
                         let message = message.clone().unwrap_or_else(|| Arc::from(code.message()));
                         ProduceError::InvalidRecord { topic, partition, code, message }
@@ -209,13 +223,30 @@ impl Delivery {
     /// stops responding.
     #[inline]
     pub fn partition(&self) -> i32 {
-        self.completion.partition()
+        self.current_batch().partition()
     }
 
     /// How often the record was sent. 0 while it waits in the producer's queue. More than 1 after a retry. A record that failed with 0
     /// attempts is certainly not in the log.
     pub fn attempts(&self) -> u32 {
-        self.completion.attempts.load(Ordering::Relaxed)
+        self.current_batch().attempts.load(Ordering::Relaxed)
+    }
+
+    /// Whether a broker may have written the record. False only if it was never sent, or if brokers have refused every attempt.
+    pub fn maybe_written(&self) -> bool {
+        self.current_batch().maybe_written()
+    }
+
+    /// The batch that has the record now, after all splits.
+    #[inline]
+    fn current_batch(&self) -> &BatchCompletion {
+        let (mut batch, mut index) = (&self.completion, self.index);
+        while let Some(Outcome::Split(pieces)) = batch.outcome.get()
+            && let Some(piece) = piece_of(pieces, index)
+        {
+            (batch, index) = piece;
+        }
+        batch
     }
 
     /// The record's result, if it is available.
@@ -223,7 +254,7 @@ impl Delivery {
     pub fn result(&mut self) -> Option<Result<RecordMetadata, ProduceError>> {
         loop {
             let (completion, index) = match self.completion.outcome.get()? {
-                Outcome::Split(pieces) => piece_of(pieces, self.index)?,
+                Outcome::Split(pieces) => piece_of(pieces, self.index).map(owned)?,
                 outcome => {
                     let result = self.read(outcome);
                     self.slot = Slot::SEEN;
@@ -256,10 +287,14 @@ impl Delivery {
 }
 
 /// The batch that record `index` was moved to, and its index there.
-fn piece_of(pieces: &[Piece], index: u32) -> Option<(Arc<BatchCompletion>, u32)> {
+fn piece_of(pieces: &[Piece], index: u32) -> Option<(&Arc<BatchCompletion>, u32)> {
     let after = pieces.partition_point(|piece| piece.first <= index);
     let piece = pieces.get(after.checked_sub(1)?)?;
-    Some((Arc::clone(&piece.completion), piece.base + (index - piece.first)))
+    Some((&piece.completion, piece.base + (index - piece.first)))
+}
+
+fn owned((completion, index): (&Arc<BatchCompletion>, u32)) -> (Arc<BatchCompletion>, u32) {
+    (Arc::clone(completion), index)
 }
 
 impl Future for Delivery {
@@ -270,7 +305,7 @@ impl Future for Delivery {
         loop {
             let next = match this.completion.poll(&mut this.slot, cx) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Outcome::Split(pieces)) => piece_of(pieces, this.index),
+                Poll::Ready(Outcome::Split(pieces)) => piece_of(pieces, this.index).map(owned),
                 Poll::Ready(outcome) => {
                     let result = this.read(outcome);
                     this.slot = Slot::SEEN;
@@ -299,7 +334,7 @@ impl Delivery {
             Some(Outcome::Split(_)) => {
                 if let Some(Err(error)) = self.result() {
                     // `result` has counted the error as read.
-                    self.completion.unseen.add_unread(1, &error);
+                    self.completion.unseen.add_unread(1, &error, self.maybe_written());
                     self.completion.unseen.add(&self.completion.topic, 1, error);
                 }
             }
@@ -348,8 +383,18 @@ impl IncompleteBatches {
         let (outcome, wakers) = (OnceLock::new(), Mutex::default());
         let (partition, attempts) = (AtomicI32::new(partition), AtomicU32::new(attempts));
         let (records, unseen) = (AtomicU32::new(0), Arc::clone(&self.unseen));
-        let completion =
-            Arc::new(BatchCompletion { topic, partition, attempts, records, unseen, id, outcome, wakers });
+        let unrefused_attempts = AtomicU32::new(0);
+        let completion = Arc::new(BatchCompletion {
+            topic,
+            partition,
+            attempts,
+            unrefused_attempts,
+            records,
+            unseen,
+            id,
+            outcome,
+            wakers,
+        });
         self.batches.lock().insert(id, Arc::clone(&completion));
         Completer {
             completion,
@@ -416,6 +461,7 @@ impl Completer {
         let BatchCompletion { topic, attempts, .. } = &*self.completion;
         let attempts = attempts.load(Ordering::Relaxed);
         let mut piece = self.incomplete.open_after(Arc::clone(topic), self.completion.partition(), attempts);
+        piece.completion.unrefused_attempts.store(self.completion.unrefused_attempts(), Ordering::Relaxed);
         piece.is_piece = true;
         piece.sizes.largest_record = self.sizes.largest_record;
         piece
@@ -437,7 +483,11 @@ impl Completer {
         };
         let error = self.completion.error_at(culprit, &outcome);
         if let Some(error) = &error {
-            self.completion.unseen.add_unread(self.completion.records(), error);
+            self.completion.unseen.add_unread(
+                self.completion.records(),
+                error,
+                self.completion.maybe_written(),
+            );
             let partition =
                 TopicPartition::new(Arc::clone(&self.completion.topic), self.completion.partition());
             self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
@@ -519,6 +569,11 @@ impl CompletedBatch<'_> {
         self.completion.attempts.load(Ordering::Relaxed)
     }
 
+    /// Whether a broker may have written the batch, also if it has failed.
+    pub fn maybe_written(&self) -> bool {
+        self.completion.maybe_written()
+    }
+
     /// The results of its records, in order. The timestamp is −1 if the topic uses CreateTime, because the batch does not store
     /// the timestamps of single records.
     pub fn outcomes(&self) -> impl Iterator<Item = Result<RecordMetadata, ProduceError>> + '_ {
@@ -546,12 +601,18 @@ impl AllComplete {
             let pieces = match batch.poll(&mut self.slot, cx) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Outcome::Split(pieces)) => {
-                    pieces.iter().map(|piece| Arc::clone(&piece.completion)).collect()
+                    // A new batch may have several runs of records. Count it only for its first one.
+                    let batches = pieces.iter().rev().filter(|piece| piece.base == 0);
+                    batches.map(|piece| Arc::clone(&piece.completion)).collect()
                 }
                 Poll::Ready(outcome) => {
                     if let Some(error) = batch.error_at(0, outcome) {
-                        let first = Undelivered { records: 0, error };
-                        self.undelivered.get_or_insert(first).records += batch.records().max(1);
+                        Undelivered::add(
+                            &mut self.undelivered,
+                            batch.records().max(1),
+                            &error,
+                            batch.maybe_written(),
+                        );
                     }
                     Vec::new()
                 }

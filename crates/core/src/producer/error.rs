@@ -108,10 +108,9 @@ pub enum ProduceError {
         /// The broker's message for the record.
         message: Arc<str>,
     },
-    /// The broker has rejected the batch because of another record (KIP-467). This record is valid.
-    #[error(
-        "{topic}-{partition}: another record of the same batch was refused ({code}): send this one again"
-    )]
+    /// The broker has rejected the batch because of another record (KIP-467). This record is valid, but the producer could not send it again:
+    /// it is part of a transaction, `retries` is used up, or an earlier attempt may have written it.
+    #[error("{topic}-{partition}: another record of the same batch was refused ({code}); this one is valid")]
     BatchMate {
         /// The topic.
         topic: Arc<str>,

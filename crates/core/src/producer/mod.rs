@@ -4,6 +4,7 @@
 //! returns a [`Delivery`]. On the driver's thread, the [`Sender`] takes batches that are ready, assigns sequence
 //! numbers, sends and retries them, and sets the result of each [`Delivery`].
 
+mod batch_cut;
 mod buffer_pool;
 mod completion;
 mod compression_job;
@@ -23,6 +24,7 @@ mod queue_id;
 mod record_accumulator;
 mod rescue;
 mod sender;
+mod size_limits;
 mod spare_buffers;
 mod topic_queues;
 mod transaction;

@@ -12,7 +12,7 @@ use std::{
 };
 
 use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use super::queue_id::QueueId;
 use super::{
@@ -20,6 +20,7 @@ use super::{
     buffer_pool::{BufferPool, Reservation},
     completion::Completer,
     placement::Placement,
+    size_limits::{BatchLimit, Room},
 };
 use crate::{record::Record, time::Instant};
 
@@ -51,7 +52,7 @@ pub(crate) struct PartitionQueue {
     /// The partitioner of the topic.
     pub(crate) partitioner: Arc<BuiltInPartitioner>,
     batch_size: usize,
-    /// max.request.size.
+    /// See `SizeLimits::queued_batch`.
     max_batch: usize,
     /// milena.batch.max.records.
     max_records: u32,
@@ -78,13 +79,17 @@ pub(crate) struct QueueState {
     pub(crate) sticky_bytes: usize,
     /// The size of the last batch that was taken, as an estimate for the next one.
     pub(crate) last_batch: usize,
-    /// The maximum size of a batch: max.request.size, or less for a time after a MESSAGE_TOO_LARGE.
+    /// The maximum size of a batch. It is lower for a time after a MESSAGE_TOO_LARGE.
     pub(crate) max_batch: usize,
     /// When a lower `max_batch` ends, because the topic's max.message.bytes may have been raised.
     lowered_until: Instant,
     /// Whether the queue is in the Sender's set of active queues, or in the list that the Sender will take
     /// next.
     listed: bool,
+    /// Whether the open batch is young enough to grow beyond batch.size.
+    can_grow: bool,
+    /// Whether the queue's topic was freed. A caller with old metadata must look for the new queue.
+    pub(crate) is_freed: bool,
 }
 
 /// The result of appending a record.
@@ -117,6 +122,8 @@ impl PartitionQueue {
             max_batch,
             lowered_until: Instant::ORIGIN,
             listed: false,
+            can_grow: true,
+            is_freed: false,
         };
         let hints = Hints {
             oldest: AtomicU64::new(u64::MAX),
@@ -137,7 +144,7 @@ impl PartitionQueue {
     }
 
     #[inline]
-    pub(crate) fn lock(&self) -> parking_lot::MutexGuard<'_, QueueState> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, QueueState> {
         self.state.lock()
     }
 
@@ -150,7 +157,7 @@ impl PartitionQueue {
             state.max_batch = self.max_batch;
         }
         self.close_open(state);
-        state.open = Some(batch);
+        (state.open, state.can_grow) = (Some(batch), true);
         !std::mem::replace(&mut state.listed, true)
     }
 
@@ -175,7 +182,7 @@ impl PartitionQueue {
         needed: usize,
         sticky: bool,
     ) -> Option<Appended> {
-        let max_batch = state.max_batch;
+        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
         let batch = state.open.as_mut()?;
         let before = batch.builder.len();
         // The first record of a batch always fits, because the batch was created for its size.
@@ -243,11 +250,25 @@ impl PartitionQueue {
         state.full.iter().chain(&state.open).map(|batch| batch.builder.record_count() as usize).sum()
     }
 
-    /// Takes the oldest batch, if it has at most `room` bytes.
-    pub(crate) fn take_within(&self, room: usize) -> Option<OpenBatch> {
-        let state = self.state.lock();
+    /// Cuts the oldest batch to `limit`, and takes it if it then fits into `room`.
+    pub(super) fn take_within(
+        &self,
+        room: Room,
+        limit: BatchLimit,
+        pool: &Arc<BufferPool>,
+    ) -> Option<OpenBatch> {
+        let mut state = self.state.lock();
+        let limit = limit.at_most(state.max_batch);
+        let first = &state.full.front().or(state.open.as_ref())?.builder;
+        if first.len() > limit.bytes && first.record_count() > 1 {
+            let whole = state.full.pop_front().or_else(|| state.open.take())?;
+            for piece in MutexGuard::unlocked(&mut state, || whole.cut(limit, pool)).into_iter().rev() {
+                state.full.push_front(piece);
+            }
+            self.update_hints(&state);
+        }
         let first = state.full.front().or(state.open.as_ref());
-        if first.is_none_or(|first| first.builder.len() > room) {
+        if first.is_none_or(|first| !room.fits(first.builder.len(), first.builder.record_count())) {
             return None;
         }
         self.take_from(state)
@@ -291,7 +312,7 @@ impl PartitionQueue {
         !std::mem::replace(&mut state.listed, true)
     }
 
-    fn take_from(&self, mut state: parking_lot::MutexGuard<'_, QueueState>) -> Option<OpenBatch> {
+    fn take_from(&self, mut state: MutexGuard<'_, QueueState>) -> Option<OpenBatch> {
         let mut batch = state.full.pop_front().or_else(|| state.open.take());
         state.last_batch = batch.as_ref().map_or(0, |batch| batch.builder.len());
         self.update_hints(&state);
@@ -331,11 +352,31 @@ impl PartitionQueue {
         empty
     }
 
-    /// Limits the size of batches for a time, after the broker has refused a larger one.
-    pub(crate) fn lower_max_batch(&self, bytes: usize, now: Instant) {
+    /// Limits the size of batches for a time, after the broker has refused a larger one. Returns whether the limit was higher.
+    pub(crate) fn lower_max_batch(&self, bytes: usize, now: Instant) -> bool {
         let mut state = self.state.lock();
+        let was_higher = state.max_batch > bytes;
         state.max_batch = state.max_batch.min(bytes);
         state.lowered_until = now + LOWERED_FOR;
+        was_higher
+    }
+
+    /// Limits the open batch to batch.size if it is older than `age`. All its records expire with the first one (accumulator_65).
+    pub(crate) fn stop_growth(&self, age: Duration, now: Instant) {
+        let state = &mut *self.state.lock();
+        let Some(batch) = state.open.as_mut().filter(|batch| now >= batch.created_at + age) else { return };
+        if std::mem::replace(&mut state.can_grow, false) && batch.memory.bytes() > 2 * self.batch_size {
+            state.last_batch = batch.builder.len();
+            batch.give_back_unused();
+        }
+    }
+
+    /// Marks the queues as freed, if the Sender has retired all of them. Returns whether it has.
+    pub(super) fn free_all(queues: &[&Arc<Self>]) -> bool {
+        let mut states: Vec<_> = queues.iter().map(|queue| queue.state.lock()).collect();
+        let are_unused = states.iter().all(|state| !state.listed);
+        states.iter_mut().for_each(|state| state.is_freed = are_unused);
+        are_unused
     }
 }
 

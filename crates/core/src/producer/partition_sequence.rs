@@ -1,10 +1,11 @@
 //! The sequence numbers of a partition, and the batches whose result is unknown.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use milena_protocol::{Uuid, records::increment_sequence};
+use milena_protocol::{ErrorCode, Uuid, records::increment_sequence};
 
 use super::{
+    ProduceError,
     completion::Outcome,
     producer_batch::{LeftBehind, ProducerBatch, ProducerIdentity, Sequence},
     producer_state::ProducerState,
@@ -18,6 +19,10 @@ const FORMER_TOPICS_MAX: usize = 4;
 /// time, unless they are isolated.
 const DISPUTE_MIN: Duration = Duration::from_secs(5);
 
+/// How long an acknowledgement counts as a sign that the leader has the producer's state. The state expires by the timestamps of the
+/// records, so no pause is too short for that, and a longer time would save only one round trip.
+const STATE_TRUSTED_FOR: Duration = Duration::from_millis(250);
+
 /// An `order` that no batch has: only a new epoch resolves it.
 const NEVER_ACKNOWLEDGED: u64 = u64::MAX;
 
@@ -26,9 +31,9 @@ const NEVER_ACKNOWLEDGED: u64 = u64::MAX;
 pub(crate) struct PartitionSequence {
     identity: Option<ProducerIdentity>,
     next: i32,
-    /// Whether to send only one batch at a time, until one is acknowledged. After a failure this avoids five failures at each retry. At the
-    /// start of a sequence it protects the order: a broker without state for this producer accepts any sequence number. If the first batch
-    /// failed and the second one was written, the first could only be written after it.
+    /// Whether to send only one batch at a time, until one is acknowledged. After a failure this avoids five failures at each retry. At the start of
+    /// a sequence, after a pause and at a new leader it protects the order: a broker without state for this producer accepts any sequence
+    /// number. If the first batch failed and the second one was written, the first could only be written after it.
     pub(crate) is_probing: bool,
     /// The former topic that the current sequence belongs to, if the topic was created again.
     leaving: Option<Uuid>,
@@ -39,8 +44,16 @@ pub(crate) struct PartitionSequence {
     unresolved: Option<u64>,
     /// A broker that claims not to have a batch which another broker may have written.
     disputed: Option<Dispute>,
-    /// All batches below this `order` are written, even if not acknowledged, because brokers accept batches only in order.
-    written_below: u64,
+    last_acknowledgement: Option<Acknowledgement>,
+}
+
+/// It proves nothing about earlier batches: the broker may have had no state for the producer (idempotence_60).
+#[derive(Clone, Copy, Debug)]
+struct Acknowledgement {
+    node: NodeId,
+    at: Instant,
+    /// The highest `order` that was acknowledged in this sequence.
+    order: u64,
 }
 
 /// See [`PartitionSequence::is_lack_confirmed`].
@@ -56,6 +69,11 @@ impl PartitionSequence {
     /// Whether it is unknown if a batch that will not be sent again was written.
     pub(crate) fn is_unresolved(&self) -> bool {
         self.unresolved.is_some()
+    }
+
+    /// The producer id and epoch of the sequence. `None` before its first batch.
+    pub(crate) fn identity(&self) -> Option<ProducerIdentity> {
+        self.identity
     }
 
     /// Whether the sequence belongs to an earlier epoch or producer id.
@@ -83,27 +101,24 @@ impl PartitionSequence {
         self.next = increment_sequence(self.next, records);
     }
 
-    /// Handles the acknowledgement of the batch with this `order`, which also proves that all earlier batches are written.
-    pub(crate) fn acknowledged(&mut self, order: u64) {
-        self.is_probing = false;
+    /// Handles the acknowledgement of the batch with this `order`. The leader now expects the sequence number after it.
+    pub(crate) fn acknowledged(&mut self, order: u64, node: NodeId, now: Instant) {
         self.disputed = None;
-        if self.identity.is_some() {
-            self.written_below = self.written_below.max(order);
-        }
+        let highest = self.last_acknowledgement.map_or(order, |last| last.order.max(order));
+        self.last_acknowledgement = Some(Acknowledgement { node, at: now, order: highest });
         if self.unresolved.is_some_and(|lost| lost <= order) {
             self.unresolved = None;
         }
     }
 
-    /// Whether the batch is known to be written although it was not acknowledged. The producer sends it again to get its offset. If the
-    /// broker no longer remembers it, it is still written.
-    pub(crate) fn is_written(&self, batch: &ProducerBatch) -> bool {
-        batch.attempts > 0 && batch.order < self.written_below
+    /// Whether `node` has just shown that it has the producer's state, so that it refuses a batch after a missing one (idempotence_61).
+    pub(crate) fn is_known_to(&self, node: NodeId, now: Instant) -> bool {
+        self.last_acknowledgement.is_some_and(|last| last.node == node && now < last.at + STATE_TRUSTED_FOR)
     }
 
     /// Handles a batch that will not be sent again, although the broker may not have it.
     pub(crate) fn lost(&mut self, batch: &ProducerBatch) {
-        if batch.sequence.is_some() && !self.is_written(batch) {
+        if batch.sequence.is_some() {
             self.unresolved = self.unresolved.max(Some(batch.order));
         }
     }
@@ -162,12 +177,13 @@ impl PartitionSequence {
         }
         self.former_topics.push((topic_id, identity, self.next));
         for batch in waiting {
-            let ProducerBatch { attempted_epoch, may_be_written, .. } = *batch;
+            let ProducerBatch { attempted_epoch, may_be_written, is_piece_in_doubt, .. } = *batch;
             let left = batch.sequence.map(|sequence| LeftBehind {
                 topic_id,
                 sequence,
                 attempted_epoch,
                 may_be_written,
+                is_piece_in_doubt,
             });
             batch.left_behind.extend(left);
         }
@@ -185,44 +201,62 @@ impl PartitionSequence {
             let left = batch.left_behind.remove(place);
             batch.sequence = Some(left.sequence);
             batch.attempted_epoch = left.attempted_epoch;
-            batch.may_be_written = left.may_be_written;
+            (batch.may_be_written, batch.is_piece_in_doubt) = (left.may_be_written, left.is_piece_in_doubt);
         }
     }
 
     /// Starts a new sequence if the current one is unusable and no batch has an unknown result. Call it only if no batch is in flight.
     /// `topic_id` is the partition's current topic, and `waiting` are its batches to be sent again.
     ///
-    /// The waiting batches get new sequence numbers when they are sent. This is safe: none of them is written, because the first one is
-    /// not. A topic that was created again has none of them either.
+    /// The waiting batches get new sequence numbers when they are sent. This is safe, because the leader has denied each one that was in
+    /// doubt (idempotence_62). A topic that was created again has none of them either.
     pub(crate) fn resolve(
         &mut self,
         topic_id: Uuid,
         waiting: &mut VecDeque<ProducerBatch>,
         state: &mut ProducerState,
     ) {
-        let Some(lost) = self.unresolved else { return };
-        let unknown = waiting.front().is_some_and(|first| first.sequence.is_some() && first.may_be_written);
-        if unknown && lost != NEVER_ACKNOWLEDGED {
+        if !self.is_unresolved() || (self.leaving.is_none() && waiting.iter().any(ProducerBatch::is_in_doubt))
+        {
             return;
         }
-        let leaving = self.leaving.take();
-        if let Some(left) = leaving {
-            self.leave_behind(left, waiting);
+        let (leaving, acknowledgement) = (self.leaving.take(), self.last_acknowledgement.take());
+        match (leaving, acknowledgement) {
+            (Some(left), _) => self.leave_behind(left, waiting),
+            (None, Some(acknowledgement)) => handle_overtaken(waiting, acknowledgement.order),
+            (None, None) => {}
         }
         if let Some(identity) = self.identity.take() {
             state.bump(identity);
         }
         (self.unresolved, self.disputed) = (None, None);
         self.next = 0;
-        while let Some(first) = waiting.pop_front_if(|first| self.is_written(first)) {
-            first.complete(Outcome::WRITTEN);
-        }
         for batch in &mut *waiting {
             batch.sequence = None;
-            (batch.may_be_written, batch.is_piece_in_doubt) = (false, false);
+            batch.clear_doubt();
         }
         if leaving.is_some() {
             self.take_up_again(topic_id, waiting);
         }
     }
+}
+
+/// Handles the waiting batches before the acknowledged `order`. The leader has denied them, so it had lost the producer's state.
+///
+/// A batch that was always refused is written late, as in Kafka's producer. Any other may be in the log from before the loss, and fails.
+fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64) {
+    waiting.retain(|batch| {
+        if batch.order >= order {
+            return true;
+        }
+        let (topic, partition) = (Arc::clone(batch.completion().topic()), batch.completion().partition());
+        if !batch.completion().maybe_written() {
+            tracing::warn!(%topic, partition, "a batch is written after later ones: the leader had lost the producer's state");
+            return true;
+        }
+        let message = Some("the leader has lost the producer's state, so it is unknown whether it has the record".into());
+        let code = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+        batch.complete(Outcome::Failed(ProduceError::Refused { topic, partition, code, message }));
+        false
+    });
 }

@@ -5,6 +5,7 @@ use std::{collections::VecDeque, sync::Arc};
 use milena_protocol::Uuid;
 
 use super::{
+    completion::Outcome,
     partition_queue::{PartitionQueue, QueueId},
     partition_sequence::PartitionSequence,
     producer_batch::ProducerBatch,
@@ -18,7 +19,7 @@ use crate::{
 /// The maximum number of batches in flight per partition with idempotence, because brokers remember the last five (idempotence_34).
 pub(crate) const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
-/// The partitions with records so far, by queue id. A partition that was used stays, because of its sequence.
+/// The partitions with records so far, by queue id. An idle partition stays until its topic is freed, because of its sequence.
 #[derive(Debug, Default)]
 pub(crate) struct Partitions(Vec<Option<PartitionState>>);
 
@@ -45,6 +46,8 @@ pub(crate) struct PartitionState {
     pub(crate) in_flight: VecDeque<InFlightBatch>,
     /// Whether a batch is being compressed. The next one waits, to keep the order.
     pub(crate) compressing: bool,
+    /// How many times smaller the codec will probably make the next batch. At least 1.
+    pub(crate) compression_ratio: f64,
     /// Whether the coordinator must add the partition to the transaction before a batch is sent.
     pub(crate) awaits_addition: bool,
     /// Since when the partition has been idle.
@@ -85,6 +88,10 @@ impl Partitions {
         }
     }
 
+    pub(crate) fn remove(&mut self, id: QueueId) -> Option<PartitionState> {
+        self.0.get_mut(id.index())?.take()
+    }
+
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut PartitionState> {
         self.0.iter_mut().flatten()
     }
@@ -100,6 +107,7 @@ impl PartitionState {
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             compressing: false,
+            compression_ratio: 1.0,
             awaits_addition: false,
             idle_since: None,
             drained_records: 0,
@@ -150,13 +158,9 @@ impl PartitionState {
                 return Some(Blocked::UntilEvent);
             }
         }
-        let is_unresolved = self.sequence.is_unresolved();
-        let Some(first) = self.waiting.front() else {
-            return is_unresolved.then_some(Blocked::UntilEvent);
+        let Some((_, first)) = self.next_waiting() else {
+            return self.sequence.is_unresolved().then_some(Blocked::UntilEvent);
         };
-        if is_unresolved && !(first.sequence.is_some() && first.may_be_written) {
-            return Some(Blocked::UntilEvent);
-        }
         if self.has_stale_leader_epoch() {
             return Some(Blocked::UntilEvent);
         }
@@ -165,12 +169,19 @@ impl PartitionState {
         (now < first.retry_at && !new_leader).then_some(Blocked::Until(first.retry_at))
     }
 
+    /// The waiting batch to send next, with its index. While the sequence is unresolved, only batches in doubt are sent.
+    pub(crate) fn next_waiting(&self) -> Option<(usize, &ProducerBatch)> {
+        self.waiting
+            .iter()
+            .enumerate()
+            .find(|(_, batch)| !self.sequence.is_unresolved() || batch.is_in_doubt())
+    }
+
     /// Whether the known leader epoch is older than the one that the next batch was already sent to. Then the metadata is outdated: the
     /// former leader would only report a gap.
     pub(crate) fn has_stale_leader_epoch(&self) -> bool {
-        self.waiting.front().is_some_and(|first| {
-            let in_doubt = first.sequence.is_some() && first.may_be_written;
-            in_doubt && self.leader_epoch.is_some() && self.leader_epoch < first.attempted_epoch
+        self.next_waiting().is_some_and(|(_, first)| {
+            first.is_in_doubt() && self.leader_epoch.is_some() && self.leader_epoch < first.attempted_epoch
         })
     }
 
@@ -189,9 +200,40 @@ impl PartitionState {
 
     /// Puts a batch that was sent, or a part of one, back into the waiting batches in order (accumulator_25).
     pub(crate) fn requeue(&mut self, batch: ProducerBatch) {
-        self.sequence.is_probing |= batch.attempts > 0;
+        self.sequence.is_probing |= batch.sequence.is_some();
         let place = self.waiting.partition_point(|other| other.order < batch.order);
         self.waiting.insert(place, batch);
+    }
+
+    /// Completes a batch that `node` has acknowledged, and the other pieces if the whole batch was sent in its place.
+    pub(crate) fn acknowledge(
+        &mut self,
+        batch: &ProducerBatch,
+        base_offset: Option<i64>,
+        log_append_time: Option<i64>,
+        node: NodeId,
+        now: Instant,
+    ) {
+        self.sequence.is_probing &= !self.is_first(batch);
+        self.sequence.acknowledged(batch.order, node, now);
+        batch.complete(Outcome::Acknowledged { base_offset, log_append_time });
+        if batch.records_of_largest_whole() == 0 {
+            return;
+        }
+        let written = batch.order..batch.order + u64::from(batch.records_of_sent_whole().unwrap_or(0));
+        let pieces = batch.order..batch.order + u64::from(batch.records_of_largest_whole());
+        self.waiting.retain_mut(|piece| {
+            let is_written = written.contains(&piece.order);
+            if is_written {
+                let base_offset =
+                    base_offset.map(|base| base.saturating_add_unsigned(piece.order - batch.order));
+                piece.complete(Outcome::Acknowledged { base_offset, log_append_time });
+            } else if pieces.contains(&piece.order) && piece.attempts == 0 {
+                // A broker with a larger batch at these sequence numbers would have reported a gap.
+                piece.clear_doubt();
+            }
+            !is_written
+        });
     }
 
     /// Sets the topic's id. A different id means that the topic was created again with a new log.

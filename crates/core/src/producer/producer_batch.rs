@@ -6,8 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milena_protocol::{
-    Uuid,
-    records::{CompressedBatch, RecordBatches, RecordsError, Seal, reseal, split},
+    ErrorCode, Uuid,
+    records::{
+        BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordBatches, RecordsError, Seal, reseal,
+        split,
+    },
 };
 
 use super::{
@@ -41,6 +44,21 @@ pub(crate) struct LeftBehind {
     pub(crate) sequence: Sequence,
     pub(crate) attempted_epoch: Option<i32>,
     pub(crate) may_be_written: bool,
+    pub(crate) is_piece_in_doubt: bool,
+}
+
+/// How often a [`WholeBatch`] is sent without a response. Its size may be what ends the connection.
+const WHOLE_BATCH_ATTEMPTS: u32 = 3;
+
+/// A batch that was split although a broker may have written it.
+///
+/// A broker knows a duplicate only by its exact range of sequence numbers. If it has this batch, it reports a gap for the first piece. The
+/// producer then sends this batch again, and the response is the result of all its pieces (accumulator_62).
+#[derive(Debug)]
+struct WholeBatch {
+    bytes: Bytes,
+    records: u32,
+    attempts_left: u32,
 }
 
 #[derive(Debug)]
@@ -65,6 +83,10 @@ pub(crate) struct ProducerBatch {
     pub(crate) may_be_written: bool,
     /// Whether this is a piece of such a batch. A broker that has the whole batch reports a gap, not a duplicate.
     pub(crate) is_piece_in_doubt: bool,
+    /// The batches that this one is the first piece of, the smallest last.
+    wholes: Vec<WholeBatch>,
+    /// Whether the last of `wholes` is sent instead of this piece.
+    sends_whole: bool,
     /// The states for former topics, at most one for each topic that the partition remembers.
     pub(crate) left_behind: Vec<LeftBehind>,
     /// The last error.
@@ -112,6 +134,8 @@ impl ProducerBatch {
             attempted_epoch: None,
             may_be_written: false,
             is_piece_in_doubt: false,
+            wholes: Vec::new(),
+            sends_whole: false,
             left_behind: Vec::new(),
             last_error: None,
         }
@@ -119,11 +143,64 @@ impl ProducerBatch {
 
     /// The size of the batch in the request, in bytes.
     pub(crate) fn size(&self) -> usize {
+        if let Some(whole) = self.whole() {
+            return whole.bytes.len();
+        }
         match &self.body {
             Body::Unsealed { batch, .. } => batch.len(),
             Body::Sealed { bytes, .. } => bytes.len(),
             Body::Nothing => 0,
         }
+    }
+
+    /// Whether a broker may have written the batch with its current sequence numbers.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.sequence.is_some() && self.may_be_written
+    }
+
+    /// Whether the batch can be replaced by smaller ones.
+    pub(crate) fn can_split(&self) -> bool {
+        self.records > 1 && !self.sends_whole
+    }
+
+    fn whole(&self) -> Option<&WholeBatch> {
+        self.wholes.last().filter(|_| self.sends_whole)
+    }
+
+    /// The number of records of the [`WholeBatch`] that is sent instead of this piece, if one is.
+    pub(crate) fn records_of_sent_whole(&self) -> Option<u32> {
+        self.whole().map(|whole| whole.records)
+    }
+
+    /// The number of records of the largest [`WholeBatch`] that starts with this piece. 0 if there is none.
+    pub(crate) fn records_of_largest_whole(&self) -> u32 {
+        self.wholes.first().map_or(0, |whole| whole.records)
+    }
+
+    /// Sends the next [`WholeBatch`] from now on. Returns false if there is none.
+    pub(crate) fn try_next_whole(&mut self) -> bool {
+        self.wholes.pop_if(|_| self.sends_whole);
+        self.sends_whole = !self.wholes.is_empty();
+        self.sends_whole
+    }
+
+    /// Notes an attempt without a response.
+    pub(crate) fn note_unanswered(&mut self) {
+        self.may_be_written = true;
+        if self.sends_whole
+            && let Some(whole) = self.wholes.last_mut()
+        {
+            whole.attempts_left -= 1;
+            if whole.attempts_left == 0 {
+                self.try_next_whole();
+            }
+        }
+    }
+
+    /// Notes that no broker has the batch with its current sequence numbers.
+    pub(crate) fn clear_doubt(&mut self) {
+        (self.may_be_written, self.is_piece_in_doubt, self.sends_whole) = (false, false, false);
+        self.wholes.clear();
     }
 
     /// Returns the bytes to send. Writes the header and the CRC at the first call, and again only if the sequence
@@ -133,6 +210,9 @@ impl ProducerBatch {
         pool: &Arc<BufferPool>,
         transactional: bool,
     ) -> Result<Bytes, RecordsError> {
+        if let Some(whole) = self.whole() {
+            return Ok(whole.bytes.clone());
+        }
         let sealed = match std::mem::replace(&mut self.body, Body::Nothing) {
             Body::Unsealed { batch, memory } => {
                 let seal = Seal { transactional, ..self.sequence.map_or_else(Seal::default, as_seal) };
@@ -155,23 +235,19 @@ impl ProducerBatch {
     /// Splits the batch into smaller ones, each with its part of the sequence numbers (accumulator_26).
     ///
     /// # Errors
-    /// The batch was never sent, or cannot be decoded.
+    /// The batch is not sealed, or cannot be decoded.
     pub(crate) fn split(
         &mut self,
         max_size: usize,
         level: Option<i32>,
         pool: &Arc<BufferPool>,
     ) -> Result<Vec<Self>, RecordsError> {
-        let pieces = match &self.body {
-            Body::Sealed { bytes, .. } => split_bytes(bytes, max_size, level),
-            Body::Unsealed { .. } | Body::Nothing => {
-                Err(RecordsError::Malformed { what: "a batch that was not sent" })
-            }
-        };
-        let pieces = pieces?;
+        let whole = self.decode()?;
+        // The records are the caller's own, so decompression needs no limit.
+        let pieces = split(&whole, max_size, level, usize::MAX)?;
         self.body = Body::Nothing;
         let mut first = 0;
-        let batches: Vec<Self> = pieces
+        let mut batches: Vec<Self> = pieces
             .into_iter()
             .map(|piece| {
                 let memory = pool.force(piece.len(), self.account);
@@ -180,18 +256,76 @@ impl ProducerBatch {
                 completer.set_records(piece.record_count());
                 let mut batch = Self::unsealed(completer, piece, memory, self.created_at, order);
                 batch.sequence = self.sequence.map(|sequence| sequence.after(first));
+                batch.attempted_epoch = self.attempted_epoch;
                 batch.last_error.clone_from(&self.last_error);
                 (batch.may_be_written, batch.is_piece_in_doubt) = (self.may_be_written, self.may_be_written);
                 first += batch.records;
                 batch
             })
             .collect();
+        if let Some(first) = batches.first_mut().filter(|_| self.is_in_doubt()) {
+            first.wholes = std::mem::take(&mut self.wholes);
+            let (bytes, records) = (whole.into_bytes(), self.records);
+            first.wholes.push(WholeBatch { bytes, records, attempts_left: WHOLE_BATCH_ATTEMPTS });
+        }
         let completions = batches.iter().map(|batch| {
             let first = u32::try_from(batch.order - self.order).unwrap_or(u32::MAX);
             Piece { first, base: 0, completion: Arc::clone(batch.completion()) }
         });
         self.completer.complete(Outcome::Split(completions.collect()));
         Ok(batches)
+    }
+
+    /// Fails the records in `invalid`, which is sorted by index. Returns a batch of the others, without sequence numbers (accumulator_67).
+    ///
+    /// # Errors
+    /// The batch is not sealed, or cannot be decoded. It is unchanged then.
+    pub(crate) fn remove_invalid(
+        &self,
+        code: ErrorCode,
+        invalid: &[(u32, Option<Arc<str>>)],
+        level: Option<i32>,
+        pool: &Arc<BufferPool>,
+    ) -> Result<Self, RecordsError> {
+        let whole = self.decode()?;
+        let mut builder = BatchBuilder::new(Vec::new());
+        // The index of each record in its new batch, and whether it is valid.
+        let mut places = Vec::with_capacity(self.records as usize);
+        for (index, record) in (0..).zip(whole.records(usize::MAX)?) {
+            places.push(match invalid.binary_search_by_key(&index, |(index, _)| *index) {
+                Ok(place) => (place as u32, false),
+                Err(_) => (builder.append_record(&record?), true),
+            });
+        }
+        let mut body = match whole.header().attributes.compression()? {
+            Compression::None => builder.uncompressed(),
+            codec => builder.compress(codec, level, Vec::new())?,
+        };
+        body.shrink_to_fit();
+        let (valid, failed) = (self.completer.piece(), self.completer.piece());
+        valid.set_records(body.record_count());
+        failed.set_records(self.records - body.record_count());
+        let mut runs: Vec<Piece> = Vec::new();
+        for (first, (base, is_valid)) in (0..).zip(places) {
+            let completion = if is_valid { valid.completion() } else { failed.completion() };
+            if runs.last().is_none_or(|last| !Arc::ptr_eq(&last.completion, completion)) {
+                runs.push(Piece { first, base, completion: Arc::clone(completion) });
+            }
+        }
+        self.completer.complete(Outcome::Split(runs));
+        let records = (0..).zip(invalid).map(|(index, (_, message))| (index, message.clone())).collect();
+        failed.complete(Outcome::Refused { code, records });
+        let memory = pool.force(body.len(), self.account);
+        Ok(Self::unsealed(valid, body, memory, self.created_at, self.order))
+    }
+
+    fn decode(&self) -> Result<RecordBatch, RecordsError> {
+        let Body::Sealed { bytes, .. } = &self.body else {
+            return Err(RecordsError::Malformed { what: "a batch that is not sealed" });
+        };
+        RecordBatches::new(bytes.clone())
+            .next()
+            .ok_or(RecordsError::Malformed { what: "a batch without bytes" })?
     }
 
     pub(crate) fn complete(&self, outcome: Outcome) {
@@ -224,17 +358,4 @@ impl Sequence {
 fn as_seal(sequence: Sequence) -> Seal {
     let Sequence { identity, base } = sequence;
     Seal { producer_id: identity.id, producer_epoch: identity.epoch, base_sequence: base, ..Seal::default() }
-}
-
-/// Splits the encoded batch. It needs no size limit for decompression, because the records are the caller's
-/// own.
-fn split_bytes(
-    bytes: &Bytes,
-    max_size: usize,
-    level: Option<i32>,
-) -> Result<Vec<CompressedBatch>, RecordsError> {
-    let batch = RecordBatches::new(bytes.clone())
-        .next()
-        .ok_or(RecordsError::Malformed { what: "a batch without bytes" })??;
-    split(&batch, max_size, level, usize::MAX)
 }

@@ -3,7 +3,7 @@
 //! Kafka: `RecordAccumulator`. All methods can be called from any thread. None of them blocks or reads a clock.
 //! buffer.memory limits the queued records.
 //!
-//! Lock order: a partition's queue, then the incomplete batches, then the buffer pool. Release all locks before
+//! Lock order: all queues, a partition's queue, then the incomplete batches, then the buffer pool. Release all locks before
 //! waking a task.
 
 use std::{
@@ -24,7 +24,7 @@ use super::{
     AppendError, BatchObserver, Delivery, ProduceError,
     buffer_pool::{BufferPool, MemoryWait, Reservation},
     completion::{AllComplete, IncompleteBatches, Outcome},
-    partition_queue::{Appended, OpenBatch, PartitionQueue, QueueState},
+    partition_queue::{Appended, OpenBatch, PartitionQueue, QueueId, QueueState},
     partitioner::{BuiltInPartitioner, PartitionPolicy},
     placement::Placement,
     rescue::RescueSplit,
@@ -173,7 +173,7 @@ impl RecordAccumulator {
 
     /// Records that are queued or in flight.
     pub fn incomplete_records(&self) -> usize {
-        let queues = self.queues.lock().all().to_vec();
+        let queues = self.queues.lock().all();
         queues.iter().map(|queue| queue.records()).sum::<usize>() + self.incomplete.records()
     }
 
@@ -232,7 +232,7 @@ impl RecordAccumulator {
     pub(crate) fn abort(&self, error: &ProduceError) {
         // A queue that is created later gets no records: its creator takes this lock, and then sees the
         // refusal.
-        let queues = self.queues.lock().all().to_vec();
+        let queues = self.queues.lock().all();
         for queue in queues {
             while let Some(batch) = queue.take() {
                 batch.completer.complete(Outcome::Failed(error.clone()));
@@ -283,6 +283,15 @@ impl RecordAccumulator {
         into.append(&mut self.active.lock());
     }
 
+    /// See [`AllQueues::free_topics`].
+    pub(super) fn free_topics(
+        &self,
+        is_unused: impl Fn(&str) -> bool,
+        can_forget: impl Fn(QueueId) -> bool,
+    ) -> Vec<QueueId> {
+        self.queues.lock().free_topics(is_unused, can_forget)
+    }
+
     /// Whether a flush is running.
     pub(crate) fn is_flushing(&self) -> bool {
         self.flushing.load(Ordering::Acquire) > 0
@@ -320,6 +329,11 @@ impl RecordAccumulator {
         if self.refusing.load(Ordering::Acquire) {
             drop(state);
             return Err(self.refusal());
+        }
+        if state.is_freed {
+            drop(state);
+            let queues = self.queues.lock().topic(topic);
+            return self.append_to(&queues, topic, record, timestamp, now, size, memory);
         }
         let needed = size - BATCH_HEADER_LEN;
         let mut changed = false;

@@ -11,6 +11,7 @@ use super::{
     BuiltInPartitioner,
     partition_queue::{PartitionQueue, QueueId},
     partitioner::PartitionPolicy,
+    size_limits::SizeLimits,
 };
 use crate::{cluster::TopicInfo, config::ProducerConfig};
 
@@ -22,11 +23,13 @@ pub(super) struct AllQueues {
     seed: u64,
     pub(super) policy: Option<Arc<PartitionPolicy>>,
     batch_size: usize,
-    max_batch: usize,
+    limits: SizeLimits,
     max_records: u32,
     topics: HashMap<Arc<str>, Arc<TopicQueues>, FixedState>,
-    /// In the order of creation, so that the index is the queue's id.
-    queues: Vec<Arc<PartitionQueue>>,
+    /// The index is the queue's id.
+    queues: Vec<Option<Arc<PartitionQueue>>>,
+    /// The ids of freed queues.
+    unused_ids: Vec<QueueId>,
 }
 
 /// The queues of one topic.
@@ -45,22 +48,48 @@ pub(super) struct TopicQueues {
 impl AllQueues {
     pub(super) fn new(config: &ProducerConfig, owner: usize, seed: u64) -> Self {
         let ProducerConfig { batch_size, batch_max_records: max_records, .. } = *config;
-        let max_batch = config.max_request_size.min(config.batch_max_bytes);
         Self {
             owner,
             seed,
             batch_size,
-            max_batch,
+            limits: SizeLimits::new(config),
             max_records,
             policy: None,
             topics: HashMap::default(),
             queues: Vec::new(),
+            unused_ids: Vec::new(),
         }
     }
 
     /// All queues, sorted by id.
-    pub(super) fn all(&self) -> &[Arc<PartitionQueue>] {
-        &self.queues
+    pub(super) fn all(&self) -> Vec<Arc<PartitionQueue>> {
+        self.queues.iter().flatten().cloned().collect()
+    }
+
+    /// Frees the unused topics whose queues are all empty and can be forgotten. Returns the ids of their queues.
+    pub(super) fn free_topics(
+        &mut self,
+        is_unused: impl Fn(&str) -> bool,
+        can_forget: impl Fn(QueueId) -> bool,
+    ) -> Vec<QueueId> {
+        let mut freed = Vec::new();
+        self.topics.retain(|name, topic| {
+            if !is_unused(name) {
+                return true;
+            }
+            let queues: Vec<_> = topic.partitions.iter().filter_map(OnceLock::get).collect();
+            let is_freed =
+                queues.iter().all(|queue| can_forget(queue.id)) && PartitionQueue::free_all(&queues);
+            if is_freed {
+                freed.extend(queues.iter().map(|queue| queue.id));
+            }
+            !is_freed
+        });
+        for id in &freed {
+            self.queues[id.index()] = None;
+        }
+        self.unused_ids.extend(&freed);
+        freed
     }
 
     /// The table of a topic. `None` if no record was sent to the topic.
@@ -93,16 +122,20 @@ impl AllQueues {
         let queues = self.topic(topic);
         let place = queues.partitions.get(usize::try_from(partition).ok()?)?;
         let queue = place.get_or_init(|| {
+            let id = self.unused_ids.pop().unwrap_or_else(|| {
+                self.queues.push(None);
+                QueueId(u32::try_from(self.queues.len() - 1).unwrap_or(u32::MAX))
+            });
             let queue = Arc::new(PartitionQueue::new(
                 Arc::clone(&topic.name),
                 partition,
                 Arc::clone(&queues.partitioner),
-                QueueId(u32::try_from(self.queues.len()).unwrap_or(u32::MAX)),
+                id,
                 self.batch_size,
-                self.max_batch,
+                self.limits.queued_batch(&topic.name),
                 self.max_records,
             ));
-            self.queues.push(Arc::clone(&queue));
+            self.queues[id.index()] = Some(Arc::clone(&queue));
             queue
         });
         Some(Arc::clone(queue))

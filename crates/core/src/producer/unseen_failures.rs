@@ -27,6 +27,17 @@ pub struct Undelivered {
     pub records: usize,
     /// The error of the first one.
     pub error: ProduceError,
+    /// Whether a broker may have written any of them.
+    pub maybe_written: bool,
+}
+
+impl Undelivered {
+    /// Adds failed records to `total`.
+    pub(super) fn add(total: &mut Option<Self>, records: usize, error: &ProduceError, maybe_written: bool) {
+        let total = total.get_or_insert_with(|| Self { records: 0, error: error.clone(), maybe_written });
+        total.records += records;
+        total.maybe_written |= maybe_written;
+    }
 }
 
 /// Failed records whose [`Delivery`](super::Delivery) was dropped before its result was read, by topic.
@@ -52,9 +63,8 @@ struct TopicFailures {
 impl UnseenFailures {
     /// Counts failed records. Call this before their deliveries can read the error.
     #[cold]
-    pub(super) fn add_unread(&self, records: usize, error: &ProduceError) {
-        self.unread.lock().get_or_insert_with(|| Undelivered { records: 0, error: error.clone() }).records +=
-            records;
+    pub(super) fn add_unread(&self, records: usize, error: &ProduceError, maybe_written: bool) {
+        Undelivered::add(&mut self.unread.lock(), records, error, maybe_written);
     }
 
     /// Notes that a caller has read the error of one record.
@@ -150,9 +160,10 @@ mod tests {
     #[test]
     fn failures_count_unless_their_outcome_is_read() {
         let incomplete = Arc::<IncompleteBatches>::default();
-        for (outcome, expected) in
-            [(Outcome::WRITTEN, [0, 0]), (Outcome::Failed(ProduceError::Closed), [3, 4])]
-        {
+        for (outcome, expected) in [
+            (Outcome::Acknowledged { base_offset: None, log_append_time: None }, [0, 0]),
+            (Outcome::Failed(ProduceError::Closed), [3, 4]),
+        ] {
             let completer = incomplete.open("t".into(), 0);
             completer.set_records(5);
             let delivery = |index| Delivery::new(Arc::clone(completer.completion()), index, 0);

@@ -12,7 +12,7 @@ use milena_protocol::{
     messages::{
         InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse,
         TopicProduceResponse,
-        produce_response::{LeaderIdAndEpoch, NodeEndpoint},
+        produce_response::{BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint},
     },
     records::{BatchHeader, RecordBatch, RecordBatches, increment_sequence},
 };
@@ -21,6 +21,9 @@ use crate::support::{FakeCluster, PeerRequest, Reply};
 
 /// Longer than any test.
 const NEVER: Duration = Duration::from_secs(1_000_000);
+
+/// The brokers refuse a batch with this value, and name the record.
+pub const INVALID_VALUE: &str = "invalid";
 
 /// The fault of a produce request.
 #[derive(Clone, Debug)]
@@ -117,6 +120,8 @@ pub struct Logs {
     pub hints: bool,
     /// The maximum size of a batch. Larger ones are rejected.
     pub max_batch: usize,
+    /// Whether [`INVALID_VALUE`] is refused.
+    pub validates: bool,
     pub log_append_time: Option<i64>,
     /// The errors of the next InitProducerId requests.
     pub init_errors: VecDeque<ErrorCode>,
@@ -140,6 +145,7 @@ impl Logs {
             produced: Vec::new(),
             hints: true,
             max_batch: usize::MAX,
+            validates: true,
             log_append_time: None,
             init_errors: VecDeque::new(),
             first_epoch: 0,
@@ -165,6 +171,11 @@ impl Logs {
             log.first += i64::try_from(log.records.len()).expect("a small number");
             log.records.clear();
         }
+    }
+
+    /// Deletes the producer state, as after producer.id.expiration.ms. The logs then accept any sequence number.
+    pub fn forget_producers(&mut self) {
+        self.logs.values_mut().for_each(|log| log.producers.clear());
     }
 
     /// Deletes the last batch, which has one record, from all logs, as after an unclean leader election.
@@ -301,6 +312,10 @@ impl Logs {
         if bytes.len() > self.max_batch {
             return refusal(ErrorCode::MESSAGE_TOO_LARGE);
         }
+        let record_errors = if self.validates { invalid_records(bytes) } else { Vec::new() };
+        if !record_errors.is_empty() {
+            return PartitionProduceResponse { record_errors, ..refusal(ErrorCode::INVALID_RECORD) };
+        }
         let log = self.logs.entry((*id, partition)).or_default();
         let mut answer = match log.append(bytes, self.duplicates_are_errors) {
             Ok(base_offset) => PartitionProduceResponse {
@@ -365,6 +380,13 @@ impl Log {
         self.records.extend(records(&batch));
         Ok(base_offset)
     }
+}
+
+fn invalid_records(bytes: &Bytes) -> Vec<BatchIndexAndErrorMessage> {
+    let batch = RecordBatches::new(bytes.clone()).next().expect("one batch").expect("a valid batch");
+    let numbered = (0..).zip(records(&batch));
+    let invalid = numbered.filter(|(_, record)| record.value.as_deref() == Some(INVALID_VALUE.as_bytes()));
+    invalid.map(|(batch_index, _)| BatchIndexAndErrorMessage { batch_index, ..Default::default() }).collect()
 }
 
 pub fn records(batch: &RecordBatch) -> Vec<Stored> {

@@ -1,6 +1,6 @@
 //! A producer with simulated brokers, whose logs check sequence numbers like Kafka's.
 
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its own part")]
+#![allow(dead_code, unreachable_pub, unused_imports, reason = "each test binary uses its own part")]
 
 pub mod full_speed;
 mod logs;
@@ -8,7 +8,7 @@ pub mod transactions;
 
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
-pub use logs::{Fault, Logs, Produced};
+pub use logs::{Fault, INVALID_VALUE, Logs, Produced};
 use milena_core::{
     cluster::TopicInfo,
     config::ProducerConfig,
@@ -70,6 +70,15 @@ impl Test {
         let mut logs = self.logs.borrow_mut();
         logs.produced.clear();
         logs.forget_records();
+    }
+
+    /// Shows the producer that the leader of partition 0 takes large requests, so that batches grow without being cut.
+    pub fn with_proven_link(mut self) -> Self {
+        let delivery = self.send(0, &"x".repeat(600_000));
+        self.outcome(delivery).expect("no fault is injected yet");
+        self.logs.borrow_mut().produced.clear();
+        self.logs.borrow_mut().forget_records();
+        self
     }
 
     pub fn metrics(&self) -> milena_metrics::Metrics {

@@ -8,6 +8,7 @@
 mod client;
 mod cluster;
 mod peer;
+mod uplink;
 mod warnings;
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
@@ -22,6 +23,8 @@ use milena_core::{
     time::Instant,
 };
 pub use peer::{Broker, Peer, PeerRequest, Reach, Reply};
+pub use uplink::Uplink;
+use uplink::{TICK, TICK_MARK, UnsentFrame};
 pub use warnings::Warnings;
 
 /// The maximum number of turns at the same virtual time. More mean that the engine is in an endless loop.
@@ -52,6 +55,7 @@ pub fn assert_gaps(gaps: &[Duration], expected: &[u64]) {
 pub struct Harness<E> {
     pub engine: E,
     pub peer: Peer,
+    pub uplink: Uplink,
     pub now: Instant,
     events: BTreeMap<(Instant, u64), Event>,
     scheduled: u64,
@@ -67,6 +71,7 @@ impl<E: Engine> Harness<E> {
         Self {
             engine,
             peer,
+            uplink: Uplink::default(),
             now: START,
             events: BTreeMap::new(),
             scheduled: 0,
@@ -173,6 +178,13 @@ impl<E: Engine> Harness<E> {
     }
 
     fn deliver(&mut self, event: Event) {
+        if matches!(event, Event::Progressed { connection: TICK_MARK }) {
+            let (arrived, progress) = self.uplink.tick();
+            arrived.into_iter().for_each(|frame| self.arrive(&frame));
+            progress.into_iter().for_each(|event| self.schedule(Duration::ZERO, event));
+            self.uplink.is_ticking = false;
+            return self.schedule_tick();
+        }
         if let Event::Connected { connection } | Event::Received { connection, .. } = &event
             && !self.peer.is_open(*connection)
         {
@@ -192,18 +204,40 @@ impl<E: Engine> Harness<E> {
             }
             Command::Connect { connection, address, .. } => self.connect(connection, address),
             Command::Transmit { connection, frame, notify, .. } => {
-                if notify && self.peer.is_open(connection) {
-                    self.schedule(Duration::ZERO, Event::Transmitted { connection });
+                match self.uplink.push(connection, frame.to_bytes(), notify) {
+                    Some(frame) => self.arrive(&frame),
+                    None => self.schedule_tick(),
                 }
-                self.transmit(connection, &frame.to_bytes());
             }
             Command::Sasl { connection, command } => self.continue_login(connection, command),
-            Command::Close { connection } => self.peer.close(connection, self.now),
+            Command::Close { connection } => {
+                self.uplink.close(connection);
+                self.peer.close(connection, self.now);
+            }
             Command::Run(mut job) => {
                 job.run();
                 self.schedule(Duration::ZERO, Event::JobEnded(job));
             }
         }
+    }
+
+    fn schedule_tick(&mut self) {
+        if !self.uplink.is_empty() && !std::mem::replace(&mut self.uplink.is_ticking, true) {
+            self.schedule(TICK, Event::Progressed { connection: TICK_MARK });
+        }
+    }
+
+    fn arrive(&mut self, frame: &UnsentFrame) {
+        let connection = frame.connection;
+        if frame.notify && self.peer.is_open(connection) {
+            self.schedule(Duration::ZERO, Event::Transmitted { connection });
+        }
+        if self.uplink.closes_above.is_some_and(|limit| frame.bytes.len() > limit) {
+            // The responses that are still on their way are lost.
+            self.peer.forget(connection);
+            self.schedule(Duration::ZERO, Event::Disconnected { connection, reason: "reset".to_owned() });
+        }
+        self.transmit(connection, &frame.bytes);
     }
 
     fn transmit(&mut self, connection: ConnectionId, frame: &Bytes) {

@@ -40,6 +40,15 @@ impl NetworkClient {
         state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
         let retiring = state.retiring;
         let (channel, rival) = (state.channel.take(), state.rival.take());
+        let in_flight = channel.iter().flat_map(|channel| channel.in_flight.iter());
+        let largest = in_flight.filter(|request| request.measures_link()).map(|request| request.bytes).max();
+        match (cause, largest) {
+            (DisconnectCause::RequestTimedOut, Some(_)) => state.link.record_timeout(),
+            (DisconnectCause::Lost | DisconnectCause::FirstRequestDropped, Some(bytes)) => {
+                state.link.record_disconnect(bytes);
+            }
+            _ => {}
+        }
         let open = channel.iter().map(|channel| channel.id);
         let open = open.chain(rival.and_then(|rival| rival.connection())).chain(state.race.end());
         for connection in open.collect::<Vec<_>>() {

@@ -49,6 +49,7 @@ impl NetworkClient {
                 let Some(node) = self.nodes.node_of(connection) else { return };
                 self.shake_hands(node, connection, HandshakeInput::Sasl(step), now);
             }
+            Event::Progressed { connection } => self.handle_progressed(connection, now),
             Event::JobEnded(_) => {}
         }
     }
@@ -146,9 +147,21 @@ impl NetworkClient {
         if let Some(written) = channel.in_flight.take_written() {
             self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
             if self.in_flight(node) == 0 {
+                // With acks=0 no response will end the suspicion.
+                self.clear_suspicion(node);
                 self.drop_rival(node);
             }
         }
+    }
+
+    fn handle_progressed(&mut self, connection: ConnectionId, now: Instant) {
+        let node = self.nodes.node_of(connection).filter(|node| self.is_main(*node, connection));
+        let Some((node, state)) = node.and_then(|node| Some((node, self.nodes.get_mut(node)?))) else {
+            return;
+        };
+        state.record_progress(now);
+        self.clear_suspicion(node);
+        self.drop_rival(node);
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {

@@ -56,6 +56,7 @@ impl NetworkClient {
             api,
             version,
             sent_at: now,
+            bytes: 0,
             timeout: self.request_timeout,
             may_wait: Duration::ZERO,
             expects_response: true,

@@ -9,7 +9,7 @@ use crate::{
     cluster::NodeId,
     producer::{
         CompressionJob, ProduceError, completion::Outcome, compression_job::BatchCompression,
-        error::encoding_fault, producer_batch::ProducerBatch,
+        error::encoding_fault, producer_batch::ProducerBatch, size_limits::Room,
     },
     work,
 };
@@ -20,14 +20,18 @@ const COMPRESSION_GROUP_BYTES: usize = 128 << 10;
 /// The maximum number of jobs per node at the same time, enough to use 8 processors. Meanwhile new records stay in their queues.
 const JOBS_MAX: usize = 8;
 
+/// The next batch may compress less well than the last one. If it then exceeds its limit, it is split and compressed again.
+const RATIO_MARGIN: f64 = 0.85;
+
 impl Sender {
     /// Starts to compress a batch of each partition of the node, up to the maximum number of jobs.
     pub(super) fn compress(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) {
-        let Self { settings, routes, partitions, .. } = self;
+        let Self { settings, routes, partitions, accumulator, .. } = self;
         let Some(queue) = routes.nodes.get_mut(&node) else { return };
         if settings.compression == Compression::None {
             return;
         }
+        let limit = settings.limits.sent_batch(&turn.client.network.link_capacity(node));
         let mut job = CompressionJob::new(node);
         for _ in 0..queue.partitions.len() {
             if queue.compression_jobs == JOBS_MAX {
@@ -43,7 +47,10 @@ impl Sender {
             if is_ahead || is_blocked || partition.queue.oldest().is_none() {
                 continue;
             }
-            let Some(batch) = partition.queue.take() else { continue };
+            let limit = limit.before_compression(partition.compression_ratio);
+            let Some(batch) = partition.queue.take_within(Room::UNLIMITED, limit, accumulator.pool()) else {
+                continue;
+            };
             partition.compressing = true;
             job.push(BatchCompression::new(id, batch, settings.compression, settings.compression_level));
             if job.bytes >= COMPRESSION_GROUP_BYTES {
@@ -76,6 +83,8 @@ impl Sender {
             Ok((batch, memory)) => {
                 // Expiry skips a batch that is being compressed, so its deadline is checked again here.
                 self.next_expiry = self.next_expiry.min(created_at + self.settings.delivery_timeout);
+                let ratio = completer.sizes.batch as f64 / batch.len() as f64;
+                partition.compression_ratio = (ratio * RATIO_MARGIN).max(1.0);
                 let order = partition.next_order(batch.record_count());
                 let batch = ProducerBatch::unsealed(completer, batch, memory, created_at, order);
                 partition.waiting.push_back(batch);

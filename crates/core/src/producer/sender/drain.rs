@@ -22,6 +22,7 @@ use crate::{
         partition_state::{InFlightBatch, PartitionState},
         producer_batch::ProducerBatch,
         producer_metrics::{record_request, traffic_of},
+        size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead},
     },
     time::Instant,
     work,
@@ -109,14 +110,24 @@ impl Sender {
         }
     }
 
-    /// Takes one batch of each partition of the node, up to max.request.size. Skips blocked partitions. The first batch is taken whatever
-    /// its size. The next call starts with the next partition, or with the first one that had no space.
+    /// Takes one batch of each partition of the node, as far as the `SizeLimits` allow. Skips blocked partitions. The first batch is taken
+    /// whatever its size. The next call starts with the next partition, or with the first one that had no space.
     fn drain(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) -> Vec<Drained> {
         let Some(queue) = self.routes.nodes.get(&node) else { return Vec::new() };
         let count = queue.partitions.len();
         let start = queue.next;
         let mut drained: Vec<Drained> = Vec::with_capacity(count);
-        let mut size = 0;
+        let (limits, link) = (self.settings.limits, turn.client.network.link_capacity(node));
+        let (batch_limit, body_limit) = (limits.sent_batch(&link), limits.request_body(&link));
+        // A larger batch than batch.size must not make the request larger than both the link's limit and the request of Kafka's producer.
+        let grown_limit = match batch_limit.bytes < body_limit {
+            true => batch_limit
+                .bytes
+                .max(self.count_full(&queue.partitions).saturating_mul(self.settings.batch_size)),
+            false => usize::MAX,
+        };
+        let (mut size, mut overhead) = (0, 0);
+        let mut last_topic = None;
         let mut next = start + 1;
         work::count(count);
         for step in 0..count {
@@ -126,13 +137,22 @@ impl Sender {
             else {
                 continue;
             };
-            let room = match drained.is_empty() {
-                true => usize::MAX,
-                false => self.settings.max_request_size.saturating_sub(size),
+            let Some(topic) = self.partitions.get(id).map(|partition| &partition.queue.topic) else {
+                continue;
             };
-            match self.drain_partition(id, room, turn) {
+            let topic_address = Some(Arc::as_ptr(topic).addr());
+            let added =
+                PARTITION_OVERHEAD + if topic_address == last_topic { 0 } else { topic_overhead(topic) };
+            let room = match drained.is_empty() {
+                true => Room::UNLIMITED,
+                false => Room {
+                    bytes: body_limit.saturating_sub(size + overhead + added),
+                    grown_bytes: grown_limit.saturating_sub(size).max(self.settings.batch_size),
+                },
+            };
+            match self.drain_partition(id, room, batch_limit, turn) {
                 Ok(Some((batch, bytes))) => {
-                    size += bytes.len();
+                    (size, overhead, last_topic) = (size + bytes.len(), overhead + added, topic_address);
                     drained.push(Drained { queue: id, batch, bytes });
                 }
                 Ok(None) => {}
@@ -148,11 +168,18 @@ impl Sender {
         drained
     }
 
+    /// The number of these partitions that probably have batch.size to send.
+    fn count_full(&self, ids: &[QueueId]) -> usize {
+        let partitions = ids.iter().filter_map(|id| self.partitions.get(*id));
+        partitions.filter(|partition| partition.queue.is_full() || !partition.waiting.is_empty()).count()
+    }
+
     /// Takes the next batch of a partition and seals it, if it can be sent and fits.
     fn drain_partition(
         &mut self,
         id: QueueId,
-        room: usize,
+        room: Room,
+        limit: BatchLimit,
         turn: &mut ProducerTurn<'_>,
     ) -> Result<Option<(ProducerBatch, Bytes)>, NoRoom> {
         let Self { settings, accumulator, .. } = self;
@@ -160,15 +187,28 @@ impl Sender {
         if partition.blocked(settings.idempotent, settings.in_order, turn.now).is_some() {
             return Ok(None);
         }
-        let mut batch = match partition.waiting.front() {
-            Some(first) if first.size() > room => return Err(NoRoom),
-            Some(_) => match partition.waiting.pop_front() {
+        let mut batch = match partition.next_waiting() {
+            // A batch in doubt is split only after it has failed with its size, because its pieces may need further requests.
+            Some((place, first))
+                if first.size() > limit.bytes
+                    && first.can_split()
+                    && !first.may_be_written
+                    && first.left_behind.is_empty() =>
+            {
+                let target = limit.before_compression(partition.compression_ratio).bytes;
+                if let Some(batch) = partition.waiting.remove(place) {
+                    self.split(id, batch, target, turn);
+                }
+                return self.drain_partition(id, room, limit, turn);
+            }
+            Some((_, first)) if !room.fits(first.size(), first.records) => return Err(NoRoom),
+            Some((place, _)) => match partition.waiting.remove(place) {
                 Some(first) => first,
                 None => return Ok(None),
             },
             // Queued batches must be compressed first.
             None if settings.compression != Compression::None => return Ok(None),
-            None => match partition.queue.take_within(room) {
+            None => match partition.queue.take_within(room, limit, accumulator.pool()) {
                 Some(open) => {
                     let order = partition.next_order(open.builder.record_count());
                     ProducerBatch::new(open, order)
@@ -227,12 +267,14 @@ impl Sender {
         for Drained { queue, mut batch, .. } in drained {
             let Some(partition) = self.partitions.get_mut(queue) else { continue };
             let Some(token) = sent else {
-                partition.waiting.push_front(batch);
+                partition.requeue(batch);
                 continue;
             };
             batch.attempts = batch.attempts.saturating_add(1);
             batch.completion().note_sent();
             batch.attempted_epoch = partition.leader_epoch;
+            partition.sequence.is_probing |=
+                partition.in_flight.is_empty() && !partition.sequence.is_known_to(node, turn.now);
             let topic_id = partition.topic_id;
             partition.in_flight.push_back(InFlightBatch { token, node, topic_id, batch });
         }

@@ -39,6 +39,8 @@ impl Sender {
             next = next.min(oldest.unwrap_or(now) + timeout);
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
             partition.resolve(turn.state);
+            partition.queue.stop_growth(self.settings.growth_time(), now);
+            next = next.min(now + self.settings.growth_time());
         }
         self.next_expiry = next;
     }
@@ -98,10 +100,6 @@ fn expire_in_flight(
             next = next.min(batch.created_at + timeout);
             continue;
         }
-        if sequence.is_written(batch) {
-            batch.complete(Outcome::WRITTEN);
-            continue;
-        }
         let cause = batch.last_error.clone().or_else(|| network.unavailability(*node, now));
         let cause = cause.or_else(|| Some("the broker has not answered".into()));
         batch.complete(Outcome::Failed(timed_out(queue, timeout, cause)));
@@ -140,10 +138,6 @@ fn expire_partition(
             continue;
         }
         if let Some(batch) = partition.waiting.remove(place) {
-            if partition.sequence.is_written(&batch) {
-                batch.complete(Outcome::WRITTEN);
-                continue;
-            }
             batch.complete(Outcome::Failed(error(&partition.queue, batch.last_error.clone())));
             partition.sequence.lost(&batch);
         }

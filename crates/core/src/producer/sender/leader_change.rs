@@ -20,6 +20,7 @@
 
 use super::Sender;
 use crate::{
+    config::Acks,
     network::{ConnectionState, NetworkClient, NodeId},
     producer::{partition_state::PartitionState, producer_state::ProducerState},
     time::Instant,
@@ -62,9 +63,12 @@ impl Sender {
 
     /// Checks whether a suspected broker responds again. It gets no new batches. If a response is still expected, that one decides.
     /// Otherwise a new connection does, because the broker's host may have forgotten the old one.
+    ///
+    /// With acks=0 the connection stays: its socket may still have batches, which those on a new one would overtake (unhealthy_62).
     pub(super) fn probe(&mut self, node: NodeId, network: &mut NetworkClient, now: Instant) {
         let mut requests = self.in_flight.values().filter(|request| request.node == node);
-        if requests.all(|request| request.batches == 0) && network.state(node) == ConnectionState::Ready {
+        let is_unused = self.settings.acks != Acks::None && requests.all(|request| request.batches == 0);
+        if is_unused && network.state(node) == ConnectionState::Ready {
             network.abandon(node, now);
         }
         if !network.ready(node, now) {

@@ -15,6 +15,7 @@ mod ready;
 mod routes;
 mod suspected_memory;
 mod transactional;
+mod unused_topics;
 
 use std::{
     any::Any,
@@ -32,6 +33,7 @@ use super::{
     partition_queue::{PartitionQueue, QueueId},
     partition_state::Partitions,
     producer_state::ProducerState,
+    size_limits::SizeLimits,
 };
 use crate::{
     backoff::ExponentialBackoff,
@@ -57,6 +59,7 @@ struct Settings {
     linger: Duration,
     batch_size: usize,
     max_request_size: usize,
+    limits: SizeLimits,
     request_timeout: Duration,
     replication_timeout: Duration,
     delivery_timeout: Duration,
@@ -69,6 +72,13 @@ struct Settings {
     /// Whether batches in flight to a former leader may be sent to the new one.
     takes_back: bool,
     availability_timeout: Duration,
+}
+
+impl Settings {
+    /// How long a batch grows beyond batch.size. Its last record has that much less time than delivery.timeout.ms.
+    fn growth_time(&self) -> Duration {
+        (self.delivery_timeout / 100).max(Duration::from_millis(10)).min(self.delivery_timeout)
+    }
 }
 
 /// A produce request without a response yet. Its partitions have the batches.
@@ -107,10 +117,12 @@ pub struct Sender {
     load: load::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
-    /// The earliest time at which a batch can expire.
+    /// The earliest time at which a batch can expire, or must stop growing.
     next_expiry: Instant,
     /// When to free the unused buffers, if nothing is sent before.
     free_spare_at: Instant,
+    /// When to look for unused topics again.
+    free_topics_at: Instant,
     /// When the next linger time or backoff ends.
     wake_at: Instant,
     /// Whether the producer is closing. Then linger.ms is ignored.
@@ -133,6 +145,7 @@ impl Sender {
                 linger: config.linger,
                 batch_size: config.batch_size,
                 max_request_size: config.max_request_size,
+                limits: SizeLimits::new(config),
                 request_timeout: client.request_timeout,
                 replication_timeout: match config.replication_timeout {
                     Duration::ZERO => client.request_timeout,
@@ -159,6 +172,7 @@ impl Sender {
             in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
             free_spare_at: Instant::FAR_FUTURE,
+            free_topics_at: Instant::ORIGIN,
             wake_at: Instant::FAR_FUTURE,
             is_draining: false,
             is_committing: false,
@@ -200,7 +214,7 @@ impl Sender {
         self.accumulator.take_active(&mut arrivals);
         for queue in arrivals.drain(..) {
             let oldest = queue.oldest().unwrap_or(now);
-            self.next_expiry = self.next_expiry.min(oldest + self.settings.delivery_timeout);
+            self.next_expiry = self.next_expiry.min(oldest + self.settings.growth_time());
             self.active.push(queue.id);
             self.partitions.add(queue);
         }
@@ -273,6 +287,7 @@ impl RequestManager<ProducerState> for Sender {
             self.send_all(turn);
         }
         self.retire_idle(now);
+        self.free_unused_topics(turn);
         if self.active.is_empty() { self.free_spare_at } else { self.wake_at.min(self.next_expiry) }
     }
 

@@ -1,6 +1,10 @@
 //! Handles produce responses (Kafka: `Sender.handleProduceResponse`, `completeBatch`).
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use foldhash::fast::FixedState;
 use milena_protocol::{
@@ -64,8 +68,12 @@ enum Verdict {
     RetryInTurn,
     /// Start a new sequence and send it again.
     Renumber,
-    /// Split it into smaller batches.
+    /// Split it into smaller batches, because the broker has refused it.
     Split,
+    /// Split it into batches of this size, because the link may not carry it.
+    Shrink(usize),
+    /// Fail these records, and send the others again.
+    RemoveInvalid { code: ErrorCode, records: Arc<[(u32, Option<Arc<str>>)]> },
     /// Fail it.
     Fail(Outcome),
     /// Fail it and the whole producer.
@@ -175,7 +183,10 @@ impl Sender {
                 let queue = topic.partitions[place].1;
                 let Some(mut in_flight) = self.take_in_flight(queue, token) else { continue };
                 // The request was sent twice, and this is the result of one. The other one may have written the batch.
-                in_flight.batch.may_be_written |= response.is_repeated;
+                if response.is_repeated {
+                    in_flight.batch.may_be_written = true;
+                    in_flight.batch.completion().note_sent();
+                }
                 let answer = if partition.error_code.is_ok() {
                     Answer::Written {
                         base_offset: Some(partition.base_offset).filter(|offset| *offset >= 0),
@@ -233,15 +244,20 @@ impl Sender {
         turn.state.transaction.needs_new_epoch |= batch.may_be_written;
         let Some(partition) = self.partitions.get_mut(id) else { return };
         let answer = match answer {
-            Answer::Error(answer) if answer.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
-                // An earlier attempt has written it. The broker does not return the offset (idempotence_31).
-                Answer::Written { base_offset: None, log_append_time: None }
+            Answer::Error(mut answer) if answer.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
+                if batch.may_be_written {
+                    // An earlier attempt has written it. The broker does not return the offset (idempotence_31).
+                    Answer::Written { base_offset: None, log_append_time: None }
+                } else {
+                    // No attempt can have written it. The broker has only found a lower sequence number than it expects.
+                    answer.error_code = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+                    Answer::Error(answer)
+                }
             }
             answer => answer,
         };
         if let Answer::Written { base_offset, log_append_time } = answer {
-            partition.sequence.acknowledged(batch.order);
-            batch.complete(Outcome::Acknowledged { base_offset, log_append_time });
+            partition.acknowledge(&batch, base_offset, log_append_time, node, turn.now);
         } else {
             demand_refresh(&answer, &mut turn.client.metadata);
             let in_doubt = batch.may_be_written;
@@ -250,7 +266,7 @@ impl Sender {
                 // It has expired while in flight. The following batches will show whether it is written.
                 partition.sequence.lost(&batch);
             } else {
-                let mut verdict = self.verdict(id, &batch, answer, turn.state);
+                let mut verdict = self.verdict(id, node, &mut batch, answer, turn);
                 if in_doubt && matches!(verdict, Verdict::Renumber) && self.dispute(id, node, turn) {
                     batch.may_be_written = true;
                     verdict = Verdict::Retry;
@@ -278,13 +294,35 @@ impl Sender {
         disputed
     }
 
-    fn verdict(&self, id: QueueId, batch: &ProducerBatch, answer: Answer, state: &ProducerState) -> Verdict {
+    fn verdict(
+        &self,
+        id: QueueId,
+        node: NodeId,
+        batch: &mut ProducerBatch,
+        answer: Answer,
+        turn: &ProducerTurn<'_>,
+    ) -> Verdict {
         let completion = batch.completion();
         let (topic, partition) = (Arc::clone(completion.topic()), completion.partition());
         let fail = |error| Verdict::Fail(Outcome::Failed(error));
+        let (limits, link) = (self.settings.limits, turn.client.network.link_capacity(node));
+        let limit = limits.sent_batch(&link);
+        let has_grown = batch.size() > self.settings.batch_size
+            && (batch.records > 1 || batch.records_of_sent_whole().is_some());
         match answer {
-            Answer::Error(answer) => self.verdict_of_error(id, batch, &answer, state),
-            Answer::Unknown { .. } if self.may_retry(batch) => Verdict::Retry,
+            Answer::Error(answer) => self.verdict_of_error(id, batch, &answer, turn.state),
+            Answer::Unknown { .. }
+                if batch.size() > limit.bytes && batch.can_split() && batch.left_behind.is_empty() =>
+            {
+                let ratio = self.partitions.get(id).map_or(1.0, |partition| partition.compression_ratio);
+                Verdict::Shrink(limit.before_compression(ratio).bytes)
+            }
+            // The size may be the cause, which must not use up `retries`.
+            Answer::Unknown { .. }
+                if has_grown || limits.has_grown_too_far(&link) || self.may_retry(batch) =>
+            {
+                Verdict::Retry
+            }
             Answer::Unknown { cause } => fail(ProduceError::Disconnected { topic, partition, cause }),
             Answer::Unusable { cause } => fail(ProduceError::Unusable { topic, partition, cause }),
             Answer::Written { .. } => Verdict::Retry,
@@ -294,13 +332,25 @@ impl Sender {
     fn verdict_of_error(
         &self,
         id: QueueId,
-        batch: &ProducerBatch,
+        batch: &mut ProducerBatch,
         answer: &PartitionProduceResponse,
         state: &ProducerState,
     ) -> Verdict {
         let code = answer.error_code;
+        let Some(partition) = self.partitions.get(id) else { return Verdict::Retry };
+        let is_first = partition.is_first(batch);
+        if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+            && batch.is_piece_in_doubt
+            && (is_first || partition.sequence.is_unresolved())
+        {
+            // With new sequence numbers, the records could be written twice.
+            return if batch.try_next_whole() {
+                Verdict::RetryInTurn
+            } else {
+                Verdict::Fail(refusal(batch, answer))
+            };
+        }
         if state.is_transactional() {
-            let is_first = self.partitions.get(id).is_none_or(|partition| partition.is_first(batch));
             match code {
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if !is_first => return Verdict::RetryInTurn,
                 ErrorCode::CONCURRENT_TRANSACTIONS if batch.attempts <= CONCURRENT_RETRIES => {
@@ -312,19 +362,14 @@ impl Sender {
         } else if let Some(sequence) = batch.sequence {
             let current = state.identity() == Some(sequence.identity);
             match code {
-                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => {
-                    let Some(partition) = self.partitions.get(id) else { return Verdict::Retry };
-                    return match partition.is_first(batch) {
-                        // With new sequence numbers, the records could be written twice.
-                        true if batch.is_piece_in_doubt => Verdict::Fail(refusal(batch, answer)),
-                        true => Verdict::Renumber,
-                        false => Verdict::RetryInTurn,
-                    };
-                }
+                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if is_first => return Verdict::Renumber,
+                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => return Verdict::RetryInTurn,
                 // Without log_start_offset the broker does not have the producer's state yet. Try again later.
                 ErrorCode::UNKNOWN_PRODUCER_ID if answer.log_start_offset < 0 => return Verdict::Retry,
-                ErrorCode::UNKNOWN_PRODUCER_ID => return Verdict::Renumber,
-                ErrorCode::INVALID_PRODUCER_EPOCH if !current => return Verdict::Renumber,
+                ErrorCode::UNKNOWN_PRODUCER_ID if !batch.may_be_written => return Verdict::Renumber,
+                ErrorCode::INVALID_PRODUCER_EPOCH if !current && !batch.may_be_written => {
+                    return Verdict::Renumber;
+                }
                 ErrorCode::PRODUCER_FENCED => {
                     let cause =
                         "another producer with the same id has a newer epoch: this one is fenced off".into();
@@ -333,14 +378,23 @@ impl Sender {
                 _ => {}
             }
         }
+        // A transaction fails with its first invalid record. A batch in doubt must keep its sequence numbers.
+        if !state.is_transactional()
+            && !batch.may_be_written
+            && self.may_retry(batch)
+            && let Outcome::Refused { code, records } = refusal(batch, answer)
+            && records.len() < batch.records as usize
+        {
+            return Verdict::RemoveInvalid { code, records };
+        }
         match code {
             // A batch grows beyond batch.size, so it may also exceed the topic's segment.bytes.
-            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if batch.records > 1 => {
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if batch.can_split() => {
                 Verdict::Split
             }
-            // One invalid record fails its whole batch. That must not be more than batch.size of other records.
+            // Otherwise one invalid record fails its whole batch. That must not be more than batch.size of other records.
             ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP
-                if batch.records > 1 && batch.size() > self.settings.batch_size =>
+                if batch.can_split() && batch.size() > self.settings.batch_size =>
             {
                 Verdict::Split
             }
@@ -369,12 +423,6 @@ impl Sender {
     ) {
         let now = turn.now;
         let Some(partition) = self.partitions.get_mut(id) else { return };
-        if partition.sequence.is_written(&batch)
-            && !matches!(verdict, Verdict::Retry | Verdict::RetryNewPartition)
-        {
-            batch.complete(Outcome::WRITTEN);
-            return;
-        }
         // The clone gives all batches of a request the same jitter, see `handle_produce`.
         let mut rng = self.rng.clone();
         match verdict {
@@ -407,8 +455,24 @@ impl Sender {
                 partition.requeue(batch);
             }
             Verdict::Split => {
-                turn.client.network.metrics().lock().client().record(SensorId::BatchSplits, 1.0);
-                self.split(id, batch, now);
+                let (size, batch_size) = (batch.size(), self.settings.batch_size);
+                let target = if size > batch_size { batch_size } else { size / 2 }.max(1);
+                self.lower_max_batch(id, target, now);
+                self.split(id, batch, target, turn);
+            }
+            Verdict::Shrink(target) => self.split(id, batch, target, turn),
+            Verdict::RemoveInvalid { code, records } => {
+                // Fewer records leave a gap before the next batch.
+                partition.sequence.break_off();
+                match batch.remove_invalid(
+                    code,
+                    &records,
+                    self.settings.compression_level,
+                    self.accumulator.pool(),
+                ) {
+                    Ok(valid) => partition.requeue(valid),
+                    Err(_) => batch.complete(Outcome::Refused { code, records }),
+                }
             }
             Verdict::Fail(outcome) => {
                 partition.sequence.lost(&batch);
@@ -422,15 +486,32 @@ impl Sender {
         }
     }
 
-    /// Splits a refused batch, and limits the size of later batches.
-    fn split(&mut self, id: QueueId, mut batch: ProducerBatch, now: Instant) {
+    /// Limits the size of later batches. The broker's limit applies to all partitions of the topic (accumulator_66).
+    fn lower_max_batch(&mut self, id: QueueId, bytes: usize, now: Instant) {
+        let Some(queue) = self.partitions.get(id).map(|partition| Arc::clone(&partition.queue)) else {
+            return;
+        };
+        if queue.lower_max_batch(bytes, now) && bytes >= self.settings.batch_size {
+            for other in self.partitions.iter_mut().filter(|other| other.queue.topic == queue.topic) {
+                other.queue.lower_max_batch(bytes, now);
+            }
+        }
+    }
+
+    /// Replaces a batch by waiting batches of at most `target` bytes before compression.
+    pub(super) fn split(
+        &mut self,
+        id: QueueId,
+        mut batch: ProducerBatch,
+        target: usize,
+        turn: &ProducerTurn<'_>,
+    ) {
         let Some(partition) = self.partitions.get_mut(id) else { return };
-        let size = batch.size();
-        let batch_size = self.settings.batch_size;
-        let target = if size > batch_size { batch_size } else { size / 2 };
-        match batch.split(target, self.settings.compression_level, self.accumulator.pool()) {
+        turn.client.network.metrics().lock().client().record(SensorId::BatchSplits, 1.0);
+        let (size, pool) = (batch.size(), self.accumulator.pool());
+        let sealed = batch.seal(pool, turn.state.is_transactional());
+        match sealed.and_then(|_| batch.split(target, self.settings.compression_level, pool)) {
             Ok(pieces) => {
-                partition.queue.lower_max_batch(target.max(1), now);
                 tracing::debug!(?partition.queue, size, pieces = pieces.len(), "the batch was too large: split");
                 for piece in pieces {
                     partition.requeue(piece);
@@ -470,17 +551,23 @@ fn note_error(batch: &mut ProducerBatch, answer: &Answer) {
     match answer {
         Answer::Written { .. } => {}
         Answer::Unknown { cause } => {
-            batch.may_be_written = true;
+            batch.note_unanswered();
             batch.last_error = Some(Arc::clone(cause));
         }
-        Answer::Unusable { cause } => batch.last_error = Some(Arc::clone(cause)),
+        Answer::Unusable { cause } => {
+            batch.completion().note_refused();
+            batch.last_error = Some(Arc::clone(cause));
+        }
         Answer::Error(answer) => {
             let code = answer.error_code;
+            if !may_be_written(code) {
+                batch.completion().note_refused();
+            }
             batch.may_be_written = match code {
                 // The broker has checked that it does not have the batch, not even from an earlier attempt. It does not look for pieces.
-                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
-                | ErrorCode::UNKNOWN_PRODUCER_ID
-                | ErrorCode::INVALID_PRODUCER_EPOCH => batch.is_piece_in_doubt,
+                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::UNKNOWN_PRODUCER_ID => {
+                    batch.is_piece_in_doubt
+                }
                 _ => batch.may_be_written || may_be_written(code),
             };
             let text = match &answer.error_message {
@@ -504,7 +591,21 @@ fn may_be_written(code: ErrorCode) -> bool {
         ErrorCode::INVALID_TIMESTAMP,
         ErrorCode::MESSAGE_TOO_LARGE,
         ErrorCode::RECORD_LIST_TOO_LARGE,
+        ErrorCode::INVALID_TOPIC_EXCEPTION,
+        ErrorCode::INVALID_REQUIRED_ACKS,
+        ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+        ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+        ErrorCode::POLICY_VIOLATION,
         ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+        ErrorCode::PRODUCER_FENCED,
+        ErrorCode::INVALID_TXN_STATE,
+        ErrorCode::TRANSACTION_ABORTABLE,
     ];
     !refused_first.contains(&code)
 }
@@ -513,7 +614,12 @@ fn may_be_written(code: ErrorCode) -> bool {
 fn refusal(batch: &ProducerBatch, answer: &PartitionProduceResponse) -> Outcome {
     let code = answer.error_code;
     let text = |text: &Option<String>| text.as_deref().map(Arc::from);
-    if answer.record_errors.is_empty() {
+    let records = answer.record_errors.iter().filter_map(|error| {
+        let index = u32::try_from(error.batch_index).ok().filter(|index| *index < batch.records)?;
+        Some((index, text(&error.batch_index_error_message).or_else(|| text(&answer.error_message))))
+    });
+    let records: BTreeMap<u32, _> = records.collect();
+    if records.is_empty() {
         let completion = batch.completion();
         return Outcome::Failed(ProduceError::Refused {
             topic: Arc::clone(completion.topic()),
@@ -522,11 +628,7 @@ fn refusal(batch: &ProducerBatch, answer: &PartitionProduceResponse) -> Outcome 
             message: text(&answer.error_message),
         });
     }
-    let records = answer.record_errors.iter().filter_map(|error| {
-        let index = u32::try_from(error.batch_index).ok()?;
-        Some((index, text(&error.batch_index_error_message).or_else(|| text(&answer.error_message))))
-    });
-    Outcome::Refused { code, records: records.collect() }
+    Outcome::Refused { code, records: records.into_iter().collect() }
 }
 
 fn node_of(endpoint: &NodeEndpoint) -> Option<Node> {

@@ -49,7 +49,9 @@ impl Sender {
         // If the node accepts no requests, new records do not have to wake the Sender. The next response will.
         let enough = match in_flight < network.in_flight_limit() {
             true if queue.is_some_and(|queue| queue.awaits_first_request) => settings.max_request_size / 2,
-            true => ready_size(settings.batch_size, in_flight).min(settings.max_request_size / 2),
+            true => ready_size(settings.batch_size, in_flight)
+                .min(settings.max_request_size / 2)
+                .min(settings.limits.sent_batch(&network.link_capacity(node)).bytes),
             false => usize::MAX,
         };
         let mut ready = false;

@@ -1,0 +1,261 @@
+//! Narrow links and small size limits: growing batches, suspicion and the second connection must do no harm there.
+
+use std::{cell::Cell, ops::Range, rc::Rc, time::Duration};
+
+use milena_core::{
+    config::{Acks, ProducerConfig},
+    producer::Delivery,
+};
+use milena_protocol::{ApiKey, records::Compression};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
+
+use crate::{
+    producer_support::{Fault, Test, config, transactions::TransactionTest},
+    support::{Reply, ms, secs},
+};
+
+const RECORD_BYTES: usize = 2_000;
+const BATCH_SIZE: usize = 16 << 10;
+
+/// Queues numbered records for the partitions in turn. A codec can make them about half as large.
+fn queue(test: &mut Test, numbers: Range<usize>, partitions: usize) -> Vec<Delivery> {
+    let mut rng = SmallRng::seed_from_u64(1);
+    let noise: String = (0..200_000).map(|_| char::from(rng.random_range(b'!'..=b'~'))).collect();
+    let (topic, half) = (test.topic(), RECORD_BYTES / 2);
+    let send = |n: usize| {
+        let value = format!("{n:<half$}{}", &noise[n % 199 * half..][..half]);
+        test.send_to(&topic, (n % partitions) as i32, &value)
+    };
+    numbers.map(send).collect()
+}
+
+/// Checks that the records are acknowledged, and in the log once and in order. Returns how long that took.
+#[track_caller]
+fn assert_delivered(test: &mut Test, sent: Vec<Delivery>, partitions: usize) -> Duration {
+    let (count, started_at) = (sent.len(), test.harness.now);
+    let errors: Vec<_> = test.outcomes(sent).into_iter().filter_map(Result::err).collect();
+    assert!(errors.is_empty(), "{} failed: {}", errors.len(), errors[0]);
+    for partition in 0..partitions {
+        let values = test.values(partition as i32);
+        let numbers = values.iter().map(|value| value[..9].trim().parse::<usize>().expect("a number"));
+        assert!(numbers.eq((partition..count).step_by(partitions)), "{} in {partition}", values.len());
+    }
+    test.logs.borrow_mut().forget_records();
+    test.harness.now - started_at
+}
+
+#[track_caller]
+fn deliver(test: &mut Test, count: usize, partitions: usize) -> Duration {
+    let sent = queue(test, 0..count, partitions);
+    assert_delivered(test, sent, partitions)
+}
+
+/// Delivers the records, and checks that this takes hardly more time and bytes than the link needs for them.
+#[track_caller]
+fn assert_link_is_used_well(test: &mut Test, rate: usize, count: usize, partitions: usize) {
+    (test.harness.uplink.rate, test.harness.uplink.sent_bytes) = (Some(rate), 0);
+    let connects = test.harness.peer.connects.len();
+    let took = deliver(test, count, partitions);
+    let (bytes, allowed) = (test.harness.uplink.sent_bytes, count * RECORD_BYTES * 105 / 100);
+    assert!(bytes < allowed && took < secs((allowed / rate + 1) as u64), "{bytes} bytes in {took:?}");
+    assert_eq!(test.harness.peer.connects.len(), connects, "no further connection");
+}
+
+fn largest_batch(test: &Test) -> usize {
+    test.produced().iter().map(|batch| batch.bytes.len()).max().expect("a batch")
+}
+
+/// A producer whose batches have grown to their maximum.
+fn grown() -> Test {
+    let mut test = Test::warm(config(), 1, &[1]);
+    deliver(&mut test, 2_000, 1);
+    assert!(largest_batch(&test) > 500_000);
+    test
+}
+
+#[test]
+fn accumulator_60_batches_double_with_each_round_trip() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.harness.peer.latency = ms(20);
+    let took = deliver(&mut test, 2_000, 1);
+    let sizes: Vec<usize> = test.produced().iter().map(|batch| batch.bytes.len()).collect();
+    let mut largest = BATCH_SIZE / 2;
+    for size in &sizes {
+        assert!(*size <= 2 * largest + 500, "{sizes:?}");
+        largest = largest.max(*size);
+    }
+    assert!(largest > 500_000 && took <= ms(20) * 10, "{took:?}: {sizes:?}");
+}
+
+#[test]
+fn accumulator_60_slow_link_delivers_all_records() {
+    for (rate, partitions, hides_progress) in [(25_000, 1, false), (25_000, 1, true), (200_000, 12, true)] {
+        let mut test = Test::warm(config(), 1, &vec![1; partitions]);
+        test.harness.uplink.hides_progress = hides_progress;
+        assert_link_is_used_well(&mut test, rate, 1_000, partitions);
+    }
+}
+
+#[test]
+fn accumulator_60_slow_link_delivers_compressed_records() {
+    let mut test = Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1]);
+    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(10_000), true);
+    assert!(deliver(&mut test, 600, 1) < secs(70));
+}
+
+#[test]
+fn accumulator_61_peer_that_closes_at_a_size_gets_all_records() {
+    for (limit, partitions, count) in
+        [(1_046_528, 1, 2_500), (100_000, 1, 600), (20_000, 1, 300), (100_000, 30, 600)]
+    {
+        let mut test = Test::warm(config(), 1, &vec![1; partitions]);
+        test.harness.uplink.closes_above = Some(limit);
+        assert!(deliver(&mut test, count, partitions) < secs(2), "{limit}");
+    }
+}
+
+#[test]
+fn accumulator_61_size_limit_with_compression() {
+    let mut test = Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1]);
+    test.harness.uplink.closes_above = Some(50_000);
+    assert!(deliver(&mut test, 400, 1) < secs(2));
+}
+
+#[test]
+fn accumulator_61_size_limit_in_a_transaction() {
+    for version in [1, 2] {
+        let mut test = TransactionTest::ready(version);
+        test.harness.uplink.closes_above = Some(100_000);
+        test.begin();
+        deliver(&mut test, 500, 1);
+        test.commit().expect("committed");
+    }
+}
+
+#[test]
+fn accumulator_61_size_limit_may_fall_with_one_retry() {
+    let mut test = Test::warm(ProducerConfig { retries: 1, ..config() }, 1, &[1]);
+    deliver(&mut test, 1_000, 1);
+    test.harness.uplink.closes_above = Some(30_000);
+    assert!(deliver(&mut test, 600, 1) < secs(3));
+}
+
+#[test]
+fn accumulator_61_timeout_shrinks_the_batches_that_wait() {
+    let mut test = grown();
+    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(25_000), true);
+    assert!(deliver(&mut test, 750, 1) < secs(30 + 65));
+}
+
+/// The broker knows the batch only by its whole range of sequence numbers.
+#[test]
+fn accumulator_62_written_batch_is_acknowledged_after_a_split() {
+    let mut test = grown();
+    test.logs.borrow_mut().produced.clear();
+    let first_offset = test.logs.borrow().logs.values().map(|log| log.first).max();
+    test.fault(Fault::WriteAndSwallow);
+    let mut sent = queue(&mut test, 0..200, 1);
+    test.harness.advance(secs(31));
+    let offsets = sent.iter_mut().map(|delivery| delivery.result()?.ok()?.offset);
+    assert!(offsets.eq((0..200).map(|n| first_offset.map(|first| first + n))));
+    assert_delivered(&mut test, sent, 1);
+    assert!(test.produced()[1].bytes.len() <= BATCH_SIZE, "it was split");
+    test.settle();
+}
+
+#[test]
+fn accumulator_63_request_with_overhead_fits_max_request_size() {
+    for partitions in [1, 40] {
+        let config = ProducerConfig { max_request_size: 10_000, ..config() };
+        let mut test = Test::warm(config, 1, &vec![1; partitions]);
+        let topic = test.topic();
+        let sent = (0..4_000).map(|n| test.send_to(&topic, (n % partitions) as i32, "value")).collect();
+        assert!(test.outcomes(sent).iter().all(Result::is_ok));
+        let largest = test.harness.uplink.largest_request;
+        assert!((8_000..=10_000).contains(&largest), "{largest}");
+    }
+}
+
+#[test]
+fn accumulator_64_batches_do_not_grow_without_idempotence() {
+    for acks in [Acks::None, Acks::Leader] {
+        for compression in [Compression::None, Compression::Lz4] {
+            let config = ProducerConfig { acks, compression, idempotence: false, ..config() };
+            let mut test = Test::warm(config, 1, &[1]);
+            test.logs.borrow_mut().max_batch = BATCH_SIZE;
+            deliver(&mut test, 300, 1);
+            assert!(largest_batch(&test) <= BATCH_SIZE);
+        }
+    }
+}
+
+#[test]
+fn accumulator_65_young_records_do_not_expire_with_old_ones() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.harness.peer.broker(1).silent = true;
+    let topic = test.topic();
+    let mut sent = Vec::new();
+    for _ in 0..125 {
+        sent.push(test.send_to(&topic, 0, &"x".repeat(4_000)));
+        test.harness.advance(secs(1));
+    }
+    let failed = sent.iter_mut().filter_map(Delivery::result).count();
+    assert!(failed <= 5 + 6, "5 are too old, and batch.size holds 4 more, but {failed} have failed");
+}
+
+#[test]
+fn accumulator_66_size_limit_of_a_topic_is_found_once() {
+    let mut test = Test::warm(config(), 1, &[1; 8]);
+    test.logs.borrow_mut().max_batch = 20_000;
+    test.harness.uplink.sent_bytes = 0;
+    deliver(&mut test, 2_000, 8);
+    let bytes = test.harness.uplink.sent_bytes;
+    assert!(bytes < 2_000 * RECORD_BYTES * 130 / 100, "{bytes}");
+}
+
+#[test]
+fn unhealthy_60_link_that_turns_slow_sends_nothing_twice() {
+    assert_link_is_used_well(&mut grown(), 25_000, 1_000, 1);
+}
+
+#[test]
+fn unhealthy_60_moving_bytes_raise_no_suspicion() {
+    let mut test = grown();
+    test.harness.uplink.rate = Some(800_000);
+    let sent = queue(&mut test, 0..500, 1);
+    for _ in 0..10 {
+        test.harness.advance(ms(100));
+        assert!(!test.harness.engine.network().is_suspected(1));
+    }
+    assert_delivered(&mut test, sent, 1);
+}
+
+/// Kafka answers the first request at once, and does not read the next one before the throttle time has passed.
+#[test]
+fn unhealthy_61_throttle_time_is_no_silence() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    let (logs, is_muted) = (Rc::clone(&test.logs), Cell::new(false));
+    test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
+        let (throttle, delay) = if is_muted.replace(true) { (ms(0), secs(40)) } else { (secs(40), ms(0)) };
+        logs.borrow_mut().throttle = throttle;
+        Reply::After(delay, Box::new(logs.borrow_mut().serve(request, cluster)))
+    });
+    let sent = vec![test.send_now(0, "a"), test.send_now(0, "b")];
+    test.harness.advance(secs(39));
+    assert!(!test.harness.engine.network().is_suspected(1));
+    assert!(test.outcomes(sent).iter().all(Result::is_ok));
+    assert_eq!(test.produced().len(), 2);
+}
+
+/// The old socket would still deliver its bytes, behind those of the new one.
+#[test]
+fn unhealthy_62_acks_0_stays_on_its_connection() {
+    let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+    assert_link_is_used_well(&mut test, 20_000, 200, 1);
+}
+
+#[test]
+fn unhealthy_63_second_connection_spares_a_slow_link() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    assert_link_is_used_well(&mut test, 4_000, 80, 1);
+}

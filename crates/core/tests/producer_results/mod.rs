@@ -1,0 +1,159 @@
+//! The result of a record needs a broker's word about its batch, also if the broker has forgotten the producer.
+
+use milena_core::{
+    config::ProducerConfig,
+    metadata::RefreshReason,
+    producer::{Delivery, ProduceError},
+};
+use milena_protocol::{ErrorCode, records::Compression};
+
+use crate::{
+    producer_support::{Fault, INVALID_VALUE, Test, config, transactions::TransactionTest},
+    support::{ms, secs},
+};
+
+const REFUSAL: Fault = Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS);
+
+/// Sends each value in its own batch.
+fn send_each(test: &mut Test, values: &[&str]) -> Vec<Delivery> {
+    values.iter().map(|value| test.send_now(0, value)).collect()
+}
+
+fn successes(test: &mut Test, sent: Vec<Delivery>) -> Vec<bool> {
+    test.outcomes(sent).iter().map(Result::is_ok).collect()
+}
+
+#[test]
+fn idempotence_60_refused_batch_is_written_after_a_later_one() {
+    for answer in [Fault::None, Fault::Refuse(ErrorCode::DUPLICATE_SEQUENCE_NUMBER)] {
+        let mut test = Test::warm(config(), 1, &[1]);
+        test.logs.borrow_mut().forget_producers();
+        [REFUSAL, Fault::None, answer].into_iter().for_each(|fault| test.fault(fault));
+        let sent = send_each(&mut test, &["a", "b"]);
+        assert_eq!(successes(&mut test, sent), [true, true]);
+        assert_eq!(test.values(0), ["b", "a"]);
+        test.settle();
+    }
+}
+
+#[test]
+fn idempotence_60_later_batch_does_not_prove_an_unknown_one() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.logs.borrow_mut().forget_producers();
+    test.fault(Fault::Refuse(ErrorCode::REQUEST_TIMED_OUT));
+    let sent = send_each(&mut test, &["a", "b"]);
+    assert_eq!(successes(&mut test, sent), [false, true]);
+    assert_eq!(test.values(0), ["b"]);
+    test.settle();
+}
+
+#[test]
+fn idempotence_60_transaction_without_a_batch_is_not_committed() {
+    let mut test = TransactionTest::ready(2).with_record(0);
+    test.logs.borrow_mut().forget_producers();
+    test.fault(REFUSAL);
+    let _sent = send_each(&mut test, &["a", "b"]);
+    test.commit().expect_err("\"a\" is not in the log");
+}
+
+#[test]
+fn idempotence_61_batch_goes_alone_after_a_pause() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.harness.advance(secs(1));
+    test.logs.borrow_mut().forget_producers();
+    test.fault(REFUSAL);
+    let sent = send_each(&mut test, &["a", "b", "c"]);
+    assert_eq!(successes(&mut test, sent), [true; 3]);
+    assert_eq!(test.values(0), ["a", "b", "c"]);
+}
+
+#[test]
+fn idempotence_61_batch_goes_alone_to_a_new_leader() {
+    let mut test = Test::warm(config(), 2, &[1, 2]);
+    test.harness.advance(secs(2));
+    let recent = test.send(0, "0");
+    test.outcome(recent).expect("written");
+    test.harness.peer.cluster.move_leader("t", 0, 2);
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(ms(10));
+    test.logs.borrow_mut().forget_records();
+    test.logs.borrow_mut().forget_producers();
+    test.fault(REFUSAL);
+    let sent = send_each(&mut test, &["a", "b", "c"]);
+    assert_eq!(successes(&mut test, sent), [true; 3]);
+    assert_eq!(test.values(0), ["a", "b", "c"]);
+}
+
+#[test]
+fn idempotence_62_gap_proves_nothing_about_later_batches() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.logs.borrow_mut().forget_producers();
+    test.fault(Fault::Swallow);
+    test.fault(Fault::WriteAndSwallow);
+    let sent = send_each(&mut test, &["a", "b"]);
+    test.harness.disconnect(1, "reset");
+    assert_eq!(successes(&mut test, sent), [false, true]);
+    assert_eq!(test.values(0), ["b"]);
+    test.settle();
+}
+
+#[test]
+fn accumulator_67_only_invalid_records_fail() {
+    for (idempotence, compression) in
+        [(true, Compression::None), (true, Compression::Lz4), (false, Compression::None)]
+    {
+        let mut test = Test::warm(ProducerConfig { idempotence, compression, ..config() }, 1, &[1]);
+        let is_valid = |n: &usize| n % 70 != 3;
+        let value = |n: usize| if is_valid(&n) { format!("{n:<300}") } else { INVALID_VALUE.to_owned() };
+        let sent = (0..200).map(|n| test.send(0, &value(n))).collect();
+        let outcomes = test.outcomes(sent);
+        let log = test.values(0);
+        for (n, outcome) in outcomes.into_iter().enumerate() {
+            match outcome {
+                Ok(placed) => assert_eq!(log[placed.offset.expect("known") as usize - 1], value(n)),
+                Err(error) => assert!(!is_valid(&n) && matches!(error, ProduceError::InvalidRecord { .. })),
+            }
+        }
+        assert_eq!(log.len(), 197);
+        assert!(!idempotence || log.into_iter().eq((0..200).filter(is_valid).map(value)), "in order");
+        assert_eq!(test.shared.unread_failures(), None);
+        test.settle();
+    }
+}
+
+/// As if the timestamp of a record became too old between the attempts.
+#[test]
+fn accumulator_67_batch_that_may_be_written_is_not_rebuilt() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.logs.borrow_mut().validates = false;
+    test.fault(Fault::WriteAndLose);
+    let topic = test.topic();
+    let sent = ["a", INVALID_VALUE].map(|value| test.send_to(&topic, 0, value)).into();
+    test.harness.poll();
+    test.logs.borrow_mut().validates = true;
+    assert_eq!(successes(&mut test, sent), [false, false]);
+    assert_eq!(test.values(0), ["a", INVALID_VALUE]);
+}
+
+#[test]
+fn accumulator_68_unused_topic_gets_a_new_epoch() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    let old_metadata = test.topic();
+    test.harness.advance(secs(1_000));
+    let sent = vec![test.send_to(&old_metadata, 0, "a"), test.send(0, "b")];
+    assert_eq!(successes(&mut test, sent), [true, true]);
+    assert_eq!(test.values(0), ["a", "b"]);
+    assert_eq!(test.produced()[0].header.producer_epoch, 1);
+}
+
+#[test]
+fn accumulator_68_transaction_uses_a_freed_topic_again() {
+    for version in [1, 2] {
+        let mut test = TransactionTest::ready(version);
+        let (_, epoch, _) = test.transact(0);
+        test.harness.advance(secs(90_000));
+        let (_, later_epoch, sequence) = test.transact(0);
+        assert!(later_epoch > epoch && sequence == 0);
+        assert_eq!(test.values(0), ["v", "v"]);
+    }
+}
