@@ -112,8 +112,9 @@ impl SentRecords {
                 .is_some_and(|(delivery, _)| includes_unsent || delivery.attempts() > 0)
             {
                 let report = partition.pop(Waker::noop(), &mut None).or_else(|| {
-                    let (delivery, record) = partition.records.pop_front()?;
-                    Some(partition.failure(purge_code(&delivery), record))
+                    // The Sender has the record and may still send it, also if it has not done so yet.
+                    let (_, record) = partition.records.pop_front()?;
+                    Some(partition.failure(RDKafkaErrorCode::PurgeInflight, record))
                 });
                 reports.extend(report);
             }
