@@ -386,6 +386,9 @@ impl<'a> Pipeline<'a> {
 fn settle(totals: &mut Totals, settled: Settled<milena::Result<RecordMetadata>>) {
     match settled.outcome {
         Ok(placed) => totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency),
+        Err(error) if error.maybe_written() => {
+            totals.failed(settled.line, format_args!("{error} (may have been written)"));
+        }
         Err(error) => totals.failed(settled.line, error),
     }
 }
