@@ -11,7 +11,7 @@ use crate::test_cluster::{connect, produce_request, record};
 
 const RECORDS: i64 = 10;
 /// Three records fit into a segment.
-const VALUE: [u8; 300_000] = [7; 300_000];
+static VALUE: [u8; 300_000] = [7; 300_000];
 
 async fn start(dir: &TempDir) -> EmbeddedCluster {
     let builder = EmbeddedCluster::builder().data_dir(dir.path()).session_timeout(WAIT_TIMEOUT);

@@ -199,7 +199,7 @@ impl<'a> Pipeline<'a> {
             && let Some(end) = input.end.take()
         {
             let decides_a_write = next.is_some() || matches!(to, Destination::Transaction(_));
-            if end.is_interrupted(&self.stop, decides_a_write).await {
+            if end.wait_for_signal(&self.stop, decides_a_write).await {
                 return Err(Halt::Interrupted);
             }
         }
