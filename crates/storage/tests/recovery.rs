@@ -14,7 +14,9 @@ use milena_protocol::records::{Compression, RecordBatches, Seal};
 use milena_storage::fs::{
     CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, OpenMode, SharedFileSystem, read_file,
 };
-use milena_storage::{AppendOrigin, ErrorKind, FsyncPolicy, Log, LogConfig, LogOptions, StorageError};
+use milena_storage::{
+    AppendOrigin, ErrorKind, FsyncPolicy, Log, LogConfig, LogIntegrity, LogOptions, StorageError,
+};
 use proptest::prelude::*;
 
 fn faulty() -> (FaultyFileSystem, SharedFileSystem) {
@@ -55,6 +57,27 @@ fn log_31_recovery_removes_an_incomplete_last_batch() {
         assert_eq!((log.log_end_offset(), log.size()), (12, keep), "cut at {len}");
         fill(&mut log, 1);
         assert_eq!(read_all(&log, 100).len(), 15);
+    }
+}
+
+/// The CRC does not cover the base offset. With a higher one, the log would look more complete than those of the other replicas.
+#[test]
+fn elections_72_log_with_a_changed_base_offset_is_damaged() {
+    for (number, from_offset) in [(0, 0), (1, 3), (2, 6)] {
+        let fs = disk();
+        let mut log = open(&fs, options(LogConfig::default()));
+        fill(&mut log, 3);
+        drop(log);
+        assert_eq!(open(&fs, options(LogConfig::default())).integrity(), LogIntegrity::Unverified);
+        let whole = read_file(&*fs, &log_file(0, "log"), 1 << 20).unwrap();
+        let start: usize =
+            RecordBatches::new(whole).take(number).map(|batch| batch.unwrap().bytes().len()).sum();
+        let file = fs.open(&log_file(0, "log"), OpenMode::ReadWrite).unwrap();
+        file.write_all_at(&mut [std::io::IoSlice::new(&[1])], start as u64 + 6).unwrap();
+        assert_eq!(
+            open(&fs, options(LogConfig::default())).integrity(),
+            LogIntegrity::Damaged { from_offset }
+        );
     }
 }
 

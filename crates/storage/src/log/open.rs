@@ -311,7 +311,7 @@ struct OpenedSegments {
     segments: Vec<Arc<LogSegment>>,
     /// The segments that were recovered because the log was not closed properly.
     recovered: Vec<Arc<LogSegment>>,
-    /// The first offset that is missing between two segments, unless compaction may have removed it.
+    /// The first offset that is missing between two segments or before the last batch of one, unless compaction may have removed it.
     first_gap: Option<i64>,
 }
 
@@ -401,16 +401,23 @@ fn open_segments(
         let unflushed =
             !options.clean_shutdown && next_base.is_none_or(|next_base| next_base > options.recovery_point);
         let recovered = unflushed || !check_and_load(&segment, options.clean_shutdown, interval)?;
-        let mut cut = 0;
+        let (mut cut, mut expected, mut gap_before_last) = (0, base, None);
         if recovered {
             cut = segment.recover(interval, |batch| {
                 let header = batch.header();
+                gap_before_last =
+                    (header.base_offset > expected.max(options.log_start_offset)).then_some(expected);
+                expected = header.next_offset();
                 let epoch = header.partition_leader_epoch;
                 epochs.assign_recovered(epoch, header.base_offset, header.last_offset());
                 Ok(())
             })?;
         }
         let end = segment.next_offset();
+        // The CRC does not cover the base offset. A batch whose offset has grown is the last one that the recovery accepts.
+        if cut > 0 || next_base.is_some_and(|next| next < end) || !options.config.cleanup_policy.compact {
+            opened.first_gap = opened.first_gap.or(gap_before_last);
+        }
         if unflushed {
             opened.recovered.push(Arc::clone(&segment));
         }
