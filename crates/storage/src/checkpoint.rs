@@ -104,6 +104,7 @@ pub(crate) fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<Option<Strin
 }
 
 /// The content of the clean shutdown file: Kafka's line of JSON, then one line `topic partition size aborted_transactions` for each log.
+/// The line of a damaged log ends with `damaged`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct CleanShutdown {
     pub(crate) broker_epoch: Option<i64>,
@@ -117,6 +118,8 @@ pub struct ClosedLog {
     pub size: u64,
     /// Number of entries in all transaction indexes.
     pub aborted_transactions: usize,
+    /// Whether it had lost records before, and was not repaired.
+    pub is_damaged: bool,
 }
 
 impl CleanShutdown {
@@ -132,7 +135,10 @@ impl CleanShutdown {
             let mut words = line.split(' ');
             let name = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
             let (size, aborted_transactions) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-            Some((name, ClosedLog { size, aborted_transactions }))
+            Some((
+                name,
+                ClosedLog { size, aborted_transactions, is_damaged: words.next() == Some("damaged") },
+            ))
         };
         Self { broker_epoch: epoch.filter(|epoch| *epoch >= 0), logs: lines.filter_map(log).collect() }
     }
@@ -140,7 +146,8 @@ impl CleanShutdown {
     pub(crate) fn to_text(&self) -> String {
         let mut text = format!("{}{}}}\n", Self::BEFORE_EPOCH, self.broker_epoch.unwrap_or(-1));
         for (TopicPartition { topic, partition }, log) in &self.logs {
-            let _ = writeln!(text, "{topic} {partition} {} {}", log.size, log.aborted_transactions);
+            let damage = if log.is_damaged { " damaged" } else { "" };
+            let _ = writeln!(text, "{topic} {partition} {} {}{damage}", log.size, log.aborted_transactions);
         }
         text
     }

@@ -17,7 +17,8 @@ use milena_storage::fs::{
     SharedFileSystem, read_file,
 };
 use milena_storage::{
-    ErrorKind, FsyncPolicy, LogConfig, LogManager, LogManagerOptions, NewLog, Result, TopicPartition,
+    ErrorKind, FsyncPolicy, LogConfig, LogIntegrity, LogManager, LogManagerOptions, NewLog, Result,
+    TopicPartition,
 };
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
@@ -42,6 +43,26 @@ fn fill(manager: &LogManager, partitions: i32) {
         let handle =
             manager.get_or_create(&topic_partition, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
+    }
+}
+
+#[test]
+fn replication_73_damage_outlasts_a_clean_shutdown() {
+    let (fs, dir) = (MemoryFileSystem::shared(), Path::new("data"));
+    let first = manager(&fs, dir).unwrap();
+    fill(&first, 1);
+    first.shutdown().unwrap();
+    drop(first);
+    fs.remove_file(&dir.join("orders.v-1-0/00000000000000000000.log")).unwrap();
+    let damaged = LogIntegrity::Damaged { from_offset: 0 };
+    for (expected, is_repaired) in [(damaged, false), (damaged, true), (LogIntegrity::Intact, false)] {
+        let manager = manager(&fs, dir).unwrap();
+        let handle = manager.get(&TopicPartition::new("orders.v-1", 0)).unwrap();
+        assert_eq!(handle.log().lock().integrity(), expected);
+        if is_repaired {
+            handle.log().lock().take_damage();
+        }
+        manager.shutdown().unwrap();
     }
 }
 

@@ -198,6 +198,7 @@ impl ClosedLog {
         Self {
             size: segments.iter().map(|segment| segment.size()).sum(),
             aborted_transactions: segments.iter().map(|segment| segment.txn_index.entries().len()).sum(),
+            is_damaged: false,
         }
     }
 }
@@ -272,7 +273,8 @@ impl Log {
     }
 
     pub(crate) fn to_closed(&self) -> ClosedLog {
-        ClosedLog::of(&self.shared.segments())
+        let is_damaged = matches!(self.integrity, LogIntegrity::Damaged { .. });
+        ClosedLog { is_damaged, ..ClosedLog::of(&self.shared.segments()) }
     }
 
     /// The settings.

@@ -257,6 +257,10 @@ fn check_integrity(
         tracing::warn!(%partition, end, high_watermark, "the log ends below its high watermark: committed records are lost unless another replica has them");
     }
     match (options.closed, first_gap) {
+        (Some(closed), _) if closed.is_damaged => {
+            tracing::warn!(%partition, "the log is still damaged: records are lost unless another replica has them");
+            LogIntegrity::Damaged { from_offset: 0 }
+        }
         (Some(closed), _) if closed.size == size && end >= options.recovery_point => LogIntegrity::Intact,
         (Some(closed), _) => {
             tracing::warn!(%partition, size, expected = closed.size, "the log has changed since the shutdown: records are lost unless another replica has them");
