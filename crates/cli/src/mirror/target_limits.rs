@@ -80,7 +80,7 @@ impl TargetLimits {
 /// The bytes of the key, the value and the headers.
 pub(super) fn payload_size(record: &ConsumerRecord) -> usize {
     let fields = [&record.key, &record.value].into_iter().flatten();
-    fields.map(|bytes| fields.map(|bytes| bytes.len())bytes[..]).map(<[u8]>::len).sum::<usize>() + record.headers.encoded_len()
+    fields.map(AsRef::<[u8]>::as_ref).map(<[u8]>::len).sum::<usize>() + record.headers.encoded_len()
 }
 
 /// Returns how many of the first records fit into a batch of this size, with any codec.

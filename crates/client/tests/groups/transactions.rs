@@ -230,7 +230,7 @@ async fn session_from_the_end(broker: &Broker) -> Fallible<TransactSession> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_30_start_of_a_quiet_partition_is_committed() -> TestResult {
+async fn transactions_80_start_of_a_quiet_partition_is_committed() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let mut session = session_from_the_end(&broker).await?;
@@ -246,7 +246,7 @@ async fn transactions_30_start_of_a_quiet_partition_is_committed() -> TestResult
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_30_aborted_first_batch_survives_a_restart() -> TestResult {
+async fn transactions_80_aborted_first_batch_survives_a_restart() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     let mut session = session_from_the_end(&broker).await?;
     let control = session.control();
@@ -266,7 +266,7 @@ async fn transactions_30_aborted_first_batch_survives_a_restart() -> TestResult 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_30_send_offsets_has_quiet_partitions() -> TestResult {
+async fn transactions_80_send_offsets_has_quiet_partitions() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let mut consumer = subscribed(member(&broker).set("auto.offset.reset", "latest"))?;

@@ -1,4 +1,4 @@
-//! Start positions that a consumer in transactions must commit, although it has read no record (transactions_30).
+//! Start positions that a consumer in transactions must commit, although it has read no record (transactions_80).
 //!
 //! With auto.offset.reset=latest or by_duration, the start depends on the time. If the group does not get it, the next member starts
 //! later, and skips the records in between.

@@ -458,7 +458,7 @@ impl GroupHandle {
 
 /// Transactions.
 impl GroupHandle {
-    /// Whether a start position must be committed, and no rebalance is in the way (transactions_30).
+    /// Whether a start position must be committed, and no rebalance is in the way (transactions_80).
     pub(super) fn has_start_to_commit(&self) -> bool {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
