@@ -8,7 +8,7 @@
 //! | `fetch_buffer/` | `FetchBuffer`: the application's partitions, with their unread records and positions |
 //! | `fetched_batches.rs` | [`FetchedBatches`]: the batches of one partition from one fetch |
 //! | `batch_origin.rs` | [`BatchOrigin`]: the way back from polled batches to their consumer |
-//! | `shared_response.rs` | [`ResponseCompactor`]: frees responses of which little is unread |
+//! | `response_compactor.rs` | [`ResponseCompactor`]: frees responses of which little is unread |
 //! | `start_at.rs` | [`StartAt`]: where to start reading a partition, and how to look up that offset |
 //! | `subscription_state.rs` | `SubscriptionState`: the assigned partitions and their positions |
 //! | `fetcher.rs` | `Fetcher`: the manager that sends Fetch |
@@ -34,6 +34,7 @@ pub mod group;
 mod missing_topics;
 mod offset_query;
 mod offsets_manager;
+mod response_compactor;
 pub mod share;
 mod shared_response;
 mod start_at;
@@ -48,7 +49,7 @@ pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use error::{LeaderRequestError, PartitionError};
 pub use fetch_buffer::FetchOutcome;
 pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of};
-pub use shared_response::{ResponseCompactor, SparseResponses};
+pub use response_compactor::{ResponseCompactor, SparseResponses};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
 use crate::{
