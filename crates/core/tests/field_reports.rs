@@ -171,7 +171,8 @@ fn field_08_outdated_dns_address_is_replaced() {
     let mut client = Client::new(peer, &config(1));
     client.harness.advance(secs(5));
     client.harness.peer.dns.insert("b1".to_owned(), good.expect("the usual address"));
-    client.harness.run_until(secs(2), |h| h.engine.metadata().version() > 0);
+    client.harness.advance(secs(2));
+    assert!(client.harness.engine.metadata().version() > 0);
 }
 
 #[test]

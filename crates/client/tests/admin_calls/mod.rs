@@ -185,7 +185,8 @@ async fn metadata_67_creation_does_not_wait_for_a_silent_broker() -> TestResult 
         .intercept(Intercept::on(ApiKey::ApiVersions).broker(silent), InterceptAction::lose_request())?;
     let admin = Admin::new(cluster.bootstrap())?;
     let topic = NewTopic::new("u").assignments(vec![vec![1]]);
-    admin.create_topic(topic).wait_for_leaders().timeout(Duration::from_secs(8)).await?;
+    let created = admin.create_topic(topic).wait_for_leaders().timeout(Duration::from_secs(8)).await;
+    assert!(created.is_ok(), "{created:?}");
     Ok(())
 }
 

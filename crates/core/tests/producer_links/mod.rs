@@ -128,7 +128,7 @@ fn accumulator_61_size_limit_in_a_transaction() {
         test.harness.uplink.closes_above = Some(100_000);
         test.begin();
         deliver(&mut test, 500, 1);
-        test.commit().expect("committed");
+        assert_eq!(test.commit(), Ok(()));
     }
 }
 

@@ -167,7 +167,7 @@ fn metadata_63_several_stale_brokers_do_not_hide_a_topic() {
             test.harness.peer.broker(stale).other_cluster = Some(test.harness.peer.cluster.clone());
         }
         test.harness.peer.cluster.create("new", &[4]);
-        test.topic_named("new");
+        assert_eq!(test.topic_named("new").partitions.len(), 1);
     }
 }
 
@@ -178,7 +178,8 @@ fn metadata_63_dead_broker_does_not_delay_a_refresh() {
     test.shared.metadata().want_topic("late");
     test.harness.advance(secs(3));
     test.harness.peer.cluster.create("late", &[1]);
-    test.harness.run_until(ms(1_300), |harness| harness.engine.metadata().cluster().topic("late").is_some());
+    test.harness.advance(ms(1_300));
+    assert!(test.harness.engine.metadata().cluster().topic("late").is_some());
 }
 
 #[test]
