@@ -82,6 +82,54 @@ fn elections_72_log_with_a_changed_base_offset_is_damaged() {
 }
 
 #[test]
+fn elections_70_log_without_its_first_segment_is_damaged() {
+    for (config, deleted) in [(small_segments(200), 0), (small_segments(200), 2), (compacted(), 0)] {
+        let fs = disk();
+        let mut log = open(&fs, options(config.clone()));
+        fill(&mut log, 12);
+        let from_offset = log.segment_base_offsets()[deleted];
+        log.delete_records(from_offset, i64::MAX).unwrap();
+        assert_eq!(log.delete_old_segments(NOW, i64::MAX).unwrap(), deleted);
+        drop(log);
+        for suffix in ["log", "index", "timeindex"] {
+            fs.remove_file(&log_file(from_offset, suffix)).unwrap();
+        }
+        // A crash before the repair does not hide the loss.
+        drop(open(&fs, options(config.clone())));
+        let mut log = open(&fs, options(config.clone()));
+        assert_eq!(log.take_damage(), Some(from_offset));
+        log.truncate_to(from_offset, NOW).unwrap();
+        drop(log);
+        assert_eq!(open(&fs, options(config)).integrity(), LogIntegrity::Unverified);
+    }
+}
+
+#[test]
+fn elections_70_power_cut_during_a_deletion_is_no_damage() {
+    let deletions: [fn(&mut Log) -> Result<(), StorageError>; 2] = [
+        |log| log.delete_old_segments(i64::MAX, i64::MAX).map(drop),
+        |log| log.truncate_fully_and_start_at(100, NOW),
+    ];
+    for (delete, seed) in deletions.into_iter().flat_map(|delete| (0..3).map(move |seed| (delete, seed))) {
+        for operations in 0.. {
+            let (faulty, fs) = faulty();
+            let mut log = open(&fs, every_batch(small_segments(200)));
+            fill(&mut log, 2);
+            assert_eq!(log.segment_base_offsets(), [0, 3]);
+            faulty.cut_power_after(operations);
+            let is_done = delete(&mut log).is_ok();
+            drop(log);
+            faulty.restart(CrashPlan::Torn(seed)).unwrap();
+            let integrity = open(&fs, every_batch(small_segments(200))).integrity();
+            assert_eq!(integrity, LogIntegrity::Unverified, "seed {seed}, {operations} operations");
+            if is_done {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn log_31_recovery_truncates_before_a_corrupt_batch() {
     let fs = disk();
     let mut log = open(&fs, options(LogConfig::default()));

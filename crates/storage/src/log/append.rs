@@ -273,6 +273,8 @@ impl Log {
     pub(super) fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         self.active.seal()?;
         self.take_snapshot()?;
+        // The snapshot has synced the directory, so a power cut cannot keep the marker and lose the first segment.
+        self.set_start_marker(self.shared.segments().first().map_or(0, |first| first.base_offset()))?;
         if self.fsync == FsyncPolicy::EveryBatch {
             let synced = self.active.sync();
             self.poison_on_error(synced)?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::Log;
+use super::start_marker::move_start_marker;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{FileSystem, SharedFileSystem};
@@ -23,12 +24,18 @@ pub(crate) struct DetachedSegment {
     fs: SharedFileSystem,
     dir: PathBuf,
     base_offset: i64,
+    /// Where the start marker still is.
+    start_marker: Option<i64>,
+    next_base_offset: i64,
 }
 
 impl DetachedSegment {
     /// Deletes the files. That takes long for large ones, and needs no lock on the log.
     pub(crate) fn remove_files(self) -> Result<()> {
-        let Self { fs, dir, base_offset } = self;
+        let Self { fs, dir, base_offset, start_marker, next_base_offset } = self;
+        // Move the marker durably first, or the deletion would look like a loss after a crash.
+        move_start_marker(&*fs, &dir, start_marker, next_base_offset)?;
+        fs.sync_dir(&dir).at(&dir)?;
         remove_files(&*fs, &dir, base_offset, "")?;
         remove_snapshot(&*fs, &dir, base_offset)?;
         // Sync after each segment: recovery treats a gap between segments as lost data.
@@ -87,6 +94,7 @@ impl Log {
     }
 
     fn restart_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        self.remove_start_marker()?;
         let old = self.shared.segments();
         self.shared.log_end_offset.fetch_min(self.log_start_offset(), Ordering::AcqRel);
         for segment in old.iter().rev() {
@@ -179,7 +187,8 @@ impl Log {
         self.shared.set_segments(kept);
         self.shared.leader_epochs.write().truncate_from_start(self.log_start_offset());
         let (fs, dir) = (Arc::clone(&self.fs), self.dir.clone());
-        Ok(Some(DetachedSegment { fs, dir, base_offset: oldest.base_offset() }))
+        let (base_offset, start_marker) = (oldest.base_offset(), self.start_marker.replace(start));
+        Ok(Some(DetachedSegment { fs, dir, base_offset, start_marker, next_base_offset: start }))
     }
 
     /// Whether the oldest segment can be deleted.

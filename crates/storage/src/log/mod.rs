@@ -8,6 +8,7 @@ mod maintenance;
 mod offset_map;
 mod open;
 mod reader;
+mod start_marker;
 mod swap;
 mod transactions;
 mod unstable_transactions;
@@ -133,6 +134,8 @@ pub struct Log {
     /// The reason why the log accepts no appends.
     poisoned: Option<String>,
     integrity: LogIntegrity,
+    /// The offset in the name of the start marker, if the log has one.
+    start_marker: Option<i64>,
 }
 
 /// What is on disk, and when it was synced.

@@ -11,6 +11,7 @@ use milena_protocol::records::{BatchHeader, EndTransactionMarker};
 use parking_lot::RwLock;
 
 use super::append::MAX_GAP_IN_SEGMENT;
+use super::start_marker::parse_start_marker;
 use super::swap::finish_swaps;
 use super::{CompactionState, FlushState, Log, LogIntegrity, LogOptions, SharedLog, UnstableTransactions};
 use crate::TopicPartition;
@@ -66,8 +67,9 @@ impl Log {
         };
         active.activate()?;
         let log_end_offset = active.next_offset();
-        let integrity =
-            check_integrity(&topic_partition, &options, found.size, log_end_offset, opened.first_gap);
+        let expected_start = files.start_marker.map(|marker| marker.max(options.log_start_offset));
+        let first_gap = expected_start.filter(|start| *start < first).or(opened.first_gap);
+        let integrity = check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
         let recovery_point = if options.clean_shutdown { log_end_offset } else { options.recovery_point };
         let mut log = Self {
             shared: Arc::new(SharedLog {
@@ -105,7 +107,13 @@ impl Log {
             last_expiry_check_offset: 0,
             poisoned: None,
             integrity,
+            start_marker: files.start_marker,
         };
+        // A damaged log keeps its marker, so that the loss still shows after another crash.
+        let needs_marker = files.start_marker.is_some() || files.segments.len() > 1;
+        if needs_marker && !matches!(integrity, LogIntegrity::Damaged { .. }) {
+            log.set_start_marker(first)?;
+        }
         log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
         for segment in log.shared.segments().iter() {
             // A missing index may have been empty. Create it, or each start would scan the log again.
@@ -326,6 +334,7 @@ struct LogFiles {
     txn_indexes: BTreeSet<i64>,
     with_aborts: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
+    start_marker: Option<i64>,
 }
 
 impl LogFiles {
@@ -347,12 +356,14 @@ impl LogFiles {
             txn_indexes: offsets_in_names(&entries, TXN_INDEX_SUFFIX),
             with_aborts: offsets_in_names(&entries, HAS_ABORTS_SUFFIX),
             snapshots: offsets_in_names(&entries, SNAPSHOT_SUFFIX),
+            start_marker: entries.iter().filter_map(|entry| parse_start_marker(&entry.name)).max(),
         };
         for name in entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()) {
             let is_temporary = TEMPORARY_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
             let is_orphan = parse_segment_file(name)
                 .is_some_and(|(base, suffix)| INDEXES.contains(&suffix) && !files.segments.contains(&base));
-            if is_temporary || is_orphan {
+            let is_old_marker = parse_start_marker(name).is_some_and(|at| Some(at) != files.start_marker);
+            if is_temporary || is_orphan || is_old_marker {
                 let path = dir.join(name);
                 fs.remove_file(&path).at(&path)?;
             }
