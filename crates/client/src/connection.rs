@@ -19,7 +19,6 @@ use tokio::{
 };
 
 use crate::{
-    clock::Clock,
     receive_buffer::ReceiveBuffer,
     transport::{ChannelBuilder, Connector, ProgressReporter, alert_or},
 };
@@ -41,18 +40,17 @@ pub(crate) struct Outgoing {
 /// Connects, then writes and reads frames until either side closes the connection. Reports everything to `events`.
 ///
 /// The task ends when the core closes `frames`, or when the stream fails.
-pub(crate) async fn run(
+pub(crate) async fn run<C: Connector>(
     connection: ConnectionId,
-    channels: &ChannelBuilder<impl Connector>,
+    channels: &ChannelBuilder<C>,
     (host, address): (&str, SocketAddr),
     mut frames: mpsc::UnboundedReceiver<Outgoing>,
     events: mpsc::Sender<Event>,
-    clock: &Clock,
     max_frame: usize,
 ) {
     let serve = async {
         let stream = channels.connector.connect(host, address).await?;
-        let stream = ProgressReporter::new(stream, connection, &events, clock);
+        let stream = ProgressReporter::new(stream, C::unsent_bytes, connection, &events);
         // Before TLS, or the core would start more connections to a broker whose handshakes are already slow.
         report(&events, Event::Connected { connection }).await?;
         let Some(tls) = &channels.security.tls else {

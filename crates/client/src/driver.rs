@@ -250,19 +250,9 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             Command::Connect { connection, host, address, .. } => {
                 let (frames, queue) = mpsc::unbounded_channel();
                 let (channels, name) = (Arc::clone(&self.channels), Arc::clone(&host));
-                let (report, clock, max_frame) =
-                    (self.report.clone(), Arc::clone(&self.clock), self.max_frame);
+                let (report, max_frame) = (self.report.clone(), self.max_frame);
                 let _task = OwnedTask::spawn(async move {
-                    connection::run(
-                        connection,
-                        &channels,
-                        (&name, address),
-                        queue,
-                        report,
-                        &clock,
-                        max_frame,
-                    )
-                    .await;
+                    connection::run(connection, &channels, (&name, address), queue, report, max_frame).await;
                 });
                 self.connections.insert(connection, Handle { frames, _task, host, login: None });
             }

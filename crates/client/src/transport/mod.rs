@@ -42,6 +42,11 @@ pub(crate) trait Connector: Send + Sync + 'static {
         host: &str,
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
+
+    /// Returns how many written bytes still wait in the stream's buffer. 0 if the system does not report it.
+    fn unsent_bytes(_stream: &Self::Stream) -> u64 {
+        0
+    }
 }
 
 #[cfg(test)]

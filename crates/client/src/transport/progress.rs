@@ -7,50 +7,85 @@ use std::{
     time::Duration,
 };
 
-use milena_core::{engine::Event, network::ConnectionId, time::Instant};
+use milena_core::{engine::Event, network::ConnectionId};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::mpsc,
+    time::{Instant, Sleep, sleep},
 };
 
-use crate::clock::Clock;
+/// The time between two checks of a stream that has bytes to send.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The minimum time between two reports. At full speed the socket is full many times in a millisecond.
-const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-
-/// A stream that reports when it accepts bytes again after it was full. Other writes prove nothing: they only fill the socket's buffer.
+/// A stream that reports when bytes leave it that had to wait. A write alone proves nothing: Linux accepts 4 MiB without sending them.
 ///
 /// It must be below TLS, which has its own buffer.
 pub(crate) struct ProgressReporter<'a, S> {
     stream: S,
+    /// See [`Connector::unsent_bytes`](super::Connector::unsent_bytes).
+    unsent_bytes: fn(&S) -> u64,
     connection: ConnectionId,
     events: &'a mpsc::Sender<Event>,
-    clock: &'a Clock,
+    written_bytes: u64,
+    /// Whether the last write has found no room.
     is_full: bool,
-    next_report_at: Instant,
+    /// The bytes that were sent at the last check, if more were waiting.
+    sent_at_backlog: Option<u64>,
+    timer: Pin<Box<Sleep>>,
+    /// False while there is nothing to send.
+    is_timer_running: bool,
 }
 
 impl<'a, S> ProgressReporter<'a, S> {
     pub(crate) fn new(
         stream: S,
+        unsent_bytes: fn(&S) -> u64,
         connection: ConnectionId,
         events: &'a mpsc::Sender<Event>,
-        clock: &'a Clock,
     ) -> Self {
-        Self { stream, connection, events, clock, is_full: false, next_report_at: Instant::ORIGIN }
+        Self {
+            stream,
+            unsent_bytes,
+            connection,
+            events,
+            written_bytes: 0,
+            is_full: false,
+            sent_at_backlog: None,
+            timer: Box::pin(sleep(CHECK_INTERVAL)),
+            is_timer_running: false,
+        }
     }
 
-    fn record_write(&mut self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        let was_full = std::mem::replace(&mut self.is_full, result.is_pending());
-        if was_full && matches!(result, Poll::Ready(Ok(_))) {
-            let now = self.clock.now();
-            // If the driver's queue is full, the next write reports.
-            let event = Event::Progressed { connection: self.connection };
-            if now >= self.next_report_at && self.events.try_send(event).is_ok() {
-                self.next_report_at = now + REPORT_INTERVAL;
+    fn record_write(
+        &mut self,
+        result: Poll<io::Result<usize>>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
+        self.is_full = result.is_pending();
+        if let Poll::Ready(Ok(bytes)) = result {
+            self.written_bytes += bytes as u64;
+        }
+        if !std::mem::replace(&mut self.is_timer_running, true) {
+            self.timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
+        }
+        self.poll_timer(cx);
+        result
+    }
+
+    fn poll_timer(&mut self, cx: &mut Context<'_>) {
+        while self.is_timer_running && self.timer.as_mut().poll(cx).is_ready() {
+            let unsent = (self.unsent_bytes)(&self.stream);
+            let sent = self.written_bytes.saturating_sub(unsent);
+            if self.sent_at_backlog.is_some_and(|before| sent > before) {
+                // If the driver's queue is full, the next check reports.
+                let _ = self.events.try_send(Event::Progressed { connection: self.connection });
+            }
+            self.sent_at_backlog = (unsent > 0 || self.is_full).then_some(sent);
+            self.is_timer_running = self.sent_at_backlog.is_some();
+            if self.is_timer_running {
+                self.timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
             }
         }
-        result
     }
 }
 
@@ -60,6 +95,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ProgressReporter<'_, S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.poll_timer(cx);
         Pin::new(&mut self.stream).poll_read(cx, buffer)
     }
 }
@@ -67,7 +103,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ProgressReporter<'_, S> {
 impl<S: AsyncWrite + Unpin> AsyncWrite for ProgressReporter<'_, S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let result = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.record_write(result)
+        self.record_write(result, cx)
     }
 
     fn poll_write_vectored(
@@ -76,7 +112,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ProgressReporter<'_, S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let result = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.record_write(result)
+        self.record_write(result, cx)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -94,19 +130,41 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ProgressReporter<'_, S> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt, duplex},
+        time::timeout,
+    };
 
     use super::*;
 
-    #[tokio::test]
+    const WHILE: Duration = Duration::from_secs(1);
+
+    #[tokio::test(start_paused = true)]
     async fn unhealthy_60_only_a_full_socket_shows_progress() -> io::Result<()> {
-        let ((stream, mut peer), (events, mut reports), clock) = (duplex(4), mpsc::channel(4), Clock::new());
-        let mut stream = ProgressReporter::new(stream, ConnectionId(1), &events, &clock);
-        stream.write_all(b"fits").await?;
+        let ((stream, mut peer), (events, mut reports)) = (duplex(4), mpsc::channel(4));
+        let mut stream = ProgressReporter::new(stream, |_| 0, ConnectionId(1), &events);
+        assert!(timeout(WHILE, stream.write_all(b"too much")).await.is_err());
         assert!(reports.try_recv().is_err());
-        let mut received = [0; 8];
-        tokio::try_join!(stream.write_all(b"more"), peer.read_exact(&mut received))?;
+        peer.read_exact(&mut [0; 2]).await?;
+        assert!(timeout(WHILE, stream.write_all(b"more")).await.is_err());
         assert!(matches!(reports.try_recv(), Ok(Event::Progressed { .. })));
+        Ok(())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unhealthy_60_draining_socket_shows_progress() -> io::Result<()> {
+        static UNSENT: AtomicU64 = AtomicU64::new(0);
+        let ((stream, _peer), (events, mut reports)) = (duplex(4), mpsc::channel(4));
+        let mut stream =
+            ProgressReporter::new(stream, |_| UNSENT.load(Ordering::Relaxed), ConnectionId(1), &events);
+        stream.write_all(b"fits").await?;
+        for (unsent, has_moved) in [(4, false), (3, true), (3, false), (0, true), (0, false)] {
+            UNSENT.store(unsent, Ordering::Relaxed);
+            assert!(timeout(WHILE, stream.read_u8()).await.is_err());
+            assert_eq!(reports.try_recv().is_ok(), has_moved, "{unsent}");
+        }
         Ok(())
     }
 }

@@ -7,13 +7,6 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use super::Connector;
 
-/// The limit for the bytes in a socket that TCP has not sent yet. It does not limit the bytes in flight.
-///
-/// Linux would accept 4 MiB. On a slow link, the client could not see for minutes that they move, and they would still use the link
-/// after the connection is closed.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const UNSENT_BYTES_MAX: u32 = 256 << 10;
-
 /// Opens plain TCP connections.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TcpConnector {
@@ -31,9 +24,6 @@ impl TcpConnector {
         // Nagle's algorithm would delay small requests (field_18).
         socket.set_nodelay(true)?;
         socket.set_keepalive(true)?;
-        // Ignore the error: some sandboxes lack the option, and the connection works without it.
-        #[cfg(any(target_os = "linux", target_os = "android"))]
-        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         if let Some(bytes) = self.send_buffer {
             socket.set_send_buffer_size(bytes)?;
         }
@@ -49,6 +39,20 @@ impl Connector for TcpConnector {
 
     async fn connect(&self, _host: &str, address: SocketAddr) -> io::Result<TcpStream> {
         self.socket_for(address)?.connect(address).await
+    }
+
+    #[cfg(target_os = "linux")]
+    #[allow(
+        unsafe_code,
+        reason = "no safe wrapper has this ioctl, and TCP_NOTSENT_LOWAT costs a quarter of the throughput"
+    )]
+    fn unsent_bytes(stream: &TcpStream) -> u64 {
+        use std::os::fd::AsRawFd;
+
+        let mut bytes: libc::c_int = 0;
+        // SAFETY: the descriptor is open, and SIOCOUTQNSD writes one int. After an error, `bytes` is still 0.
+        unsafe { libc::ioctl(stream.as_raw_fd(), libc::SIOCOUTQNSD as _, &raw mut bytes) };
+        u64::try_from(bytes).unwrap_or(0)
     }
 }
 
