@@ -92,7 +92,11 @@ impl Metadata {
         let cluster = &self.view.cluster;
         let Some(expected) = cluster.expected_id().filter(|_| cluster.is_bootstrap()) else { return };
         let mut nodes = (1..).map(|number: i32| -number).take(self.bootstrap.addresses.len());
-        let first = nodes.clone().find_map(|node| Some((node, network.other_cluster_at(node)?.id)));
+        // Just after a change, an address that was not tried again still has the new cluster as another one.
+        let first = nodes.clone().find_map(|node| {
+            let other = network.other_cluster_at(node).filter(|other| other.id != expected)?;
+            Some((node, other.id))
+        });
         let Some((node, id)) = first else {
             self.bootstrap.other_cluster = None;
             return;
