@@ -361,6 +361,19 @@ fn consumer_84_idle_position_is_not_committed_for_a_new_topic() {
     assert_eq!(world.group().committed.get(&partition(0)), None);
 }
 
+#[test]
+fn consumer_84_paused_offset_is_not_committed_for_a_new_topic() {
+    let mut world = World::of_one(1, &[]);
+    world.append(7);
+    world.run_until(secs(10), |world| world.group().committed[&partition(0)] == 7);
+    world.members[0].handle.consumer().pause(&partition(0));
+    world.run(secs(2));
+    world.peer().cluster.create("t", &[1]);
+    world.group().commits.clear();
+    world.run(secs(12));
+    assert!(world.group().commits.iter().all(|commit| commit.offset != 7));
+}
+
 /// The commit waits for the auto-commit after the callback. It must not fail because the partition is gone by then.
 #[test]
 fn consumer_80_commit_after_revoked_leaves_its_partitions_out() {

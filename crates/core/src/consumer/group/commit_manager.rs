@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use milena_protocol::{ErrorCode, Uuid, messages::OffsetCommitRequest};
@@ -27,6 +28,9 @@ use crate::{
 
 /// An asynchronous commit fails if this many calls wait.
 const CALLS_MAX: usize = 10_000;
+
+/// How long auto-commit waits for fresh metadata if partitions are paused.
+const REFRESH_TIME: Duration = Duration::from_millis(200);
 
 /// A close keeps this part of its time for leaving the group, if the last commit does not end.
 const LEAVE_SHARE: u32 = 4;
@@ -62,6 +66,8 @@ pub(super) struct CommitManager {
     /// The error of the last commit. None after a success.
     last_error: Option<CommitError>,
     auto_commit_at: Instant,
+    /// Whether metadata was requested for the next auto-commit.
+    has_requested_metadata: bool,
     /// When a close stops waiting for commits, and lets the member leave.
     leave_at: Instant,
     is_closing: bool,
@@ -77,6 +83,7 @@ impl CommitManager {
             retry: RetrySchedule::new(&config.consumer.client, seed),
             last_error: None,
             auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
+            has_requested_metadata: false,
             leave_at: Instant::FAR_FUTURE,
             is_closing: false,
         }
@@ -112,9 +119,19 @@ impl CommitManager {
     }
 
     /// Returns the handled offsets, if auto-commit is due.
-    fn take_auto_commit(&mut self, turn: &ConsumerTurn<'_>) -> OffsetsToCommit {
+    fn take_auto_commit(&mut self, turn: &mut ConsumerTurn<'_>) -> OffsetsToCommit {
         let group = &turn.state.group;
         if !self.config.auto_commit || turn.now < self.auto_commit_at && group.released.is_none() {
+            return OffsetsToCommit::new();
+        }
+        // No fetch shows that the topic of a paused partition was created again, and older brokers commit by name (consumer_84).
+        let can_wait = !self.is_closing && group.released.is_none();
+        if !std::mem::take(&mut self.has_requested_metadata)
+            && can_wait
+            && !turn.state.buffer.paused().is_empty()
+        {
+            turn.client.metadata.request_update(RefreshReason::Requested);
+            (self.has_requested_metadata, self.auto_commit_at) = (true, turn.now + REFRESH_TIME);
             return OffsetsToCommit::new();
         }
         self.auto_commit_at = if self.is_closing {
