@@ -280,3 +280,20 @@ async fn transactions_80_send_offsets_has_quiet_partitions() -> TestResult {
     assert_eq!(committed_offset(&consumer.control()).await?, Some(3));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_81_batch_of_a_deleted_topic_is_aborted() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..2).await?;
+    let producer = Producer::builder(broker.bootstrap()).transactional("a").set("max.block.ms", "20000");
+    let mut session = TransactSession::new(subscribed(member(&broker))?, producer.build().await?)?;
+    let batch = copy(&mut session).await?;
+    let admin = Admin::new(broker.bootstrap())?;
+    admin.delete_topics(["t"]).await?.all()?;
+    admin.create_topic(NewTopic::new("t").partitions(1)).await?;
+    produce(&broker, 1, 10..13).await?;
+    assert!(!is_committed(batch).await?);
+    assert!(is_committed(copy(&mut session).await?).await?);
+    assert_eq!(results(&broker).await?, ["10", "11", "12"]);
+    Ok(())
+}

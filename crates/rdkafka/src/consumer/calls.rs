@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use milena::{GroupMetadata, OffsetSpec, TopicPartition, Uuid};
+use milena::{GroupControl, GroupMetadata, OffsetSpec, TopicPartition, engines};
 use milena_core::{
     consumer::RecordOrigin,
     producer::{ConsumedOffset, TransactionOffsets},
@@ -43,14 +43,14 @@ pub enum RebalanceProtocol {
 }
 
 /// The identity of a member, for the offsets in a transaction.
-pub struct ConsumerGroupMetadata(GroupMetadata);
+pub struct ConsumerGroupMetadata(GroupMetadata, GroupControl);
 
 impl ConsumerGroupMetadata {
     pub(crate) fn with_offsets(&self, list: &TopicPartitionList) -> TransactionOffsets {
         let GroupMetadata { group_id, generation, member_id, instance_id, .. } = self.0.clone();
         let offsets = list.to_commit().into_iter().map(|(partition, next)| ConsumedOffset {
+            topic_id: engines::group_core(&self.1).topic_id_of(&partition, next.offset),
             partition,
-            topic_id: Uuid::ZERO,
             offset: next.offset,
             leader_epoch: None,
             metadata: next.metadata,
@@ -90,7 +90,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             return None;
         }
         let core = &self.base_consumer().core;
-        core.has_group.then(|| ConsumerGroupMetadata(core.group_metadata()))
+        core.has_group.then(|| ConsumerGroupMetadata(core.group_metadata(), core.control.clone()))
     }
 
     /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular expression.

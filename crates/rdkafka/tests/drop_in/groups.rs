@@ -278,3 +278,25 @@ fn rdkafka_61_message_of_an_earlier_ownership_is_refused() {
     assert!(consumer.store_offset_from_message(&old).is_err());
     assert!(consumer.commit_message(&old, CommitMode::Sync).is_err());
 }
+
+#[test]
+fn rdkafka_61_transaction_refuses_a_deleted_topics_offset() {
+    use rdkafka::producer::Producer;
+
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    let consumer = cluster.consumer(1, &[("enable.auto.commit", "false")]);
+    assert_eq!(next_offset(&consumer), 0);
+    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
+    milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
+    cluster.0.create_topic("t", 1, 1).unwrap();
+    let producer = cluster.producer(&[("transactional.id", "tx")]);
+    producer.init_transactions(LONG).unwrap();
+    producer.begin_transaction().unwrap();
+    let member = consumer.group_metadata().unwrap();
+    let result = producer.send_offsets_to_transaction(&list(1, Offset::Offset(1)), &member, LONG);
+    assert!(
+        matches!(&result, Err(rdkafka::error::KafkaError::Transaction(error)) if error.txn_requires_abort()),
+        "{result:?}"
+    );
+}

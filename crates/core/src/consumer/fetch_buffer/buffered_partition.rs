@@ -183,6 +183,12 @@ impl PartitionProgress {
         }
     }
 
+    /// Returns the topic of an offset without a record: that of the last polled records, unless the offset is the position.
+    pub(super) fn topic_id_of(&self, offset: i64) -> Uuid {
+        let is_position = self.position.is_some_and(|current| current.offset == offset);
+        if is_position || self.polled_topic_id.is_zero() { self.topic_id } else { self.polled_topic_id }
+    }
+
     /// Returns the position, if the application has received records since its last commit.
     pub(super) fn uncommitted(&self) -> Option<FetchPosition> {
         self.position

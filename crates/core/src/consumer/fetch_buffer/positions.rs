@@ -150,6 +150,11 @@ impl FetchBuffer {
         self.with_progress(partition, |progress| !progress.is_of_topic(origin.topic_id)) == Some(true)
     }
 
+    /// Returns the id of the topic that an offset without a record belongs to.
+    pub(in crate::consumer) fn topic_id_of(&self, partition: &TopicPartition, offset: i64) -> Uuid {
+        self.with_progress(partition, |progress| progress.topic_id_of(offset)).unwrap_or(Uuid::ZERO)
+    }
+
     /// Binds a position that was found without the metadata to its topic.
     pub(in crate::consumer) fn note_topic_id(&self, partition: &TopicPartition, topic_id: Uuid) {
         self.with_progress(partition, |progress| {
@@ -160,8 +165,6 @@ impl FetchBuffer {
     }
 
     /// Notes the commit of an offset that the application has named. Returns the id of the topic that the offset belongs to.
-    ///
-    /// An offset without a record belongs to the topic of the last polled records, unless it is the position.
     pub(in crate::consumer) fn begin_commit(
         &self,
         partition: &TopicPartition,
@@ -169,10 +172,11 @@ impl FetchBuffer {
         origin: RecordOrigin,
     ) -> Uuid {
         let begin = |progress: &mut PartitionProgress| {
-            let is_position = progress.position.is_some_and(|current| current.offset == position.offset);
-            let polled = if is_position { Uuid::ZERO } else { progress.polled_topic_id };
-            let known = [origin.topic_id, polled].into_iter().find(|id| !id.is_zero());
-            let topic_id = known.unwrap_or(progress.topic_id);
+            let topic_id = if origin.topic_id.is_zero() {
+                progress.topic_id_of(position.offset)
+            } else {
+                origin.topic_id
+            };
             if progress.is_of_topic(topic_id) {
                 progress.begin_commit(position);
             }

@@ -129,6 +129,11 @@ impl GroupHandle {
         self.channel.lock().member.clone()
     }
 
+    /// Returns the id of the topic that an offset of the application belongs to. Zero if it is not known.
+    pub fn topic_id_of(&self, partition: &TopicPartition, offset: i64) -> milena_protocol::Uuid {
+        self.consumer.buffer.topic_id_of(partition, offset)
+    }
+
     /// Returns the partitions that this member owns and whose start position is known.
     pub fn owned(&self) -> Vec<TopicPartition> {
         self.consumer.buffer.positioned()
@@ -478,6 +483,18 @@ impl GroupHandle {
         }
         let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
         let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
+        // Without TV2, and on older brokers, the request has only the topic's name. The offset would skip records of a new topic.
+        let cluster = Arc::clone(&self.consumer.metadata().view().cluster);
+        let recreated = positions.iter().find(|(partition, _, id)| {
+            !id.is_zero()
+                && cluster.topic_id(&partition.topic).is_some_and(|now| !now.is_zero() && now != *id)
+        });
+        if let Some((partition, ..)) = recreated {
+            let text =
+                format!("the offset commit failed, because the topic of {partition} was created again");
+            let partition = Some(partition.clone());
+            return Err(TransactionFailure { partition, ..TransactionFailure::temporary(text) });
+        }
         let moved: BTreeSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
         positions.extend(buffer.unsaved_starts());
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));

@@ -200,6 +200,13 @@ impl TxnRequest {
 
     pub(super) fn effect_of(&self, code: ErrorCode, is_v2: bool) -> ErrorEffect {
         match (self, code) {
+            // The consumer has read these topics, so one was probably deleted. A retry by name could reach its successor.
+            (
+                Self::CommitOffsets(of_group),
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID,
+            ) if of_group.offsets.iter().all(|consumed| !consumed.topic_id.is_zero()) => {
+                ErrorEffect::Abortable
+            }
             _ if code.is_retriable() => ErrorEffect::Retry,
             _ if is_always_fatal(code) => ErrorEffect::Fatal,
             (Self::End { commits: true }, ErrorCode::INVALID_TXN_STATE) if is_v2 => ErrorEffect::Abortable,
