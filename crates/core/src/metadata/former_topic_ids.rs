@@ -63,6 +63,11 @@ impl FormerTopicIds {
         !is_accepted
     }
 
+    /// Whether the last response has had another id for the topic, and more responses must confirm it.
+    pub(super) fn is_in_doubt(&self, name: &str) -> bool {
+        self.responses.contains_key(name)
+    }
+
     /// Notes that a broker does not know a topic or id of a request.
     pub(super) fn note_refusal(&mut self) {
         self.has_refusal = true;

@@ -160,6 +160,11 @@ impl Metadata {
         Some(self.view.updated_at).filter(|_| is_unknown && self.view.cluster.topic(topic).is_none())
     }
 
+    /// Whether a broker has reported another id for a topic, which the view does not have yet.
+    pub(crate) fn may_be_recreated(&self, topic: &str) -> bool {
+        self.trust.doubts.former_ids.is_in_doubt(topic)
+    }
+
     /// The number of successful updates.
     pub fn version(&self) -> u64 {
         self.view.version

@@ -143,6 +143,7 @@ impl CommitManager {
         // Older brokers know only the name of a topic, and a missing one may be created again at any moment.
         handled.retain(|(partition, _, id)| {
             !is_recreated(partition, *id, metadata)
+                && !metadata.may_be_recreated(&partition.topic)
                 && metadata.missing_topic_answered_at(&partition.topic).is_none()
         });
         to_commit(handled)
