@@ -106,7 +106,8 @@ fn elections_70_log_without_its_first_segment_is_damaged() {
 
 #[test]
 fn elections_70_power_cut_during_a_deletion_is_no_damage() {
-    let deletions: [fn(&mut Log) -> Result<(), StorageError>; 2] = [
+    type Deletion = fn(&mut Log) -> Result<(), StorageError>;
+    let deletions: [Deletion; 2] = [
         |log| log.delete_old_segments(i64::MAX, i64::MAX).map(drop),
         |log| log.truncate_fully_and_start_at(100, NOW),
     ];
