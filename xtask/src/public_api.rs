@@ -3,10 +3,8 @@
 //! rustdoc writes the public items of the crates as JSON. A type in a public signature has to be one of the language, of a crate that
 //! users may see, or one that `milena` exports.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    process::Command,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;

@@ -183,7 +183,8 @@ pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
 
 mod uuid_text {
     use milena_protocol::Uuid;
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
 
     pub(super) fn serialize<S: Serializer>(id: &Uuid, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(id)

@@ -78,10 +78,9 @@ pub mod engines {
         ControllerInfo, RegisteredBroker, Registration, RegistryConfig, RegistryEngine, RegistryError,
         RegistryState, RegistryView,
     };
-    pub use crate::replica_manager::replica;
     pub use crate::replica_manager::{
         EPOCH_DURING_DELETE, IntactLogs, LeaderAndIsr, LeaderAndIsrTopic, LeaderlessLog, LeaderlessLogs,
-        LiveLeader, StopReplica, StopReplicaPartition, StopReplicaTopic,
+        LiveLeader, StopReplica, StopReplicaPartition, StopReplicaTopic, replica,
     };
 }
 
@@ -90,11 +89,10 @@ pub use cluster::{
     BrokerState, BrokerStatus, ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, StoredRecord,
 };
 pub use configs::{
-    AuthorizerConfig, BoundedTime, BrokerConfig, ConsumerGroupAssignor, ConsumerGroupConfig,
+    AuthorizerConfig, BoundedTime, BrokerConfig, ClientTelemetry, ConsumerGroupAssignor, ConsumerGroupConfig,
     ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
-    SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
+    SecurityConfig, SocketConfig, TelemetryReceiver, TransactionConfig, on_log_levels,
 };
-pub use configs::{ClientTelemetry, TelemetryReceiver};
 pub use error::BrokerError;
 #[doc(hidden)]
 pub use faults::MockedPartition;

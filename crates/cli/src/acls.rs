@@ -8,16 +8,11 @@ use milena::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    Outcome,
-    args::{
-        Global,
-        acls::{AclArgs, AclsCommand},
-    },
-    client::with_admin,
-    output::{Align, print, print_lines, table},
-    say, usage_error,
-};
+use crate::args::Global;
+use crate::args::acls::{AclArgs, AclsCommand};
+use crate::client::with_admin;
+use crate::output::{Align, print, print_lines, table};
+use crate::{Outcome, say, usage_error};
 
 const NO_MATCH: &str = "no ACL matches; `milena acls list` shows them, and one for a prefix needs --prefixed";
 

@@ -2,19 +2,17 @@
 
 use std::time::{Duration, Instant};
 
+use milena::properties::ClientKind;
 use milena::{
     Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, ShareConsumer,
-    TransactionalProducer, properties::ClientKind,
+    TransactionalProducer,
 };
 
-use crate::{
-    Outcome,
-    args::{Global, Properties, Property},
-    cluster::Cluster,
-    signals::Stop,
-    silence::{self, Limit},
-    usage_error,
-};
+use crate::args::{Global, Properties, Property};
+use crate::cluster::Cluster;
+use crate::signals::Stop;
+use crate::silence::{self, Limit};
+use crate::{Outcome, usage_error};
 
 /// The setting for the timeout of a call of a consumer or an admin client.
 const API_TIMEOUT: &str = "default.api.timeout.ms";

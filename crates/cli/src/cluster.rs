@@ -1,20 +1,22 @@
 //! The cluster that a command uses: the one of the bootstrap list, or the embedded broker of a data directory.
 
-use std::{
-    fmt, fs,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, fs};
 
 use anyhow::{Context as _, anyhow};
 use milena_broker::{
     Broker, BrokerConfig, BrokerError, DataDirState, EmbeddedCluster, ListenerConfig, RunningBroker,
     StartedOrJoined,
 };
-use tokio::{sync::Mutex, task::JoinHandle, time::sleep};
+use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
-use crate::{args::Global, data_dir, say, settings::SettingsFile};
+use crate::args::Global;
+use crate::settings::SettingsFile;
+use crate::{data_dir, say};
 
 /// How often to check whether the command that runs the embedded broker still runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

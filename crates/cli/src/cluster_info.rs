@@ -3,11 +3,9 @@
 use milena::{Admin, FeatureUpdate};
 use serde_json::json;
 
-use crate::{
-    Outcome,
-    args::admin::{AdminArgs, FeaturesArgs, LogDirsArgs},
-    output::{print, print_lines, print_rows, successes},
-};
+use crate::Outcome;
+use crate::args::admin::{AdminArgs, FeaturesArgs, LogDirsArgs};
+use crate::output::{print, print_lines, print_rows, successes};
 
 pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Outcome> {
     let milena::QuorumInfo { leader, leader_epoch, high_watermark, voters, observers, .. } =

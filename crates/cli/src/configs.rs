@@ -4,15 +4,11 @@ use anyhow::Context as _;
 use milena::{Admin, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, NewPartitions};
 use serde_json::{Value, json};
 
-use crate::{
-    Outcome,
-    args::{
-        Global,
-        admin::{AlterConfigsArgs, AlterTopicArgs, ConfigsCommand},
-    },
-    client::{with_admin, with_existing_cluster},
-    output::{print, print_lines, print_rows, successes},
-};
+use crate::Outcome;
+use crate::args::Global;
+use crate::args::admin::{AlterConfigsArgs, AlterTopicArgs, ConfigsCommand};
+use crate::client::{with_admin, with_existing_cluster};
+use crate::output::{print, print_lines, print_rows, successes};
 
 pub(crate) async fn run(global: &Global, command: &ConfigsCommand) -> anyhow::Result<Outcome> {
     match command {

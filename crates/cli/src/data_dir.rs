@@ -1,9 +1,7 @@
 //! The checks before the command starts a broker on a data directory.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use milena_broker::running;

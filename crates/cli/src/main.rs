@@ -35,15 +35,17 @@ mod transactions;
 mod ui;
 mod users;
 
-use std::{error::Error, io::Write as _, process::ExitCode};
+use std::error::Error;
+use std::io::Write as _;
+use std::process::ExitCode;
 
-use tracing_subscriber::{EnvFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
-use crate::{
-    args::{Cli, Command, Global},
-    output::PrintableStderr,
-    security_warnings::SecurityWarningsOnce,
-};
+use crate::args::{Cli, Command, Global};
+use crate::output::PrintableStderr;
+use crate::security_warnings::SecurityWarningsOnce;
 
 /// An invalid command line or setting. The exit code is 2, as for errors of the argument parser.
 #[derive(Debug, thiserror::Error)]

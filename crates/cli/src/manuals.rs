@@ -1,17 +1,16 @@
 //! `milena completions` and `milena man`. Both come from the definition of the command line.
 
-use std::{
-    fs,
-    io::{self, Write as _},
-    path::Path,
-};
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::Path;
 
 use anyhow::Context as _;
 use clap::{Command, CommandFactory as _};
 use clap_complete::Shell;
 use clap_mangen::Man;
 
-use crate::{Outcome, args::Cli};
+use crate::Outcome;
+use crate::args::Cli;
 
 pub(crate) fn print_completions(shell: Shell) -> anyhow::Result<Outcome> {
     // `generate` panics if it cannot write.

@@ -1,22 +1,18 @@
 //! `milena metadata`: prints the cluster's metadata once, or after each refresh.
 
-use std::{
-    io::Write as _,
-    time::{Duration, Instant},
-};
+use std::io::Write as _;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use milena::{Admin, Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport};
 use serde_json::{Value, json};
 
-use crate::{
-    Outcome,
-    args::{Global, MetadataArgs},
-    client::{self, Scope},
-    cluster::Cluster,
-    output::{Align, Sink, node_list, table},
-    signals::Stop,
-};
+use crate::Outcome;
+use crate::args::{Global, MetadataArgs};
+use crate::client::{self, Scope};
+use crate::cluster::Cluster;
+use crate::output::{Align, Sink, node_list, table};
+use crate::signals::Stop;
 
 /// How often --watch checks for failed refreshes, which do not change the version.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

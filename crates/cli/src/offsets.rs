@@ -1,14 +1,13 @@
 //! Selects partitions, and looks up their offsets.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use anyhow::ensure;
 use milena::{Admin, OffsetSpec, TopicDescription, TopicPartition};
 
-use crate::{args::groups::TopicSelector, client::topic_error};
+use crate::args::groups::TopicSelector;
+use crate::client::topic_error;
 
 /// An offset for each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;

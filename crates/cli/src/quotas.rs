@@ -4,17 +4,12 @@ use anyhow::Context as _;
 use milena::{Admin, QuotaAlteration};
 use serde_json::{Map, json};
 
-use crate::{
-    Outcome,
-    args::{
-        Global,
-        quotas::{ListQuotasArgs, QuotasCommand},
-    },
-    client::with_admin,
-    cluster::Cluster,
-    output::{Align, print, print_lines, table},
-    say,
-};
+use crate::args::Global;
+use crate::args::quotas::{ListQuotasArgs, QuotasCommand};
+use crate::client::with_admin;
+use crate::cluster::Cluster;
+use crate::output::{Align, print, print_lines, table};
+use crate::{Outcome, say};
 
 pub(crate) async fn run(global: &Global, command: QuotasCommand) -> anyhow::Result<Outcome> {
     let (clients, alteration) = match &command {

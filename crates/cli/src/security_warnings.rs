@@ -3,8 +3,10 @@
 use std::collections::HashSet;
 
 use parking_lot::Mutex;
-use tracing::{Event, Level, Subscriber, callsite::Identifier};
-use tracing_subscriber::{Layer, layer::Context};
+use tracing::callsite::Identifier;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::Layer;
+use tracing_subscriber::layer::Context;
 
 /// The module of the client that warns of an unencrypted login, for example.
 const TARGET: &str = "milena::security";

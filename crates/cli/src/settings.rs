@@ -6,7 +6,8 @@ use anyhow::{Context as _, bail};
 use milena::properties::{self, ClientKind, ConfigProviders};
 use zeroize::Zeroizing;
 
-use crate::{args::Property, say};
+use crate::args::Property;
+use crate::say;
 
 /// Ignoring a setting with such a prefix could make a connection less secure than the file asks for.
 const SECURITY_PREFIXES: [&str; 3] = ["security.", "ssl.", "sasl."];

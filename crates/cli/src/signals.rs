@@ -1,11 +1,9 @@
 //! Handles Ctrl-C, SIGTERM and SIGHUP: the first signal stops the command cleanly, the second one stops it immediately, and the third one
 //! ends the process.
 
-use std::{
-    future::pending,
-    io, process,
-    time::{Duration, Instant},
-};
+use std::future::pending;
+use std::time::{Duration, Instant};
+use std::{io, process};
 
 use tokio::sync::watch;
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use milena::{ErrorCode, MetadataWatch};
 use tokio::time::sleep;
 
-use crate::{cluster::Cluster, say};
+use crate::cluster::Cluster;
+use crate::say;
 
 /// The time until the message.
 const SILENCE: Duration = Duration::from_secs(2);

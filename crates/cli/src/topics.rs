@@ -4,15 +4,11 @@ use anyhow::{Context as _, bail};
 use milena::{Admin, ConfigEntry, ErrorCode, ErrorKind, NewTopic, PartitionDescription, TopicDescription};
 use serde_json::{Value, json};
 
-use crate::{
-    Outcome,
-    args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand},
-    client::{self, topic_error},
-    cluster::Cluster,
-    configs, in_one_line,
-    output::{Align, node_list, print, print_lines, table},
-    reassign, say,
-};
+use crate::args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand};
+use crate::client::{self, topic_error};
+use crate::cluster::Cluster;
+use crate::output::{Align, node_list, print, print_lines, table};
+use crate::{Outcome, configs, in_one_line, reassign, say};
 
 pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Result<Outcome> {
     if let Some(reason) =

@@ -1,22 +1,19 @@
 //! `milena transactions`. Kafka: `TransactionsCommand`.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use jiff::Timestamp;
 use milena::{Admin, ErrorCode, ProducerDescription, TopicPartition, TransactionFilter};
 use serde_json::json;
 
-use crate::{
-    Outcome,
-    args::{
-        Global,
-        admin::{ProducersArgs, TransactionsCommand},
-    },
-    client::with_existing_cluster,
-    offsets::{partitions_of, select_partitions},
-    output::{print, print_rows, successes},
-};
+use crate::Outcome;
+use crate::args::Global;
+use crate::args::admin::{ProducersArgs, TransactionsCommand};
+use crate::client::with_existing_cluster;
+use crate::offsets::{partitions_of, select_partitions};
+use crate::output::{print, print_rows, successes};
 
 type Producers = Vec<(TopicPartition, ProducerDescription)>;
 

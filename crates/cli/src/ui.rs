@@ -1,32 +1,25 @@
 //! `milena ui`: finds or starts a cluster, and serves the page of the crate `milena-ui` for it.
 
-use std::{
-    env, fs,
-    io::{self, Write as _},
-    net::{Ipv4Addr, TcpListener},
-    path::Path,
-    process::{Command, Stdio},
-    sync::Arc,
-    time::Duration,
-};
+use std::io::{self, Write as _};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{env, fs};
 
 use anyhow::Context as _;
 use milena::properties::ClientKind;
 use milena_broker::{EmbeddedCluster, FsyncPolicy};
 use milena_ui::{AccessConfig, ClusterConfig, ControlSocket, UiServer};
 
-use crate::{
-    Outcome,
-    args::{Global, Property, UiArgs},
-    cluster::Cluster,
-    cluster_cmd::{ControlServer, SocketFiles, short_dir},
-    data_dir, incident,
-    output::Sink,
-    say,
-    settings::SettingsFile,
-    signals::Stop,
-    usage_error,
-};
+use crate::args::{Global, Property, UiArgs};
+use crate::cluster::Cluster;
+use crate::cluster_cmd::{ControlServer, SocketFiles, short_dir};
+use crate::output::Sink;
+use crate::settings::SettingsFile;
+use crate::signals::Stop;
+use crate::{Outcome, data_dir, incident, say, usage_error};
 
 const KAFKA_PORT: u16 = 9092;
 /// With --brokers, a replica leaves the ISR and a leader returns after this time. Kafka's defaults do not fit a chart of one minute.

@@ -6,17 +6,12 @@ use anyhow::Context as _;
 use milena::{Admin, ScramAlteration, ScramMechanism};
 use serde_json::json;
 
-use crate::{
-    Outcome,
-    args::{Global, PasswordArg, UserArgs, UsersCommand},
-    client::with_admin,
-    cluster::Cluster,
-    in_one_line,
-    output::{Align, print, print_lines, table},
-    say,
-    settings::resolve,
-    usage_error,
-};
+use crate::args::{Global, PasswordArg, UserArgs, UsersCommand};
+use crate::client::with_admin;
+use crate::cluster::Cluster;
+use crate::output::{Align, print, print_lines, table};
+use crate::settings::resolve;
+use crate::{Outcome, in_one_line, say, usage_error};
 
 pub(crate) async fn run(global: &Global, command: &UsersCommand) -> anyhow::Result<Outcome> {
     match command {

@@ -2,7 +2,9 @@
 //!
 //! This is a test binary of its own, so that the load of the browser does not slow the other tests down.
 
-use std::{env, path::Path, process::Command};
+use std::env;
+use std::path::Path;
+use std::process::Command;
 
 #[test]
 fn browser_tests_pass() {

@@ -4,11 +4,9 @@
 //! examples/monitoring.
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
-use std::{
-    io::{self, BufRead, BufReader, Write},
-    net::{TcpListener, TcpStream},
-    time::Duration,
-};
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
 
 use milena::{ClientConfig, Consumer, Metrics, OffsetReset, Producer, Record};
 use milena_broker::EmbeddedCluster;

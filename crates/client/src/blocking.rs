@@ -13,13 +13,11 @@
 //!
 //! Use [`wait`] for everything else, such as the requests of an [`Admin`](crate::Admin) client.
 
-use std::{
-    pin::pin,
-    sync::Arc,
-    task::{Context, Poll, Wake, Waker},
-    thread::{self, Thread},
-    time::Duration,
-};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Duration;
 
 use crate::{
     ClientConfig, ConsumerBuilder, ConsumerControl, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder,

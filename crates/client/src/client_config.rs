@@ -2,20 +2,18 @@
 
 use std::time::Duration;
 
-use milena_core::{
-    admin::AdminConfig,
-    config::{self, ConfigError, ProducerConfig},
-    consumer::{ConsumerConfig, group::GroupConfig, share::ShareConfig},
-};
+use milena_core::admin::AdminConfig;
+use milena_core::config::{self, ConfigError, ProducerConfig};
+use milena_core::consumer::ConsumerConfig;
+use milena_core::consumer::group::GroupConfig;
+use milena_core::consumer::share::ShareConfig;
 use milena_security::Secret;
 
-use crate::{
-    admin::Admin,
-    error::{Error, Result},
-    properties::ConfigProviders,
-    security::{Sasl, SecuritySettings, Tls},
-    transport::{ChannelBuilder, TcpConnector},
-};
+use crate::admin::Admin;
+use crate::error::{Error, Result};
+use crate::properties::ConfigProviders;
+use crate::security::{Sasl, SecuritySettings, Tls};
+use crate::transport::{ChannelBuilder, TcpConnector};
 
 /// The address of a cluster, and the settings that all its clients have in common.
 ///

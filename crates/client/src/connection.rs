@@ -1,27 +1,22 @@
 //! One task for each connection to a broker. It connects, writes and reads frames, and reports what happens. The core makes all decisions.
 
-use std::{
-    collections::VecDeque,
-    future::poll_fn,
-    io::{self, IoSlice},
-    mem,
-    net::SocketAddr,
-    pin::{Pin, pin},
-    task::{Context, Poll, ready},
-};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::mem;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
-use milena_core::{engine::Event, network::ConnectionId};
+use milena_core::engine::Event;
+use milena_core::network::ConnectionId;
 use milena_protocol::frame::FrameError;
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite},
-    sync::mpsc,
-};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::sync::mpsc;
 
-use crate::{
-    receive_buffer::ReceiveBuffer,
-    transport::{ChannelBuilder, Connector, ProgressReporter, alert_or},
-};
+use crate::receive_buffer::ReceiveBuffer;
+use crate::transport::{ChannelBuilder, Connector, ProgressReporter, alert_or};
 
 /// The maximum number of slices in one vectored write.
 const MAX_SLICES: usize = 64;

@@ -3,39 +3,31 @@
 //! The driver needs its own thread. A task on the caller's runtime would not run while the caller does not yield
 //! (`send` seldom waits), and blocking code of the caller would delay requests.
 
-use std::{
-    collections::HashMap,
-    future::poll_fn,
-    num::NonZero,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-    task::Poll,
-    thread,
-    time::Duration,
-};
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::num::NonZero;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::task::Poll;
+use std::thread;
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_core::{
-    authentication::SaslCommand,
-    engine::{Command, Engine, Event},
-    network::{ConnectionId, NodeId},
-    signal::Signal,
-    time::Instant,
-};
-use tokio::{
-    sync::{Semaphore, mpsc, watch},
-    task::{AbortHandle, spawn_blocking, yield_now},
-    time::sleep_until,
-};
+use milena_core::authentication::SaslCommand;
+use milena_core::engine::{Command, Engine, Event};
+use milena_core::network::{ConnectionId, NodeId};
+use milena_core::signal::Signal;
+use milena_core::time::Instant;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::{AbortHandle, spawn_blocking, yield_now};
+use tokio::time::sleep_until;
 
-use crate::{
-    clock::Clock,
-    connection::{self, Outgoing},
-    error::{Error, Result},
-    meters::DriverMeter,
-    security::SaslExchange,
-    transport::{ChannelBuilder, Connector},
-};
+use crate::clock::Clock;
+use crate::connection::{self, Outgoing};
+use crate::error::{Error, Result};
+use crate::meters::DriverMeter;
+use crate::security::SaslExchange;
+use crate::transport::{ChannelBuilder, Connector};
 
 /// The maximum number of events that wait for the driver. When the queue is full, connections stop reading.
 const EVENT_QUEUE: usize = 1024;
@@ -330,14 +322,14 @@ impl<E: Engine, C: Connector> Driver<E, C> {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        collections::VecDeque,
-        io::{Read as _, Write as _},
-        net::SocketAddr,
-    };
+    use std::collections::VecDeque;
+    use std::io::{Read as _, Write as _};
+    use std::net::SocketAddr;
 
-    use milena_protocol::{Frame, encode_request, messages::MetadataRequest};
-    use tokio::{io::AsyncReadExt, net::TcpListener};
+    use milena_protocol::messages::MetadataRequest;
+    use milena_protocol::{Frame, encode_request};
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
 
     use super::*;
     use crate::transport::TcpConnector;

@@ -2,26 +2,20 @@
 
 use std::time::Duration;
 
-use milena_core::{
-    cluster::TopicPartition,
-    config::{ConfigError, ProducerConfig},
-    consumer::{
-        FetchedBatches, PartitionError, RecordOrigin,
-        group::{CommitMode, CommitScope, GroupHandle, MembershipError, RecordOffsets},
-    },
-    producer::ProducerShared,
-    record::Record,
-    time::Instant,
-};
+use milena_core::cluster::TopicPartition;
+use milena_core::config::{ConfigError, ProducerConfig};
+use milena_core::consumer::group::{CommitMode, CommitScope, GroupHandle, MembershipError, RecordOffsets};
+use milena_core::consumer::{FetchedBatches, PartitionError, RecordOrigin};
+use milena_core::producer::ProducerShared;
+use milena_core::record::Record;
+use milena_core::time::Instant;
 
+use crate::client_config::ClientConfig;
+use crate::consumer::{ConsumerRecord, ConsumerRecords, Cursor};
+use crate::error::{Error, Result};
+use crate::group_consumer::GroupControl;
 pub use crate::process::Process;
-use crate::{
-    client_config::ClientConfig,
-    consumer::{ConsumerRecord, ConsumerRecords, Cursor},
-    error::{Error, Result},
-    group_consumer::GroupControl,
-    producer::{Delivery, PartitionChoice, Producer},
-};
+use crate::producer::{Delivery, PartitionChoice, Producer};
 
 /// Starts a producer, which may be transactional. `configure` must validate the settings.
 pub fn start_producer(

@@ -206,22 +206,18 @@ pub use group_consumer::{
     RebalanceListener,
 };
 pub use metadata::MetadataWatch;
-pub use milena_core::{
-    admin::OffsetAndMetadata,
-    cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo, TopicPartition},
-    config::{Acks, KeyPartitioner},
-    consumer::{
-        IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt,
-        group::{GroupMembershipOperation, GroupMetadata},
-        share::{AcknowledgementMode, AcquireMode},
-    },
-    metadata::{MetadataView, RefreshReason, RefreshReport},
-    record::{Record, RecordBuf, RecordMetadata, Timestamp},
-};
+pub use milena_core::admin::OffsetAndMetadata;
+pub use milena_core::cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo, TopicPartition};
+pub use milena_core::config::{Acks, KeyPartitioner};
+pub use milena_core::consumer::group::{GroupMembershipOperation, GroupMetadata};
+pub use milena_core::consumer::share::{AcknowledgementMode, AcquireMode};
+pub use milena_core::consumer::{IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt};
+pub use milena_core::metadata::{MetadataView, RefreshReason, RefreshReport};
+pub use milena_core::record::{Record, RecordBuf, RecordMetadata, Timestamp};
 pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
-pub use milena_protocol::{
-    Uuid,
-    records::{Compression, Header, HeaderIter, HeaderKey, Headers, RecordHeader, TimestampType},
+pub use milena_protocol::Uuid;
+pub use milena_protocol::records::{
+    Compression, Header, HeaderIter, HeaderKey, Headers, RecordHeader, TimestampType,
 };
 pub use milena_security::ClientProperties;
 pub use milena_security::acl::{

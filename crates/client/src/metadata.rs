@@ -1,15 +1,16 @@
 //! Access to the cluster's metadata.
 
-use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
 
 use milena_core::metadata::{
     AuthenticationWatch, MetadataError, MetadataHandle, MetadataView, RefreshReason, RefreshReport,
 };
 
-use crate::{
-    clock::Clock,
-    error::{Error, Result},
-};
+use crate::clock::Clock;
+use crate::error::{Error, Result};
 
 /// The current metadata of a client, and its changes.
 #[derive(Clone, Debug)]

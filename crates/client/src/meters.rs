@@ -1,12 +1,11 @@
 //! The metrics that need the clock: the times of calls, of polls, and of the driver's thread.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    client::ClientHandle,
-    metrics::{ClientMetrics, SensorId},
-    time::Instant,
-};
+use milena_core::client::ClientHandle;
+use milena_core::metrics::{ClientMetrics, SensorId};
+use milena_core::time::Instant;
 use milena_metrics::Metrics;
 
 use crate::clock::Clock;

@@ -2,13 +2,14 @@
 
 mod config_providers;
 
-use std::{fs, path::Path};
+use std::fs;
+use std::path::Path;
 
-use milena_core::{
-    admin::AdminConfig,
-    config::{ConfigError, ProducerConfig, is_security_setting},
-    consumer::{ConsumerConfig, group::GroupConfig, share::ShareConfig},
-};
+use milena_core::admin::AdminConfig;
+use milena_core::config::{ConfigError, ProducerConfig, is_security_setting};
+use milena_core::consumer::ConsumerConfig;
+use milena_core::consumer::group::GroupConfig;
+use milena_core::consumer::share::ShareConfig;
 
 pub use self::config_providers::ConfigProviders;
 use crate::error::{Error, ErrorKind, Fault, Result};

@@ -2,7 +2,8 @@
 //!
 //! Kafka: `NetworkReceive`.
 
-use std::{collections::VecDeque, mem};
+use std::collections::VecDeque;
+use std::mem;
 
 use bytes::{Bytes, BytesMut};
 use milena_protocol::frame::{FrameError, FrameReader};

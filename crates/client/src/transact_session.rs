@@ -1,24 +1,22 @@
 //! [`TransactSession`]: consume, transform and produce exactly once.
 
-use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
-use milena_core::{
-    consumer::{
-        FetchedBatches, IsolationLevel,
-        group::{GroupHandle, TransactLoop},
-    },
-    metrics::SensorId,
-    producer::TransactionError,
-    record::Record,
-};
+use milena_core::consumer::group::{GroupHandle, TransactLoop};
+use milena_core::consumer::{FetchedBatches, IsolationLevel};
+use milena_core::metrics::SensorId;
+use milena_core::producer::TransactionError;
+use milena_core::record::Record;
 use tracing::Instrument;
 
-use crate::{
-    consumer::{ConsumerRecord, ConsumerRecords},
-    error::{Error, ErrorKind, Fault, Result},
-    group_consumer::{GroupConsumer, GroupControl},
-    producer::{Transaction, TransactionalProducer},
-};
+use crate::consumer::{ConsumerRecord, ConsumerRecords};
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::group_consumer::{GroupConsumer, GroupControl};
+use crate::producer::{Transaction, TransactionalProducer};
 
 /// Reads records, and commits their results together with their offsets. Consumers with `isolation.level=read_committed` get the
 /// results of each record once, whichever process or broker fails.

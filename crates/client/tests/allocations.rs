@@ -5,13 +5,12 @@
 #![allow(unsafe_code, reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait")]
 #![allow(clippy::print_stdout, reason = "the counts show the distance to the limit")]
 
-use std::{
-    alloc::{GlobalAlloc, Layout, System},
-    cell::Cell,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use milena::{Consumer, Header, OffsetReset, Producer, Record, StartAt, TopicPartition, blocking::wait};
+use milena::blocking::wait;
+use milena::{Consumer, Header, OffsetReset, Producer, Record, StartAt, TopicPartition};
 use milena_broker::EmbeddedCluster;
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;

@@ -2,7 +2,8 @@
 
 mod admin_calls;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use milena::{Admin, Consumer, Delivery, OffsetSpec, Producer, Record, StartAt, TopicPartition};
 use milena_broker::{ClusterError, EmbeddedCluster};

@@ -2,7 +2,8 @@
 
 mod settings;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use milena::{Admin, Consumer, ErrorKind, Header, NewTopic, Producer, Record, StartAt, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};

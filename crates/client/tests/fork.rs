@@ -3,16 +3,12 @@
 #![cfg(unix)]
 #![allow(unsafe_code, reason = "the standard library cannot fork")]
 
-use std::{
-    ffi::{c_int, c_uint},
-    panic::{AssertUnwindSafe, catch_unwind},
-    time::Duration,
-};
+use std::ffi::{c_int, c_uint};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
-use milena::{
-    Admin, Consumer, Error, NewTopic, Producer, Record, ShareConsumer, StartAt, TopicPartition,
-    blocking::wait,
-};
+use milena::blocking::wait;
+use milena::{Admin, Consumer, Error, NewTopic, Producer, Record, ShareConsumer, StartAt, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 
 unsafe extern "C" {

@@ -1,17 +1,15 @@
 //! All calls work on any executor. These tests use [`milena::blocking::wait`], on a thread without a runtime.
 
-use std::{
-    pin::pin,
-    sync::{Arc, Mutex},
-    task::{Context, Poll, Waker},
-    thread,
-    time::Duration,
-};
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+use std::thread;
+use std::time::Duration;
 
+use milena::blocking::{self, wait};
 use milena::{
     Admin, ClientConfig, Consumer, ErrorKind, Header, HeaderSink, NewTopic, Partitioner, Producer,
     ProducerInterceptor, Record, RecordBuf, RecordInfo, RecordMetadata, StartAt, TopicInfo, TopicPartition,
-    blocking::{self, wait},
 };
 use milena_broker::{Broker, BrokerConfig};
 

@@ -11,36 +11,28 @@
 #[path = "../tests/support/mod.rs"]
 mod support;
 
-use std::{
-    collections::VecDeque,
-    env, fs,
-    pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-        mpsc::{Receiver, Sender, channel},
-    },
-    task::{Context, Poll, Wake, Waker},
-    thread::{self, Thread},
-    time::Instant as Clock,
-};
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Instant as Clock;
+use std::{env, fs};
 
-use milena_core::{
-    cluster::TopicInfo,
-    config::ProducerConfig,
-    engine::{Command, Engine, Event, Job},
-    network::ConnectionId,
-    producer::{Append, Delivery, ProducerEngine, ProducerShared, Reservation},
-    record::Record,
-    time::Instant,
+use milena_core::cluster::TopicInfo;
+use milena_core::config::ProducerConfig;
+use milena_core::engine::{Command, Engine, Event, Job};
+use milena_core::network::ConnectionId;
+use milena_core::producer::{Append, Delivery, ProducerEngine, ProducerShared, Reservation};
+use milena_core::record::Record;
+use milena_core::time::Instant;
+use milena_protocol::messages::{
+    MetadataRequest, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
-use milena_protocol::{
-    ApiKey, Decoder, Message, decode_request_head, encode_response,
-    messages::{
-        MetadataRequest, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
-    },
-    records::Compression,
-};
+use milena_protocol::records::Compression;
+use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, encode_response};
 use support::{FakeCluster, Harness, Peer, START, secs};
 
 /// The maximum number of deliveries before a caller waits for the oldest one.

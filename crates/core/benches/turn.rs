@@ -10,19 +10,16 @@
 #[path = "../tests/support/mod.rs"]
 mod support;
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant as Clock},
-};
+use std::sync::Arc;
+use std::time::{Duration, Instant as Clock};
 
-use milena_core::{
-    config::ProducerConfig,
-    engine::Engine,
-    producer::{Append, ProducerEngine},
-    record::Record,
-    work,
-};
-use milena_protocol::{ApiKey, messages::InitProducerIdResponse};
+use milena_core::config::ProducerConfig;
+use milena_core::engine::Engine;
+use milena_core::producer::{Append, ProducerEngine};
+use milena_core::record::Record;
+use milena_core::work;
+use milena_protocol::ApiKey;
+use milena_protocol::messages::InitProducerIdResponse;
 use support::{Harness, Peer, START, secs};
 
 const TURNS: u32 = 200;

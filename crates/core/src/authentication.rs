@@ -3,7 +3,8 @@
 //! The engine decides when to log in and how a token is framed. The driver computes the tokens, because that needs random numbers,
 //! blocking threads or an identity provider. So the engine never has a password.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use milena_protocol::ErrorCode;

@@ -37,7 +37,8 @@ impl ExponentialBackoff {
 
 #[cfg(test)]
 mod tests {
-    use rand::{SeedableRng, rngs::SmallRng};
+    use rand::SeedableRng;
+    use rand::rngs::SmallRng;
 
     use super::*;
 

@@ -4,17 +4,18 @@
 //! [`Engine::poll`], and runs all commands from [`Engine::poll_command`]. Then it sleeps until there is an event, a
 //! [`Signal`](crate::signal::Signal) of a caller, or [`Engine::next_timeout`].
 
-use std::{any::Any, fmt::Debug, net::SocketAddr, sync::Arc};
+use std::any::Any;
+use std::fmt::Debug;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use milena_protocol::frame::Frame;
 
-use crate::{
-    authentication::{SaslCommand, SaslStep},
-    cluster::NodeId,
-    metrics::ClientMetrics,
-    time::Instant,
-};
+use crate::authentication::{SaslCommand, SaslStep};
+use crate::cluster::NodeId;
+use crate::metrics::ClientMetrics;
+use crate::time::Instant;
 
 /// The error if an engine is dropped without `close`.
 pub(crate) const DRIVER_LOST: &str =

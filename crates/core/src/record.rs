@@ -1,9 +1,7 @@
 //! The record to send, and the result of sending it.
 
-use std::{
-    sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 pub use milena_protocol::records::Header;

@@ -1,9 +1,7 @@
 //! Lets callers' threads wake the driver, without an async runtime.
 
-use std::{
-    sync::atomic::{AtomicBool, Ordering},
-    task::{Context, Poll},
-};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll};
 
 use atomic_waker::AtomicWaker;
 

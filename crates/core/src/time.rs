@@ -1,11 +1,9 @@
 //! Points in time. The core reads no clock: callers pass the time as an argument.
 
-use std::{
-    fmt,
-    ops::{Add, AddAssign, Sub},
-    sync::Arc,
-    time::Duration,
-};
+use std::fmt;
+use std::ops::{Add, AddAssign, Sub};
+use std::sync::Arc;
+use std::time::Duration;
 
 /// A point in time: nanoseconds since an origin that the driver has chosen.
 ///

@@ -3,20 +3,17 @@
 mod producer_support;
 mod support;
 
-use std::{
-    sync::Arc,
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_core::{
-    config::ProducerConfig,
-    engine::{Command, Engine, Event},
-    producer::{Append, AppendError, Delivery, MemoryWait, ProduceError, QueueId, Reservation},
-    record::{Header, Record},
-};
-use milena_protocol::{ApiKey, ErrorCode, records::Compression};
+use milena_core::config::ProducerConfig;
+use milena_core::engine::{Command, Engine, Event};
+use milena_core::producer::{Append, AppendError, Delivery, MemoryWait, ProduceError, QueueId, Reservation};
+use milena_core::record::{Header, Record};
+use milena_protocol::records::Compression;
+use milena_protocol::{ApiKey, ErrorCode};
 use producer_support::{Fault, Produced, Test, config};
 use support::{ms, secs};
 

@@ -3,28 +3,20 @@
 mod admin_items;
 mod support;
 
-use std::{
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    task::{Context, Poll, Wake, Waker},
-};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
 
-use milena_core::{
-    admin::{AdminEngine, AdminError, PendingResponse, RetryPolicy, Target, Verdict},
-    engine::Engine,
-    metadata::{MetadataError, MetadataTopics, MetadataWait},
-    network::RequestFailure,
+use milena_core::admin::{AdminEngine, AdminError, PendingResponse, RetryPolicy, Target, Verdict};
+use milena_core::engine::Engine;
+use milena_core::metadata::{MetadataError, MetadataTopics, MetadataWait};
+use milena_core::network::RequestFailure;
+use milena_protocol::messages::{
+    DescribeClusterRequest, DescribeClusterResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
+    ListOffsetsResponse,
 };
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{
-        DescribeClusterRequest, DescribeClusterResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
-        ListOffsetsResponse,
-    },
-};
+use milena_protocol::{ApiKey, ErrorCode};
 use support::{Client, Harness, Peer, Reach, Reply, START, config, ms, secs};
 
 fn peer() -> Peer {

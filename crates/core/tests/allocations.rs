@@ -5,18 +5,15 @@
 mod producer_support;
 mod support;
 
-use std::{
-    alloc::{GlobalAlloc, Layout, System},
-    cell::Cell,
-};
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
 
-use milena_core::{
-    config::{Acks, ProducerConfig},
-    producer::{Append, Delivery},
-    record::{Header, Record},
-};
+use milena_core::config::{Acks, ProducerConfig};
+use milena_core::producer::{Append, Delivery};
+use milena_core::record::{Header, Record};
 use milena_protocol::ApiKey;
-use producer_support::{Test, config, transactions::TransactionTest};
+use producer_support::transactions::TransactionTest;
+use producer_support::{Test, config};
 use support::{Reply, ms, secs};
 
 struct Counting;

@@ -3,17 +3,17 @@
 mod producer_support;
 mod support;
 
-use std::{cell::Cell, collections::BTreeSet, rc::Rc, task::Poll, time::Duration};
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
 
-use milena_core::{
-    metadata::{MetadataError, MetadataWait},
-    producer::ProduceError,
-    time::Instant,
-};
-use milena_protocol::{
-    ApiKey, ErrorCode, VersionRange,
-    messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse},
-};
+use milena_core::metadata::{MetadataError, MetadataWait};
+use milena_core::producer::ProduceError;
+use milena_core::time::Instant;
+use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
+use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 use producer_support::Test;
 use support::{PeerRequest, Reach, Reply, TOKEN, assert_gaps, ms, secs};
 

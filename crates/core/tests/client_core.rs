@@ -2,28 +2,22 @@
 
 mod support;
 
-use std::{
-    any::Any,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use std::any::Any;
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use milena_core::{
-    client::{
-        ClientEngine, ClientHandle, Completion, CoordinatorKey, CoordinatorType, RequestManager, Target,
-        Turn, UnsentRequest,
-    },
-    engine::{Engine, Job},
-    metadata::{MetadataChange, MetadataTopics},
-    network::{RequestFailure, RequestToken},
-    time::Instant,
+use milena_core::client::{
+    ClientEngine, ClientHandle, Completion, CoordinatorKey, CoordinatorType, RequestManager, Target, Turn,
+    UnsentRequest,
 };
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{
-        DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, FindCoordinatorResponse,
-        find_coordinator_response::Coordinator,
-    },
+use milena_core::engine::{Engine, Job};
+use milena_core::metadata::{MetadataChange, MetadataTopics};
+use milena_core::network::{RequestFailure, RequestToken};
+use milena_core::time::Instant;
+use milena_protocol::messages::find_coordinator_response::Coordinator;
+use milena_protocol::messages::{
+    DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, FindCoordinatorResponse,
 };
+use milena_protocol::{ApiKey, ErrorCode};
 use support::{Harness, Peer, Reply, START, config, ms, secs};
 
 /// The instructions for the test's manager, and the results that it got.

@@ -4,23 +4,19 @@ mod support;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use milena_core::{
-    admin::{RetryPolicy, Target},
-    config::ClientConfig,
-    engine::Event,
-    metadata::RefreshReason,
-    network::{
-        ClientRequest, ConnectionId, ConnectionState, DisconnectCause, NodeReadiness, NodeStateChange,
-        RequestFailure, RequestOwner, RequestToken, StateChange,
-    },
+use milena_core::admin::{RetryPolicy, Target};
+use milena_core::config::ClientConfig;
+use milena_core::engine::Event;
+use milena_core::metadata::RefreshReason;
+use milena_core::network::{
+    ClientRequest, ConnectionId, ConnectionState, DisconnectCause, NodeReadiness, NodeStateChange,
+    RequestFailure, RequestOwner, RequestToken, StateChange,
 };
-use milena_protocol::{
-    ApiKey, VersionRange,
-    messages::{
-        ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
-        ListGroupsRequest, MetadataRequest,
-    },
+use milena_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
+    ListGroupsRequest, MetadataRequest,
 };
+use milena_protocol::{ApiKey, VersionRange};
 use support::{Bare, Client, Harness, Peer, Reach, Reply, assert_gaps, config, ms, named, secs};
 
 fn ip(last: u8) -> IpAddr {

@@ -5,12 +5,11 @@ mod support;
 
 use std::collections::BTreeMap;
 
-use milena_core::{
-    cluster::TopicPartition,
-    consumer::{ConsumerConfig, ConsumerEngine, StartAt},
-    time::WallClock,
-};
-use milena_protocol::{ApiKey, ErrorCode, messages::FetchResponse};
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::{ConsumerConfig, ConsumerEngine, StartAt};
+use milena_core::time::WallClock;
+use milena_protocol::messages::FetchResponse;
+use milena_protocol::{ApiKey, ErrorCode};
 use support::{Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs};
 
 /// The consumer reads topic `t` of one broker, which has no records.

@@ -2,21 +2,15 @@
 
 mod support;
 
-use std::{
-    net::{IpAddr, Ipv4Addr},
-    time::Duration,
-};
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use milena_core::{
-    admin::{PendingResponse, RetryPolicy, Target},
-    config::ClientConfig,
-    metadata::RefreshReason,
-};
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{DescribeClusterRequest, DescribeClusterResponse},
-};
+use milena_core::admin::{PendingResponse, RetryPolicy, Target};
+use milena_core::config::ClientConfig;
+use milena_core::metadata::RefreshReason;
+use milena_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
+use milena_protocol::{ApiKey, ErrorCode};
 use support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config, ms, secs};
 
 /// Brokers that also support DescribeCluster, which needs connections but no metadata.

@@ -1,15 +1,15 @@
 //! Compares the assignors with Kafka's. See `group_assignors/README.md`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use milena_core::{
-    cluster::TopicPartition,
-    consumer::group::{
-        AssignableTopics, Assignor, GroupMember, ReplicaRacks, decode_assignment, decode_subscription,
-        encode_assignment, encode_subscription,
-    },
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::group::{
+    AssignableTopics, Assignor, GroupMember, ReplicaRacks, decode_assignment, decode_subscription,
+    encode_assignment, encode_subscription,
 };
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 /// The members of a group, and the assignment of Kafka's assignor.
 struct Case<'a> {

@@ -2,10 +2,8 @@
 
 mod support;
 
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{MetadataRequest, MetadataRequestTopic},
-};
+use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic};
+use milena_protocol::{ErrorCode, Uuid};
 use support::FakeCluster;
 
 #[test]

@@ -3,15 +3,11 @@
 mod producer_support;
 mod support;
 
-use milena_core::{
-    config::ProducerConfig,
-    producer::{Append, AppendError, ProduceError},
-    record::Record,
-};
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{InitProducerIdRequest, PartitionProduceResponse},
-};
+use milena_core::config::ProducerConfig;
+use milena_core::producer::{Append, AppendError, ProduceError};
+use milena_core::record::Record;
+use milena_protocol::messages::{InitProducerIdRequest, PartitionProduceResponse};
+use milena_protocol::{ApiKey, ErrorCode};
 use producer_support::{Fault, Test, config};
 use support::{Reply, ms, secs};
 

@@ -5,10 +5,8 @@ mod support;
 use std::time::Duration;
 
 use milena_core::network::{ClientRequest, Lane, RequestOwner, StateChange};
-use milena_protocol::{
-    ApiKey,
-    messages::{FetchRequest, FetchResponse, MetadataRequest},
-};
+use milena_protocol::ApiKey;
+use milena_protocol::messages::{FetchRequest, FetchResponse, MetadataRequest};
 use support::{Bare, Harness, Reply, config, ms, secs};
 
 /// A client with both connections to a broker that delays each fetch response by `delay`.

@@ -3,11 +3,17 @@
 mod producer_support;
 mod support;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{config::ProducerConfig, producer::Delivery, record::Record, work};
-use milena_protocol::{ErrorCode, records::Compression};
-use producer_support::{Fault, Test, config, full_speed::FullSpeed};
+use milena_core::config::ProducerConfig;
+use milena_core::producer::Delivery;
+use milena_core::record::Record;
+use milena_core::work;
+use milena_protocol::ErrorCode;
+use milena_protocol::records::Compression;
+use producer_support::full_speed::FullSpeed;
+use producer_support::{Fault, Test, config};
 use support::{Reach, ms, secs};
 
 const FEW: usize = 100;

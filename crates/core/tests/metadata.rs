@@ -2,25 +2,17 @@
 
 mod support;
 
-use std::{
-    collections::BTreeSet,
-    pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    task::{Context, Poll, Waker},
-};
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 
-use milena_core::{
-    cluster::Node,
-    metadata::{LeaderHint, MetadataError, MetadataWait, RefreshReason, UpdateOutcome},
-    time::Instant,
-};
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{MetadataRequest, MetadataResponse},
-};
+use milena_core::cluster::Node;
+use milena_core::metadata::{LeaderHint, MetadataError, MetadataWait, RefreshReason, UpdateOutcome};
+use milena_core::time::Instant;
+use milena_protocol::messages::{MetadataRequest, MetadataResponse};
+use milena_protocol::{ApiKey, ErrorCode};
 use support::{
     Client, METADATA_VERSION, Peer, PeerRequest, Pure, Reach, Reply, START, assert_gaps, config, ms, secs,
 };

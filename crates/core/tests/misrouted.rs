@@ -2,15 +2,11 @@
 
 mod support;
 
-use milena_core::{
-    admin::{AdminError, RetryPolicy, Target},
-    config::ClientConfig,
-    network::Response,
-};
-use milena_protocol::{
-    ApiKey, VersionRange,
-    messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse},
-};
+use milena_core::admin::{AdminError, RetryPolicy, Target};
+use milena_core::config::ClientConfig;
+use milena_core::network::Response;
+use milena_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse};
+use milena_protocol::{ApiKey, VersionRange};
 use support::{Client, FakeCluster, Peer, Reach, config, ms, secs};
 
 /// Brokers from 4.4 on check their identity in ApiVersions. Older ones do not.

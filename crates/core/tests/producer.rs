@@ -6,26 +6,19 @@ mod producer_results;
 mod producer_support;
 mod support;
 
-use std::{
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    task::{Context, Wake, Waker},
-};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Wake, Waker};
 
-use milena_core::{
-    config::{Acks, ProducerConfig},
-    engine::Engine,
-    producer::{Append, AppendError, Delivery, Fault as Blame, ProduceError},
-    record::Record,
-};
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{PartitionProduceResponse, produce_response::BatchIndexAndErrorMessage},
-    records::Compression,
-};
+use milena_core::config::{Acks, ProducerConfig};
+use milena_core::engine::Engine;
+use milena_core::producer::{Append, AppendError, Delivery, Fault as Blame, ProduceError};
+use milena_core::record::Record;
+use milena_protocol::messages::PartitionProduceResponse;
+use milena_protocol::messages::produce_response::BatchIndexAndErrorMessage;
+use milena_protocol::records::Compression;
+use milena_protocol::{ApiKey, ErrorCode};
 use producer_support::{Fault, Test, config};
 use support::{START, ms, secs};
 

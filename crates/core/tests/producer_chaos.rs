@@ -8,12 +8,18 @@
 mod producer_support;
 mod support;
 
-use std::{collections::BTreeSet, env, time::Duration};
+use std::collections::BTreeSet;
+use std::env;
+use std::time::Duration;
 
-use milena_core::{config::ProducerConfig, engine::Event, network::ConnectionId, producer::Delivery};
+use milena_core::config::ProducerConfig;
+use milena_core::engine::Event;
+use milena_core::network::ConnectionId;
+use milena_core::producer::Delivery;
 use milena_protocol::ErrorCode;
 use producer_support::{Fault, Test, config};
-use rand::{Rng, RngExt, SeedableRng, rngs::SmallRng};
+use rand::rngs::SmallRng;
+use rand::{Rng, RngExt, SeedableRng};
 use support::{ms, secs};
 
 const BROKERS: i32 = 3;

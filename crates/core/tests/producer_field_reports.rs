@@ -4,16 +4,13 @@ mod producer_metadata;
 mod producer_support;
 mod support;
 
-use milena_core::{
-    config::ProducerConfig,
-    metadata::RefreshReason,
-    producer::{Append, ProduceError},
-    record::Record,
-};
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{PartitionProduceResponse, produce_response::LeaderIdAndEpoch},
-};
+use milena_core::config::ProducerConfig;
+use milena_core::metadata::RefreshReason;
+use milena_core::producer::{Append, ProduceError};
+use milena_core::record::Record;
+use milena_protocol::messages::PartitionProduceResponse;
+use milena_protocol::messages::produce_response::LeaderIdAndEpoch;
+use milena_protocol::{ApiKey, ErrorCode};
 use producer_support::{Fault, Test, config};
 use support::{ms, secs};
 

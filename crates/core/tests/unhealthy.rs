@@ -3,22 +3,18 @@
 mod producer_support;
 mod support;
 
-use std::{
-    cell::Cell,
-    pin::Pin,
-    rc::Rc,
-    sync::Arc,
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::cell::Cell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use milena_core::{
-    config::ProducerConfig,
-    metadata::RefreshReason,
-    producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceError, Reservation},
-    record::Record,
-    time::Instant,
-};
+use milena_core::config::ProducerConfig;
+use milena_core::metadata::RefreshReason;
+use milena_core::producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceError, Reservation};
+use milena_core::record::Record;
+use milena_core::time::Instant;
 use milena_protocol::{ApiKey, ErrorCode};
 use producer_support::{Fault, Test, config};
 use support::{Peer, Reach, Reply, ms, secs};

@@ -1,15 +1,10 @@
 //! The thread for the timers and tasks of all clients. So the clients work with any async runtime, and without one.
 
-use std::{
-    ffi::c_int,
-    io,
-    sync::{
-        Once,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
-    time::{Duration, Instant},
-};
+use std::ffi::c_int;
+use std::sync::Once;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use milena::engines::Process;
 use parking_lot::Mutex;

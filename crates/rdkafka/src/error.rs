@@ -1,6 +1,7 @@
 //! The errors. Most have only a code, so the client also writes their reason to [`ClientContext::log`](crate::ClientContext::log).
 
-use std::{ffi::NulError, fmt};
+use std::ffi::NulError;
+use std::fmt;
 
 use milena::ErrorKind;
 

@@ -1,10 +1,8 @@
 //! The brokers, topics and partitions of a cluster.
 
 use milena::ErrorCode;
-use milena_protocol::messages::{
-    MetadataResponse,
-    metadata_response::{MetadataResponseBroker, MetadataResponsePartition},
-};
+use milena_protocol::messages::MetadataResponse;
+use milena_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition};
 
 use crate::types::RDKafkaRespErr;
 

@@ -2,34 +2,26 @@
 //!
 //! The brokers are real: they replicate, and they elect other leaders when one is down.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    marker::PhantomData,
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena::{Admin, ElectionType, ErrorCode, TopicPartition};
 use milena_broker::{ClusterError, EmbeddedCluster, FaultGuard, Intercept, InterceptAction};
-use milena_core::{
-    admin::{Target, metadata_request},
-    client::{CoordinatorKey, CoordinatorType},
-};
-use milena_protocol::{
-    ApiKey,
-    messages::{ApiVersionsRequest, MetadataRequest, MetadataResponse},
-};
+use milena_core::admin::{Target, metadata_request};
+use milena_core::client::{CoordinatorKey, CoordinatorType};
+use milena_protocol::ApiKey;
+use milena_protocol::messages::{ApiVersionsRequest, MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::{
-    ClientContext,
-    background::LazyRuntime,
-    error::{KafkaError, KafkaResult, RDKafkaErrorCode, code_of},
-    notifier::block_on,
-    producer::DefaultProducerContext,
-    types::{RDKafkaApiKey, RDKafkaRespErr},
-};
+use crate::ClientContext;
+use crate::background::LazyRuntime;
+use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode, code_of};
+use crate::notifier::block_on;
+use crate::producer::DefaultProducerContext;
+use crate::types::{RDKafkaApiKey, RDKafkaRespErr};
 
 static BROKERS: LazyRuntime = LazyRuntime::new("milena-mock");
 

@@ -2,10 +2,8 @@
 
 /// Before 0.39, `config_map` returns another type.
 pub mod config {
-    use std::{
-        collections::HashMap,
-        ops::{Deref, DerefMut},
-    };
+    use std::collections::HashMap;
+    use std::ops::{Deref, DerefMut};
 
     use crate::config::ClientConfig as Current;
     pub use crate::config::*;
@@ -78,11 +76,12 @@ pub mod producer {
 
     /// The producer that returns futures.
     pub mod future_producer {
+        use crate::client::DefaultClientContext;
+        use crate::error::KafkaError;
+        use crate::message::OwnedMessage;
+        use crate::producer::NoCustomPartitioner;
         pub use crate::producer::future_producer::*;
-        use crate::{
-            client::DefaultClientContext, error::KafkaError, message::OwnedMessage,
-            producer::NoCustomPartitioner, util::DefaultRuntime,
-        };
+        use crate::util::DefaultRuntime;
 
         /// The partition and offset of a record, or the record with its error.
         pub type OwnedDeliveryResult = Result<(i32, i64), (KafkaError, OwnedMessage)>;

@@ -1,6 +1,8 @@
 //! [`TopicPartitionList`]: partitions with offsets.
 
-use std::{collections::HashMap, fmt, sync::Arc};
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
 
 use milena::{OffsetAndMetadata, StartAt, TopicPartition};
 use milena_core::consumer::group::OffsetsByPartition;

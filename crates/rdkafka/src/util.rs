@@ -2,14 +2,12 @@
 
 #![allow(unsafe_code, reason = "the signatures have raw pointers")]
 
-use std::{
-    ffi::{CStr, c_char, c_void},
-    ops::SubAssign,
-    pin::Pin,
-    sync::Arc,
-    thread,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
-};
+use std::ffi::{CStr, c_char, c_void};
+use std::ops::SubAssign;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_channel::oneshot;
 

@@ -3,22 +3,18 @@
 #![cfg(unix)]
 #![allow(unsafe_code, reason = "the standard library cannot fork")]
 
-use std::{
-    ffi::{c_int, c_uint},
-    panic::{AssertUnwindSafe, catch_unwind},
-    time::Duration,
-};
+use std::ffi::{c_int, c_uint};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use milena::blocking::wait;
-use rdkafka::{
-    ClientConfig,
-    admin::{AdminClient, AdminOptions},
-    consumer::{BaseConsumer, CommitMode, Consumer},
-    error::{KafkaError, RDKafkaErrorCode},
-    mocking::MockCluster,
-    producer::{FutureProducer, FutureRecord, Producer},
-    util::Timeout,
-};
+use rdkafka::ClientConfig;
+use rdkafka::admin::{AdminClient, AdminOptions};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::mocking::MockCluster;
+use rdkafka::producer::{FutureProducer, FutureRecord, Producer};
+use rdkafka::util::Timeout;
 
 unsafe extern "C" {
     fn fork() -> c_int;

@@ -5,23 +5,18 @@
 #![allow(unsafe_code, reason = "counting memory needs an allocator, and GlobalAlloc is an unsafe trait")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
-use std::{
-    alloc::{GlobalAlloc, Layout, System},
-    cell::Cell,
-    sync::{
-        Arc,
-        atomic::{AtomicIsize, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicIsize, Ordering};
+use std::time::{Duration, Instant};
 
-use milena::{Admin, Consumer, NewTopic, Producer, Record, StartAt, TopicPartition, blocking::wait};
+use milena::blocking::wait;
+use milena::{Admin, Consumer, NewTopic, Producer, Record, StartAt, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 use parking_lot::{Mutex, MutexGuard};
-use rdkafka::{
-    ClientConfig, Message, Offset, TopicPartitionList,
-    consumer::{BaseConsumer, Consumer as _},
-};
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 
 /// Only a test that fails waits this long.
 const LONG: Duration = Duration::from_secs(60);

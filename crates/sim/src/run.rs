@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::chance::Chance;
-use crate::checkers;
 use crate::client::{start_consumer, start_producer};
 use crate::defect::Defect;
 use crate::groups::member_machine;
@@ -24,13 +23,13 @@ use crate::history::{FinalLog, Held, History, Logged, RecordId};
 use crate::host::Host;
 use crate::monitor::watch_brokers;
 use crate::network::Network;
-use crate::note;
 use crate::plan::{Plan, TOPIC};
 use crate::scenario::Scenario;
 use crate::share_groups::worker;
 use crate::sim::{Phase, Sim, Surroundings};
 use crate::trace::{Trace, TraceMode};
 use crate::transactions::{OUTPUT, output, processor};
+use crate::{checkers, note};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);

@@ -12,11 +12,10 @@ use crate::faults::{self, Fault};
 use crate::groups::coordinator_faults;
 use crate::host::Ending;
 use crate::network::MachineId;
-use crate::note;
 use crate::plan::TOPIC;
-use crate::recreation;
 use crate::sim::Sim;
 use crate::transactions::broker_faults;
+use crate::{note, recreation};
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

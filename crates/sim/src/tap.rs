@@ -3,7 +3,6 @@
 use std::fmt::{Debug, Write};
 
 use bytes::Bytes;
-use milena_protocol::messages;
 use milena_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, FetchRequest, FetchResponse, LeaderAndIsrRequest,
     ProduceRequest, ProduceResponse,
@@ -11,6 +10,7 @@ use milena_protocol::messages::{
 use milena_protocol::records::BatchHeader;
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, Message, Request, RequestHead, decode_request_head, decode_response_header,
+    messages,
 };
 
 /// A request that the trace describes in detail.

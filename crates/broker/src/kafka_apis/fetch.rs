@@ -17,8 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::messages::fetch_request::FetchPartition;
-use milena_protocol::messages::fetch_request::ForgottenTopic;
+use milena_protocol::messages::fetch_request::{FetchPartition, ForgottenTopic};
 use milena_protocol::messages::fetch_response::{
     AbortedTransaction, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };

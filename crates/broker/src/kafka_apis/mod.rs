@@ -118,8 +118,7 @@ use self::large_requests::LargeRequests;
 use crate::authorizer::Resource;
 use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::controller::ControllerError;
-use crate::faults::ClientActivity;
-use crate::faults::make_response;
+use crate::faults::{ClientActivity, make_response};
 use crate::network::{
     ClientQuota, ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler,
 };

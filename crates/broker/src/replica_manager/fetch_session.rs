@@ -537,8 +537,7 @@ fn has_records(data: &PartitionData) -> bool {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use milena_protocol::messages::fetch_request::FetchTopic;
-    use milena_protocol::messages::fetch_request::ForgottenTopic;
+    use milena_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
 
     const CONSUMER: FetchClient = FetchClient { by_id: false, follower: None, owner: 0 };
     const FOLLOWER: FetchClient = FetchClient { by_id: false, follower: Some(2), owner: 0 };

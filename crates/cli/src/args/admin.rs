@@ -5,12 +5,10 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use milena::ConfigResource;
 
-use super::{
-    Properties, Property,
-    acls::required,
-    groups::{TopicSelector, duration},
-    property::setting,
-};
+use super::acls::required;
+use super::groups::{TopicSelector, duration};
+use super::property::setting;
+use super::{Properties, Property};
 
 const CONFIG_EXAMPLES: &str = "\
 Examples:

@@ -1,7 +1,8 @@
 use clap::Args;
 use milena::StartAt;
 
-use super::{Properties, groups::datetime};
+use super::Properties;
+use super::groups::datetime;
 use crate::output::Format;
 
 const EXAMPLES: &str = r"Examples:

@@ -4,7 +4,8 @@ use clap::Args;
 use milena::TopicPartition;
 
 use super::{Global, Properties};
-use crate::{settings::SettingsFile, usage_error};
+use crate::settings::SettingsFile;
+use crate::usage_error;
 
 const EXAMPLES: &str = "\
 Examples:

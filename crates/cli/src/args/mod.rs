@@ -19,13 +19,13 @@ mod users;
 
 use std::path::PathBuf;
 
-use clap::{
-    ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, error::ErrorKind,
-    parser::ValueSource,
-};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub(crate) use crate::incident::IncidentArgs;
-use crate::{data_dir, in_one_line, say, settings::SettingsFile, usage_error};
+use crate::settings::SettingsFile;
+use crate::{data_dir, in_one_line, say, usage_error};
 pub(crate) use broker::BrokerArgs;
 pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
 pub(crate) use consume::ConsumeArgs;

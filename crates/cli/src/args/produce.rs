@@ -1,12 +1,11 @@
-use std::{path::PathBuf, str::FromStr};
+use std::path::PathBuf;
+use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
 
 use super::{Properties, Property};
-use crate::{
-    input::{KeyRule, LineFormat},
-    output::unescape,
-};
+use crate::input::{KeyRule, LineFormat};
+use crate::output::unescape;
 
 const EXAMPLES: &str = "\
 Examples:

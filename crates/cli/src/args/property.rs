@@ -1,12 +1,17 @@
 //! `-X key=value`.
 
-use std::{ffi::OsStr, fmt, str::FromStr};
+use std::ffi::OsStr;
+use std::fmt;
+use std::str::FromStr;
 
-use clap::{Arg, Args, Command, builder::TypedValueParser, error::ErrorKind};
+use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
+use clap::{Arg, Args, Command};
 use milena::properties::{ClientKind, clients_of};
 use zeroize::Zeroize as _;
 
-use crate::{in_one_line, settings::resolve};
+use crate::in_one_line;
+use crate::settings::resolve;
 
 /// A setting with its Kafka name.
 #[derive(Clone, PartialEq, Eq)]

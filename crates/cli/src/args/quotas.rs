@@ -1,7 +1,8 @@
 use clap::{ArgGroup, Args, Subcommand};
 use milena::QuotaEntity;
 
-use super::{Properties, acls::required};
+use super::Properties;
+use super::acls::required;
 
 const DETAILS: &str = "\
 Quotas, each for one broker:

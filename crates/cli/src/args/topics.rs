@@ -2,10 +2,8 @@ use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
 
-use super::{
-    Properties, Property,
-    admin::{AlterTopicArgs, ReassignArgs, TopicName},
-};
+use super::admin::{AlterTopicArgs, ReassignArgs, TopicName};
+use super::{Properties, Property};
 
 /// List, create, describe, change, move and delete topics
 #[derive(Debug, Subcommand)]

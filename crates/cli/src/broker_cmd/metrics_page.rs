@@ -1,38 +1,32 @@
 //! `milena broker --metrics PORT`: the page for Prometheus, with the metrics of the brokers and those that clients have pushed.
 
-use std::{
-    collections::VecDeque,
-    env,
-    net::IpAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::collections::VecDeque;
+use std::env;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use hyper::{
-    Request, Response, StatusCode,
-    body::Incoming,
-    header::{AUTHORIZATION, CONTENT_TYPE, HOST},
-    server::conn::http1,
-    service::service_fn,
-};
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use milena::Metrics;
 use milena_broker::TelemetryReceiver;
 use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;
-use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::{mpsc, oneshot},
-    task::{AbortHandle, JoinSet, spawn_blocking},
-    time::{sleep, timeout},
-};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
 
 use super::pushed_metrics::PushedMetrics;
-use crate::{args::BrokerArgs, say, signals::Stop};
+use crate::args::BrokerArgs;
+use crate::say;
+use crate::signals::Stop;
 
 /// Each connection may hold a page. A further one closes the oldest without a valid request, so that strangers cannot stop a scrape.
 const CONNECTIONS_MAX: usize = 4;

@@ -4,11 +4,9 @@ mod metrics_page;
 mod pushed_metrics;
 mod several;
 
-use std::{
-    io::{self, IsTerminal as _, Write as _},
-    net::SocketAddr,
-    path::Path,
-};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
 use milena_broker::{
@@ -16,16 +14,11 @@ use milena_broker::{
 };
 
 use self::metrics_page::MetricsPage;
-use crate::{
-    Outcome,
-    args::{BrokerArgs, Global},
-    cluster::Lent,
-    data_dir,
-    output::Sink,
-    say,
-    signals::Stop,
-    usage_error,
-};
+use crate::args::{BrokerArgs, Global};
+use crate::cluster::Lent;
+use crate::output::Sink;
+use crate::signals::Stop;
+use crate::{Outcome, data_dir, say, usage_error};
 
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;

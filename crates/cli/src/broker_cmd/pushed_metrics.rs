@@ -1,9 +1,7 @@
 //! [`PushedMetrics`]: the last telemetry of each client, for the page of `--metrics`.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use milena::{Metric, MetricKind, MetricLabels, Metrics, Uuid};
 use milena_broker::ClientTelemetry;

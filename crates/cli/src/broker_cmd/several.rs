@@ -1,26 +1,20 @@
 //! `milena broker --brokers N`: a cluster in the foreground.
 
-use std::{
-    io::{self, IsTerminal as _, Write as _},
-    net::SocketAddr,
-    sync::Arc,
-    time::Duration,
-};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use milena_broker::{BrokerConfig, BrokerError, ClusterError, EmbeddedCluster};
 
 use super::{MetricsPage, port_error, resolve, try_ports};
-use crate::{
-    Outcome,
-    args::{BrokerArgs, Global},
-    cluster::Lent,
-    cluster_cmd::ControlServer,
-    output::Sink,
-    say,
-    signals::Stop,
-    usage_error,
-};
+use crate::args::{BrokerArgs, Global};
+use crate::cluster::Lent;
+use crate::cluster_cmd::ControlServer;
+use crate::output::Sink;
+use crate::signals::Stop;
+use crate::{Outcome, say, usage_error};
 
 /// A setting of the cluster, not of a single broker.
 const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";

@@ -1,11 +1,8 @@
 //! The control socket: its location and its messages.
 
-use std::{
-    fs,
-    hash::{BuildHasher as _, RandomState},
-    io,
-    path::{Path, PathBuf},
-};
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -1,18 +1,14 @@
 //! [`Executor`]: runs the commands of the control socket, and ends faults after their time.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use milena_broker::{EmbeddedCluster, FaultGuard, FsyncPolicy, Intercept, InterceptAction};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{
-    control::{Answer, Broker},
-    journal::{FaultJournal, now_ms},
-};
+use super::control::{Answer, Broker};
+use super::journal::{FaultJournal, now_ms};
 use crate::args::{ActionArg, ClusterCommand as Command, intercepted_api};
 
 /// `watch` reports at most this many partitions.

@@ -7,11 +7,9 @@ mod executor;
 mod journal;
 mod server;
 
-use std::{
-    io::{BufRead as _, BufReader, Write as _},
-    path::{Path, PathBuf},
-    time::{Duration, Instant},
-};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use milena_broker::{DataDirState, EmbeddedCluster};
@@ -21,13 +19,9 @@ pub(crate) use control::{SocketFiles, short_dir};
 pub(crate) use server::ControlServer;
 
 use self::control::{Answer, Broker};
-use crate::{
-    Outcome,
-    args::{ClusterArgs, ClusterCommand, Global},
-    os,
-    output::{Align, Sink, table},
-    say,
-};
+use crate::args::{ClusterArgs, ClusterCommand, Global};
+use crate::output::{Align, Sink, table};
+use crate::{Outcome, os, say};
 
 /// How long a `milena broker` may need to lock its directory, or to open its socket after the brokers have started.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,6 +1,7 @@
 //! [`ControlServer`]: executes the commands from the control socket.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
+use std::sync::Arc;
 
 use milena_broker::{EmbeddedCluster, FsyncPolicy};
 use tokio::task::JoinHandle;
@@ -55,22 +56,17 @@ impl ControlServer {
 
 #[cfg(unix)]
 mod unix {
-    use std::{
-        io,
-        sync::Arc,
-        time::{Duration, Instant},
-    };
+    use std::io;
+    use std::sync::Arc;
+    use std::time::{Duration, Instant};
 
-    use tokio::{
-        io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
-        net::{UnixListener, UnixStream, unix::OwnedWriteHalf},
-        task::JoinSet,
-    };
+    use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::unix::OwnedWriteHalf;
+    use tokio::net::{UnixListener, UnixStream};
+    use tokio::task::JoinSet;
 
-    use crate::cluster_cmd::{
-        control::{Answer, ControlRequest},
-        executor::Executor,
-    };
+    use crate::cluster_cmd::control::{Answer, ControlRequest};
+    use crate::cluster_cmd::executor::Executor;
 
     /// The maximum length of a command. All commands are much shorter.
     const MAX_LINE: u64 = 64 * 1024;

@@ -2,32 +2,27 @@
 //!
 //! The member does not use auto-commit, which would also commit records that `-c` or a closed output kept from being written.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    pin::pin,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use milena::properties::ClientKind;
 use milena::{
     ConsumerRecords, ErrorKind, GroupConsumer, GroupControl, Pattern, RebalanceListener, StartAt,
-    TopicPartition, properties::ClientKind,
+    TopicPartition,
 };
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::{Printer, setting};
-use crate::{
-    Outcome,
-    args::{ConsumeArgs, Global, Property},
-    client::{self, Scope, topic_error},
-    cluster::Cluster,
-    output::partition_list,
-    say,
-    signals::Stop,
-    usage_error,
-};
+use crate::args::{ConsumeArgs, Global, Property};
+use crate::client::{self, Scope, topic_error};
+use crate::cluster::Cluster;
+use crate::output::partition_list;
+use crate::signals::Stop;
+use crate::{Outcome, say, usage_error};
 
 /// The default of auto.commit.interval.ms for the command.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);

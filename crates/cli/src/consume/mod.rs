@@ -13,20 +13,14 @@ mod share_member;
 mod standalone;
 
 use anyhow::bail;
-use milena::{
-    StartAt,
-    properties::{ClientKind, clients_of},
-};
+use milena::StartAt;
+use milena::properties::{ClientKind, clients_of};
 
 use self::printer::Printer;
-use crate::{
-    Outcome,
-    args::{ConsumeArgs, Global},
-    cluster::Cluster,
-    os,
-    signals::Stop,
-    usage_error,
-};
+use crate::args::{ConsumeArgs, Global};
+use crate::cluster::Cluster;
+use crate::signals::Stop;
+use crate::{Outcome, os, usage_error};
 
 pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<Outcome> {
     let format = args.format().map_err(usage_error)?;

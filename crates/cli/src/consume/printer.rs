@@ -1,14 +1,14 @@
 //! Writes records to standard output.
 
-use std::{process, time::Duration};
+use std::process;
+use std::time::Duration;
 
 use milena::{ConsumerRecord, ConsumerRecords, ShareRecord};
-use tokio::{task::JoinHandle, time::sleep};
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
-use crate::{
-    output::{Format, Sink, write_json},
-    signals::Stop,
-};
+use crate::output::{Format, Sink, write_json};
+use crate::signals::Stop;
 
 /// How long a write may block the command after a signal.
 const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,25 +3,19 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use milena::{
-    Admin, ConfigAlteration, ConfigResource, ShareConsumer, ShareRecord, StartAt, properties::ClientKind,
-};
+use milena::properties::ClientKind;
+use milena::{Admin, ConfigAlteration, ConfigResource, ShareConsumer, ShareRecord, StartAt};
 use tokio::time::timeout;
 
-use super::{
-    Printer,
-    member::{CLOSE_TIMEOUT, tolerate},
-};
-use crate::{
-    Outcome,
-    args::{ConsumeArgs, Property, groups::TopicSelector},
-    client::{self, Scope},
-    cluster::Cluster,
-    offsets::{Offsets, log_ranges, select_partitions},
-    say,
-    signals::Stop,
-    usage_error,
-};
+use super::Printer;
+use super::member::{CLOSE_TIMEOUT, tolerate};
+use crate::args::groups::TopicSelector;
+use crate::args::{ConsumeArgs, Property};
+use crate::client::{self, Scope};
+use crate::cluster::Cluster;
+use crate::offsets::{Offsets, log_ranges, select_partitions};
+use crate::signals::Stop;
+use crate::{Outcome, say, usage_error};
 
 /// How often the member reports failed acknowledgements, and checks whether `-e` has reached the end.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

@@ -1,18 +1,16 @@
 //! Reads partitions without a group.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anyhow::bail;
 use milena::{Consumer, ErrorKind, StartAt, TopicPartition};
 
 use super::Printer;
-use crate::{
-    Outcome,
-    args::ConsumeArgs,
-    client::{self, topic_error},
-    cluster::Cluster,
-    say,
-};
+use crate::args::ConsumeArgs;
+use crate::client::{self, topic_error};
+use crate::cluster::Cluster;
+use crate::{Outcome, say};
 
 pub(super) async fn consume(
     cluster: &Cluster,

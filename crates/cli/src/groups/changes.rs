@@ -6,17 +6,13 @@ use anyhow::{Context as _, ensure};
 use milena::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use serde_json::json;
 
-use super::{report, view::number};
-use crate::{
-    Outcome,
-    args::groups::{DeleteGroupsArgs, ResetArgs, ResetTarget, TopicSelector},
-    offsets::{Offsets, list_offsets, log_ranges, select_partitions},
-    output::{
-        Align::{Left, Right},
-        partition_list, print, print_lines, table,
-    },
-    say,
-};
+use super::report;
+use super::view::number;
+use crate::args::groups::{DeleteGroupsArgs, ResetArgs, ResetTarget, TopicSelector};
+use crate::offsets::{Offsets, list_offsets, log_ranges, select_partitions};
+use crate::output::Align::{Left, Right};
+use crate::output::{partition_list, print, print_lines, table};
+use crate::{Outcome, say};
 
 struct OffsetChange {
     partition: TopicPartition,

@@ -1,10 +1,8 @@
 //! Collects the members, offsets and lag of groups. The number of requests depends only on the number of brokers.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena::{Admin, ErrorCode, GroupDescription, GroupListing, GroupProgress, OffsetSpec, TopicPartition};
 

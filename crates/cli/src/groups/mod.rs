@@ -15,13 +15,11 @@ use std::collections::BTreeSet;
 use anyhow::bail;
 
 use self::view::Detail;
-use crate::{
-    Outcome,
-    args::{Global, groups::GroupsCommand},
-    client::with_admin,
-    cluster::Cluster,
-    say,
-};
+use crate::args::Global;
+use crate::args::groups::GroupsCommand;
+use crate::client::with_admin;
+use crate::cluster::Cluster;
+use crate::{Outcome, say};
 
 pub(crate) async fn run(global: &Global, command: &GroupsCommand) -> anyhow::Result<Outcome> {
     if let Some(reason) = Cluster::without_data(global) {

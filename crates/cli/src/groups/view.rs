@@ -1,29 +1,21 @@
 //! `milena groups list` and `describe`.
 
-use std::{
-    collections::BTreeSet,
-    io::{self, IsTerminal as _, Write as _},
-    time::Duration,
-};
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use milena::{Admin, GroupDescription};
 use serde_json::{Value, json};
 
-use super::{
-    lag::{GroupLag, GroupsSnapshot},
-    report,
-};
-use crate::{
-    Outcome,
-    args::{Global, groups::ViewArgs},
-    client::with_admin,
-    output::{
-        Align::{Left, Right},
-        Sink, partition_list, print, table,
-    },
-    say,
-};
+use super::lag::{GroupLag, GroupsSnapshot};
+use super::report;
+use crate::args::Global;
+use crate::args::groups::ViewArgs;
+use crate::client::with_admin;
+use crate::output::Align::{Left, Right};
+use crate::output::{Sink, partition_list, print, table};
+use crate::{Outcome, say};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";

@@ -1,6 +1,8 @@
 //! The arguments of `milena incident`.
 
-use std::{fs::OpenOptions, path::PathBuf, time::Duration};
+use std::fs::OpenOptions;
+use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, FromArgMatches as _};

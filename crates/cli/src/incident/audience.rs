@@ -1,11 +1,14 @@
 //! [`Audience`]: the receiver of a run's output, which is the terminal or the page of `milena ui`.
 
-use std::{io::Write as _, time::Duration};
+use std::io::Write as _;
+use std::time::Duration;
 
 use anyhow::Result;
 use milena_ui::IncidentProgress;
 
-use super::{meter::LongestWait, summary::Summary, time_line};
+use super::meter::LongestWait;
+use super::summary::Summary;
+use super::time_line;
 use crate::output::Sink;
 
 /// The number of points of a line in the page's chart.

@@ -15,33 +15,30 @@ mod stage;
 mod summary;
 mod time_line;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use milena_old_producer::ProducerConfig;
 use milena_ui::IncidentProgress;
-use tokio::{
-    sync::mpsc,
-    time::{Instant as TokioInstant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout},
-};
+use tokio::sync::mpsc;
+use tokio::time::{Instant as TokioInstant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout};
 
 pub(crate) use self::args::IncidentArgs;
-use self::{
-    audience::{Audience, PageAudience},
-    meter::Meter,
-    new::NewProducer,
-    old::OldProducer,
-    probe::{Probe, Seen, View},
-    schedule::Schedule,
-    stage::Stage,
-    summary::{Refresh, Summary},
-    time_line::Event,
-};
-use crate::{Outcome, args::Global, output::Sink, signals::Stop};
+use self::audience::{Audience, PageAudience};
+use self::meter::Meter;
+use self::new::NewProducer;
+use self::old::OldProducer;
+use self::probe::{Probe, Seen, View};
+use self::schedule::Schedule;
+use self::stage::Stage;
+use self::summary::{Refresh, Summary};
+use self::time_line::Event;
+use crate::Outcome;
+use crate::args::Global;
+use crate::output::Sink;
+use crate::signals::Stop;
 
 /// How long to wait until the topic has leaders.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);

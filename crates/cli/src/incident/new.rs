@@ -1,21 +1,18 @@
 //! Milena's producer.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use milena::{Producer, Record};
-use tokio::{
-    sync::mpsc,
-    task::{AbortHandle, JoinSet},
-    time::sleep,
-};
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep;
 
-use super::{
-    args::IncidentArgs,
-    meter::{Meter, RecordStatus},
-    schedule::{RECORD, Schedule, WARM_UP},
-    time_line::Event,
-};
+use super::args::IncidentArgs;
+use super::meter::{Meter, RecordStatus};
+use super::schedule::{RECORD, Schedule, WARM_UP};
+use super::time_line::Event;
 
 /// Kafka's and Milena's request.timeout.ms.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

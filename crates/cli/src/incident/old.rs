@@ -1,24 +1,18 @@
 //! The old producer. It sends from one thread, like the applications of its time.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use milena_old_producer::{KeyedMessage, Partitioner, Producer, ProducerConfig};
 use tokio::sync::mpsc;
 
-use super::{
-    args::IncidentArgs,
-    meter::{Meter, RecordStatus},
-    schedule::{RECORD, Schedule, WARM_UP},
-    time_line::Event,
-};
+use super::args::IncidentArgs;
+use super::meter::{Meter, RecordStatus};
+use super::schedule::{RECORD, Schedule, WARM_UP};
+use super::time_line::Event;
 
 /// Sends from its own thread. Dropping this stops the thread after the current call.
 #[derive(Debug)]

@@ -1,11 +1,11 @@
 //! The plot of the waits over time, as an SVG file without external resources.
 
-use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::time::Duration;
 
-use super::{
-    meter::{RecordStatus, Sample},
-    summary::Summary,
-};
+use super::meter::{RecordStatus, Sample};
+use super::summary::Summary;
 
 const WIDTH: f64 = 960.0;
 const HEIGHT: f64 = 536.0;

@@ -1,18 +1,15 @@
 //! Watches the leaders by asking the brokers directly, independent of both producers.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread,
-    time::{Duration, Instant},
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use milena_old_producer::{BrokerAddress, SyncProducer, SystemEnvironment};
-use milena_protocol::{HostPort, messages::MetadataResponse};
+use milena_protocol::HostPort;
+use milena_protocol::messages::MetadataResponse;
 use tokio::sync::mpsc;
 
 /// The interval between two requests to a broker.

@@ -1,9 +1,7 @@
 //! [`Schedule`]: when each record of a producer is due. It does not depend on the results of earlier records.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// The value of each record: 100 bytes, as in the benchmarks.
 pub(super) const RECORD: &[u8] = &[b'.'; 100];

@@ -1,21 +1,22 @@
 //! [`Stage`]: the cluster for the incident, and the fault that stops a broker's host.
 
-use std::{
-    io,
-    process::{Child, Command, Stdio},
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::io;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use milena::{Admin, NewTopic, PerItem};
 use milena_broker::{EmbeddedCluster, FaultGuard};
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
-use tokio::{sync::mpsc, time::timeout};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
 
-use super::{args::IncidentArgs, time_line::Event};
-use crate::{args::Global, os, say, usage_error};
+use super::args::IncidentArgs;
+use super::time_line::Event;
+use crate::args::Global;
+use crate::{os, say, usage_error};
 
 /// How many partitions each broker leads.
 const LED_BY_EACH: usize = 2;

@@ -1,13 +1,12 @@
 //! The results of a run: a table and a short text.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use milena_old_producer::RefreshReport;
 
-use super::{
-    meter::{RecordStatus, Sample},
-    time_line::wait,
-};
+use super::meter::{RecordStatus, Sample};
+use super::time_line::wait;
 use crate::output::{Align, count, table};
 
 /// A metadata refresh of the old producer.

@@ -1,9 +1,7 @@
 //! The messages during a run, one line each.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use milena_old_producer::{MetadataAttempt, RefreshReport};
 

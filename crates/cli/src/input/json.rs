@@ -1,12 +1,13 @@
 //! Reads records as JSON, one object per line, as printed by `milena consume --json` and `kcat -J`.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
+use std::fmt;
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde::{
-    Deserialize,
-    de::{Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor, value::MapAccessDeserializer},
-};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::{LineError, LineHeader, LineRecord};
 

@@ -1,12 +1,9 @@
 //! Opens the input and reads it on its own thread.
 
-use std::{
-    fmt,
-    fs::File,
-    io::{self, IsTerminal as _, Read},
-    path::Path,
-    thread,
-};
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Read};
+use std::path::Path;
+use std::{fmt, thread};
 
 use anyhow::{Context as _, bail};
 use tokio::sync::mpsc;

@@ -1,21 +1,17 @@
 //! Copies the records and writes the checkpoints.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use milena::ConsumerRecord;
 
-use super::{
-    Side,
-    range_reader::RangeReader,
-    resume::MirroredPartitions,
-    target_limits::{TargetLimits, payload_size},
-    target_writer::{QueuedRecords, TargetWriter},
-};
+use super::Side;
+use super::range_reader::RangeReader;
+use super::resume::MirroredPartitions;
+use super::target_limits::{TargetLimits, payload_size};
+use super::target_writer::{QueuedRecords, TargetWriter};
 use crate::client::retry_while_topic_unknown;
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,8 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::ensure;
 use milena::{Admin, OffsetAndMetadata, OffsetSpec, PerItem, TopicPartition};
 
-use super::{Side, range_reader::RangeReader, resume::MirroredPartitions};
-use crate::{Outcome, args::MirrorArgs, offsets::list_offsets, output::print, say};
+use super::Side;
+use super::range_reader::RangeReader;
+use super::resume::MirroredPartitions;
+use crate::args::MirrorArgs;
+use crate::offsets::list_offsets;
+use crate::output::print;
+use crate::{Outcome, say};
 
 type OffsetsByGroup = BTreeMap<String, BTreeMap<TopicPartition, OffsetAndMetadata>>;
 

@@ -24,21 +24,20 @@ mod target_topics;
 mod target_writer;
 mod tombstones;
 
-use std::{collections::BTreeSet, time::Instant};
+use std::collections::BTreeSet;
+use std::time::Instant;
 
 use anyhow::{Context as _, bail};
-use milena::{Admin, Consumer, StartAt, TopicPartition, properties::ClientKind};
+use milena::properties::ClientKind;
+use milena::{Admin, Consumer, StartAt, TopicPartition};
 
-use crate::{
-    Outcome,
-    args::{Global, MirrorArgs, Property},
-    client::{self, Scope},
-    cluster::Cluster,
-    offsets::Offsets,
-    output::{count, print},
-    say,
-    signals::Stop,
-};
+use crate::args::{Global, MirrorArgs, Property};
+use crate::client::{self, Scope};
+use crate::cluster::Cluster;
+use crate::offsets::Offsets;
+use crate::output::{count, print};
+use crate::signals::Stop;
+use crate::{Outcome, say};
 
 /// The source or the target.
 struct Side<'a> {

@@ -1,6 +1,7 @@
 //! [`RangeReader`]: reads a range of offsets from each partition.
 
-use std::{ops::Range, sync::Arc};
+use std::ops::Range;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use milena::{Consumer, ConsumerRecord, ConsumerRecords, StartAt, TopicPartition};

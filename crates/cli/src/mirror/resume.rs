@@ -1,22 +1,20 @@
 //! Finds the place at which each partition continues. A record of the source is skipped only if a checkpoint covers it, or if the target
 //! has an equal one.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    ops::Range,
-    time::Duration,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use milena::{ConsumerRecord, OffsetSpec, TimestampType, TopicDescription, TopicPartition};
 
-use super::{Side, checkpoint::MirrorCheckpoint, range_reader::RangeReader};
-use crate::{
-    client::retry_while_topic_unknown,
-    offsets::{list_offsets, log_ranges, partitions_of},
-    output::count,
-    say,
-};
+use super::Side;
+use super::checkpoint::MirrorCheckpoint;
+use super::range_reader::RangeReader;
+use crate::client::retry_while_topic_unknown;
+use crate::offsets::{list_offsets, log_ranges, partitions_of};
+use crate::output::count;
+use crate::say;
 
 /// How long the target's logs must not grow before they are compared. Brokers may still be writing the requests of a killed run.
 const QUIET_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,12 +1,14 @@
 //! Creates and checks the topics in the target.
 
-use std::{collections::BTreeMap, str::FromStr};
+use std::collections::BTreeMap;
+use std::str::FromStr;
 
 use anyhow::{Context as _, ensure};
 use milena::{Admin, ErrorKind, NewTopic, TopicDescription, Uuid};
 
 use super::target_limits::TargetLimits;
-use crate::{client::retry_while_topic_unknown, say};
+use crate::client::retry_while_topic_unknown;
+use crate::say;
 
 /// The settings that describe a topic's data. Others, such as min.insync.replicas, depend on the cluster.
 const COPIED_SETTINGS: [&str; 8] = [

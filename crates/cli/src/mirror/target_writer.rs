@@ -3,24 +3,20 @@
 //! A producer continues after a failed batch, and splits a batch to save its valid records. So a partition gets its next batch only after
 //! the acknowledgement of the last one, and a record that the target may refuse is sent alone.
 
-use std::{
-    collections::{BTreeMap, VecDeque, btree_map::Entry},
-    time::Duration,
-};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
-use milena::{
-    ConsumerRecord, ErrorKind, Producer, Record, RecordMetadata, TopicPartition, properties::ClientKind,
-};
+use milena::properties::ClientKind;
+use milena::{ConsumerRecord, ErrorKind, Producer, Record, RecordMetadata, TopicPartition};
 
-use super::{
-    Side,
-    checkpoint::MirrorCheckpoint,
-    now_millis,
-    resume::MirroredPartitions,
-    target_limits::{TargetLimits, count_fitting, payload_size},
-};
-use crate::{args::Property, client};
+use super::checkpoint::MirrorCheckpoint;
+use super::resume::MirroredPartitions;
+use super::target_limits::{TargetLimits, count_fitting, payload_size};
+use super::{Side, now_millis};
+use crate::args::Property;
+use crate::client;
 
 const BATCH_SIZE: usize = 512 << 10;
 /// The maximum number of partitions with a batch in flight.

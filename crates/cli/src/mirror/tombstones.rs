@@ -1,18 +1,19 @@
 //! Finds the keys whose tombstones the source has removed before they were copied.
 
-use std::{
-    collections::{BTreeMap, HashSet},
-    hash::{BuildHasher as _, RandomState},
-    slice,
-};
+use std::collections::{BTreeMap, HashSet};
+use std::hash::{BuildHasher as _, RandomState};
+use std::slice;
 
 use anyhow::Context as _;
 use milena::{ConsumerRecord, OffsetSpec, TopicPartition};
 
-use super::{
-    Side, now_millis, range_reader::RangeReader, resume::MirroredPartitions, target_topics::TopicSettings,
-};
-use crate::{offsets::list_offsets, output::count, say};
+use super::range_reader::RangeReader;
+use super::resume::MirroredPartitions;
+use super::target_topics::TopicSettings;
+use super::{Side, now_millis};
+use crate::offsets::list_offsets;
+use crate::output::count;
+use crate::say;
 
 /// The default of delete.retention.ms.
 const DEFAULT_TOMBSTONE_RETENTION_MS: i64 = 86_400_000;

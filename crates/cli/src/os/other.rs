@@ -1,6 +1,9 @@
 //! Systems without Unix sockets, signals and process groups.
 
-use std::{fs, future::pending, io, path::Path, process::Command};
+use std::future::pending;
+use std::path::Path;
+use std::process::Command;
+use std::{fs, io};
 
 /// The signals that stop a command. Receives Ctrl-C only during a call of `received`.
 pub(crate) struct StopSignals;

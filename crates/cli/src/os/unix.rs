@@ -1,23 +1,19 @@
 //! Linux, macOS and the BSDs.
 
-use std::{
-    fs::DirBuilder,
-    future::pending,
-    io,
-    os::{
-        fd::AsFd as _,
-        unix::{fs::DirBuilderExt as _, net::UnixStream, process::CommandExt as _},
-    },
-    path::Path,
-    process::Command,
-};
+use std::fs::DirBuilder;
+use std::future::pending;
+use std::io;
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::Command;
 
 use rustix::process::{Pid, kill_process_group};
-use tokio::{
-    io::Interest,
-    net::unix::pipe::Receiver,
-    signal::unix::{Signal, SignalKind, signal},
-};
+use tokio::io::Interest;
+use tokio::net::unix::pipe::Receiver;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// The signals that stop a command. Receives all that arrive after its creation.
 pub(crate) struct StopSignals {

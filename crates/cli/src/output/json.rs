@@ -2,10 +2,8 @@
 
 use std::io::{self, Write};
 
-use base64::{
-    display::Base64Display,
-    engine::general_purpose::{GeneralPurpose, STANDARD},
-};
+use base64::display::Base64Display;
+use base64::engine::general_purpose::{GeneralPurpose, STANDARD};
 use milena::{ConsumerRecord, TimestampType};
 
 /// Writes one object and a newline. The field names are those of `kcat -J`. Bytes that are not UTF-8 are written in

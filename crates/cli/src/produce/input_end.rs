@@ -1,10 +1,13 @@
 //! [`InputEnd`]: tells the real end of the input from one that a signal has caused.
 
-use std::{io, time::Duration};
+use std::io;
+use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::{input::Source, os::StopSignals, signals::Stop};
+use crate::input::Source;
+use crate::os::StopSignals;
+use crate::signals::Stop;
 
 /// How long after the end of a pipe a signal may arrive. A shell or a service manager sends it to one process after the other.
 const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(250);

@@ -10,24 +10,18 @@ mod transactions;
 
 use std::time::Instant;
 
-use self::{
-    input_end::InputEnd,
-    pipeline::{LineInput, LineLimits, Pipeline},
-    progress::Progress,
-    totals::Totals,
-    transactions::CommitTotals,
-};
-use crate::{
-    Outcome,
-    args::{Global, ProduceArgs},
-    client,
-    cluster::Cluster,
-    input::Source,
-    output::Sink,
-    say,
-    signals::Stop,
-    silence::report_missing_topic,
-};
+use self::input_end::InputEnd;
+use self::pipeline::{LineInput, LineLimits, Pipeline};
+use self::progress::Progress;
+use self::totals::Totals;
+use self::transactions::CommitTotals;
+use crate::args::{Global, ProduceArgs};
+use crate::cluster::Cluster;
+use crate::input::Source;
+use crate::output::Sink;
+use crate::signals::Stop;
+use crate::silence::report_missing_topic;
+use crate::{Outcome, client, say};
 
 pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<Outcome> {
     let source = Source::open(&args.file)?;

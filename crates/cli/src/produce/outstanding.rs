@@ -1,10 +1,8 @@
 //! Records that were sent and have no result yet.
 
-use std::{
-    collections::VecDeque,
-    future::Future,
-    time::{Duration, Instant},
-};
+use std::collections::VecDeque;
+use std::future::Future;
+use std::time::{Duration, Instant};
 
 /// The maximum number of such records. If it is reached, sending waits for the oldest one.
 const MAX_OUTSTANDING: usize = 100_000;

@@ -1,26 +1,20 @@
 //! Reads the input, sends records, and collects the results. Sending does not wait for earlier records.
 
-use std::{
-    future::Future,
-    time::{Duration, Instant},
-};
+use std::future::Future;
+use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use milena::{Delivery, ErrorKind, Header, Producer, Record, RecordMetadata, Transaction};
 
-use super::{
-    End, Totals,
-    input_end::InputEnd,
-    outstanding::{Outstanding, Pending, Settled},
-    pace::Pace,
-    progress::{INTERVAL, Progress},
-    totals::records,
-};
-use crate::{
-    args::{HeaderArg, PartitionArg, ProduceArgs},
-    input::{Chunk, LineError, LineFormat, Source, SourceChunks},
-    signals::Stop,
-};
+use super::input_end::InputEnd;
+use super::outstanding::{Outstanding, Pending, Settled};
+use super::pace::Pace;
+use super::progress::{INTERVAL, Progress};
+use super::totals::records;
+use super::{End, Totals};
+use crate::args::{HeaderArg, PartitionArg, ProduceArgs};
+use crate::input::{Chunk, LineError, LineFormat, Source, SourceChunks};
+use crate::signals::Stop;
 
 /// How long to wait for records in flight after Ctrl-C.
 pub(super) const FLUSH_LIMIT: Duration = Duration::from_secs(10);

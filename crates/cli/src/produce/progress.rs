@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::{input::Source, output::count, say};
+use crate::input::Source;
+use crate::output::count;
+use crate::say;
 
 /// The minimum time between two updates of the bar.
 pub(super) const INTERVAL: Duration = Duration::from_millis(100);

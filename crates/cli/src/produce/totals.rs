@@ -1,10 +1,8 @@
 //! The results of all records: counts, offsets, latencies and errors.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Display,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 

@@ -3,22 +3,16 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use milena::{
-    Admin, TransactionalProducer,
-    properties::{ClientKind, clients_of},
-};
+use milena::properties::{ClientKind, clients_of};
+use milena::{Admin, TransactionalProducer};
 
-use super::{
-    End,
-    pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, LineLimits, Pipeline},
-    totals::records,
-};
-use crate::{
-    args::Property,
-    client::{self, Scope},
-    cluster::Cluster,
-    output::count,
-};
+use super::End;
+use super::pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, LineLimits, Pipeline};
+use super::totals::records;
+use crate::args::Property;
+use crate::client::{self, Scope};
+use crate::cluster::Cluster;
+use crate::output::count;
 
 const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 

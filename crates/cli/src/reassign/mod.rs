@@ -8,19 +8,17 @@
 mod plan;
 mod throttle;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use milena::{Admin, TopicPartitionReplica};
 use serde_json::json;
 
 use self::plan::{Moves, moves_in_progress, planned_moves};
-use crate::{
-    Outcome,
-    args::admin::ReassignArgs,
-    offsets::select_partitions,
-    output::{print, print_lines, print_rows, size, successes},
-    say,
-};
+use crate::args::admin::ReassignArgs;
+use crate::offsets::select_partitions;
+use crate::output::{print, print_lines, print_rows, size, successes};
+use crate::{Outcome, say};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -1,18 +1,14 @@
 //! Decides which replicas move.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use milena::{Admin, NodeId, TopicPartition};
 use serde::Deserialize;
 
-use crate::{
-    args::admin::ReassignArgs,
-    offsets::{partitions_of, select_partitions},
-};
+use crate::args::admin::ReassignArgs;
+use crate::offsets::{partitions_of, select_partitions};
 
 /// The replicas of a partition before and after its reassignment.
 #[derive(Clone, Debug)]

@@ -1,10 +1,9 @@
 //! `milena configs`, `topics alter` and `reassign`, `quorum`, `features`, `log-dirs` and `transactions`.
 
 use milena::{Producer, Record};
-use milena_broker::{
-    EmbeddedCluster, Intercept, InterceptAction,
-    protocol::{ApiKey, messages::ListTransactionsRequest},
-};
+use milena_broker::protocol::ApiKey;
+use milena_broker::protocol::messages::ListTransactionsRequest;
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

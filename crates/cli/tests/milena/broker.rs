@@ -1,6 +1,9 @@
 //! `milena broker`, also after it was killed.
 
-use std::{fs, io::Write as _, net::TcpListener, process::Command, thread};
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::process::Command;
+use std::{fs, thread};
 
 use rustix::process::Signal;
 

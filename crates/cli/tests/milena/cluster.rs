@@ -1,12 +1,10 @@
 //! `milena broker --brokers` and `milena cluster`.
 
-use std::{
-    io::{BufRead as _, BufReader, ErrorKind, Write as _},
-    net::{SocketAddr, TcpStream},
-    os::unix::net::{UnixListener, UnixStream},
-    path::Path,
-    time::Duration,
-};
+use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;

@@ -1,9 +1,7 @@
 //! Compares the output with kcat, if it is installed.
 
-use std::{
-    io::Write as _,
-    process::{Command, Output, Stdio},
-};
+use std::io::Write as _;
+use std::process::{Command, Output, Stdio};
 
 use crate::support::Sandbox;
 

@@ -1,6 +1,7 @@
 //! `milena produce`. The tests use `milena consume` to check the results.
 
-use std::{collections::BTreeMap, io::Write as _};
+use std::collections::BTreeMap;
+use std::io::Write as _;
 
 use rustix::process::Signal;
 

@@ -1,6 +1,9 @@
 //! `milena broker --secured`, `milena users`, and secrets in the output.
 
-use std::{fs, io::Write as _, net::TcpStream, os::unix::fs::PermissionsExt as _};
+use std::fs;
+use std::io::Write as _;
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
 
 use rustix::process::Signal;
 

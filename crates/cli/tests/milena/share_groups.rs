@@ -3,7 +3,8 @@
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::{groups::with_ten_records, support::words};
+use crate::groups::with_ten_records;
+use crate::support::words;
 
 #[test]
 fn only_printed_records_are_accepted() {

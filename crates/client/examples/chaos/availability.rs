@@ -3,19 +3,15 @@
 //! A probe for each broker writes records to partitions that only this broker has. The [`FaultRegister`] says what can be expected of
 //! the broker: a healthy one must acknowledge each record soon.
 
-use std::{
-    collections::BTreeMap,
-    ops::AddAssign,
-    sync::{Arc, Mutex, PoisonError},
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
+use std::ops::AddAssign;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use milena::{Producer, Record};
 use milena_broker::EmbeddedCluster;
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use crate::Error;
 

@@ -1,12 +1,16 @@
 //! The faults of brokers, of their disks and of the network between them.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_broker::{ClusterError, EmbeddedCluster};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tokio::{sync::watch, time::sleep};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+use tokio::sync::watch;
+use tokio::time::sleep;
 
-use crate::{Error, availability::FaultRegister};
+use crate::Error;
+use crate::availability::FaultRegister;
 
 /// A fault that makes a broker unavailable.
 #[derive(Clone, Copy, Debug)]

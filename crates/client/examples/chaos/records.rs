@@ -1,18 +1,17 @@
 //! Sends records, and compares the acknowledged ones with the content of the topics. Uses only the public API of the
 //! client and the brokers.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    fmt,
-    ops::AddAssign,
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::ops::AddAssign;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena::{Consumer, Delivery, Producer, Record, StartAt, TopicPartition};
 use tokio::sync::watch;
 
-use crate::{Error, availability::ProbeTotals};
+use crate::Error;
+use crate::availability::ProbeTotals;
 
 /// The timeout for operations after all faults have ended.
 pub(crate) const LIMIT: Duration = Duration::from_secs(180);

@@ -1,22 +1,20 @@
 //! One round: faults, recovery, and the checks.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena::{Admin, Producer};
 use milena_broker::EmbeddedCluster;
-use tokio::{sync::watch, task::JoinSet, time::sleep};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
-use crate::{
-    Error,
-    availability::{FaultRegister, Probe},
-    faults::FaultInjector,
-    records::{self, LIMIT, Sent, Totals},
-};
+use crate::Error;
+use crate::availability::{FaultRegister, Probe};
+use crate::faults::FaultInjector;
+use crate::records::{self, LIMIT, Sent, Totals};
 
 const BROKERS: i32 = 3;
 const PARTITIONS: i32 = 4;

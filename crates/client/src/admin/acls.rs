@@ -9,7 +9,8 @@ use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 
-use super::{Admin, AdminRequest, PerItem, request::Versioned};
+use super::request::Versioned;
+use super::{Admin, AdminRequest, PerItem};
 use crate::error::{Error, Result};
 
 impl Admin {

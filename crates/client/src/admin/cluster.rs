@@ -1,22 +1,18 @@
 //! The calls for the brokers and the features of a cluster.
 
-use std::{collections::BTreeMap, ops::RangeInclusive};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
-use milena_core::{
-    admin::{ItemError, Target},
-    cluster::NodeId,
-};
+use milena_core::admin::{ItemError, Target};
+use milena_core::cluster::NodeId;
 use milena_protocol::messages::{
     ApiVersionsRequest, DescribeClusterRequest, FeatureUpdateKey, UnregisterBrokerRequest,
     UpdateFeaturesRequest,
 };
 use milena_security::acl::AclOperation;
 
-use super::{
-    Admin, AdminRequest, AlterOptions, Call, DescribeClusterOptions, PerItem,
-    item_call::{ItemCall, ItemRoute},
-    known,
-};
+use super::item_call::{ItemCall, ItemRoute};
+use super::{Admin, AdminRequest, AlterOptions, Call, DescribeClusterOptions, PerItem, known};
 use crate::error::{Error, ErrorKind, Result, Subject};
 
 /// A cluster and its brokers.

@@ -2,21 +2,17 @@
 
 use std::fmt;
 
-use milena_core::{
-    admin::{ItemError, Target},
-    cluster::NodeId,
-};
+use milena_core::admin::{ItemError, Target};
+use milena_core::cluster::NodeId;
+use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
-    incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig},
 };
 use milena_security::Secret;
 
-use super::{
-    Admin, AdminRequest, AlterOptions, Call, DescribeConfigsOptions, PerItem,
-    item_call::{ItemCall, ItemRoute, without_input},
-};
+use super::item_call::{ItemCall, ItemRoute, without_input};
+use super::{Admin, AdminRequest, AlterOptions, Call, DescribeConfigsOptions, PerItem};
 use crate::error::{Error, ErrorKind, Subject};
 
 /// Kafka's `ConfigResource.Type`.

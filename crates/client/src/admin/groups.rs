@@ -2,29 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::{
-    admin::{
-        AdminApiHandler, AlterGroupOffsetsHandler, AnyDescribedGroup, DeleteGroupOffsetsHandler,
-        DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler, ListGroupsHandler,
-        OffsetAndMetadata, Target,
-    },
-    cluster::{NodeId, TopicPartition},
-    consumer::group::decode_assignment,
+use milena_core::admin::{
+    AdminApiHandler, AlterGroupOffsetsHandler, AnyDescribedGroup, DeleteGroupOffsetsHandler,
+    DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler, ListGroupsHandler,
+    OffsetAndMetadata, Target,
 };
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        LeaveGroupRequest, ListedGroup, MemberIdentity, consumer_group_describe_response,
-        describe_groups_response,
-    },
+use milena_core::cluster::{NodeId, TopicPartition};
+use milena_core::consumer::group::decode_assignment;
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    LeaveGroupRequest, ListedGroup, MemberIdentity, consumer_group_describe_response,
+    describe_groups_response,
 };
 
-use super::{
-    Admin, AdminRequest, Call, PerItem,
-    item_call::{ItemCall, ItemRoute, broker_subject, group_subject, partitions_in},
-    names,
-    request::check_unique,
-};
+use super::item_call::{ItemCall, ItemRoute, broker_subject, group_subject, partitions_in};
+use super::request::check_unique;
+use super::{Admin, AdminRequest, Call, PerItem, names};
 use crate::error::{Error, Result, Subject};
 
 /// The protocol type of consumers, and the type of KIP-848 groups.

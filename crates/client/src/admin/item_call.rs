@@ -1,15 +1,17 @@
 //! [`ItemCall`]: a call with many items. It only translates messages; the core finds the brokers and decides about retries.
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    admin::{AdminApiHandler, ItemError, ItemResults, RequestForm, Target, Versioned},
-    cluster::{NodeId, TopicPartition},
-    network::{Response, SharedRequest},
-};
+use milena_core::admin::{AdminApiHandler, ItemError, ItemResults, RequestForm, Target, Versioned};
+use milena_core::cluster::{NodeId, TopicPartition};
+use milena_core::network::{Response, SharedRequest};
 use milena_protocol::{DecodeError, Request};
 
-use super::{Admin, AdminRequest, Call, PerItem, options::CallOptions};
+use super::options::CallOptions;
+use super::{Admin, AdminRequest, Call, PerItem};
 use crate::error::{Result, Subject};
 
 /// The broker of each item, and the item's name in errors.

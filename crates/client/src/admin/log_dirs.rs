@@ -1,24 +1,18 @@
 //! The calls for the log directories of brokers.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
+use std::fmt;
 
-use milena_core::{
-    admin::{ItemError, Target, by_topic, only_item},
-    cluster::{NodeId, TopicPartition},
-};
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest, DescribableLogDirTopic,
-        DescribeLogDirsRequest, DescribeLogDirsResponse,
-    },
+use milena_core::admin::{ItemError, Target, by_topic, only_item};
+use milena_core::cluster::{NodeId, TopicPartition};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest, DescribableLogDirTopic,
+    DescribeLogDirsRequest, DescribeLogDirsResponse,
 };
 
-use super::{
-    Admin, AdminRequest, PerItem,
-    item_call::{ItemCall, ItemRoute, of_topic, without_input},
-    known,
-};
+use super::item_call::{ItemCall, ItemRoute, of_topic, without_input};
+use super::{Admin, AdminRequest, PerItem, known};
 use crate::error::Subject;
 
 /// A log directory of a broker.

@@ -33,7 +33,8 @@ mod topics;
 mod transactions;
 mod users;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 pub use cluster::{BrokerDescription, ClusterDescription, FeatureMetadata, FeatureUpdate};
 pub use configs::{ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
@@ -41,10 +42,8 @@ pub use delegation_tokens::{DelegationToken, NewDelegationToken};
 pub use group_progress::{GroupProgress, PartitionProgress};
 pub use groups::{GroupDescription, GroupListing, MemberDescription};
 pub use log_dirs::{LogDirDescription, ReplicaInfo, TopicPartitionReplica};
-use milena_core::{
-    admin::{AdminConfig, AdminEngine, AdminHandle},
-    metadata::MetadataTopics,
-};
+use milena_core::admin::{AdminConfig, AdminEngine, AdminHandle};
+use milena_core::metadata::MetadataTopics;
 use milena_metrics::Metrics;
 pub use offsets::OffsetSpec;
 pub use options::{
@@ -64,14 +63,12 @@ pub use topic::{CreatedTopic, NewPartitions, NewTopic, PartitionDescription, Top
 pub use transactions::{ProducerDescription, TransactionDescription, TransactionFilter, TransactionListing};
 pub use users::{ScramAlteration, ScramCredentialInfo, ScramMechanism};
 
-use crate::{
-    client_config::{ClientConfig, Settings},
-    clock::Clock,
-    driver::{self, DriverHandle},
-    error::Result,
-    metadata::MetadataWatch,
-    meters::Meter,
-};
+use crate::client_config::{ClientConfig, Settings};
+use crate::clock::Clock;
+use crate::driver::{self, DriverHandle};
+use crate::error::Result;
+use crate::metadata::MetadataWatch;
+use crate::meters::Meter;
 
 /// Collects the settings of an [`Admin`].
 #[derive(Clone, Debug)]

@@ -1,15 +1,11 @@
 //! The calls for the logs of partitions.
 
-use milena_core::{
-    admin::{ItemError, ListOffsetsHandler, OffsetAndTimestamp, by_topic},
-    cluster::TopicPartition,
-};
+use milena_core::admin::{ItemError, ListOffsetsHandler, OffsetAndTimestamp, by_topic};
+use milena_core::cluster::TopicPartition;
 use milena_protocol::messages::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
-use super::{
-    Admin, AdminRequest, Call, ListOffsetsOptions, PerItem,
-    item_call::{ItemCall, ItemRoute, of_topic},
-};
+use super::item_call::{ItemCall, ItemRoute, of_topic};
+use super::{Admin, AdminRequest, Call, ListOffsetsOptions, PerItem};
 use crate::error::Subject;
 
 /// Selects an offset of a partition.

@@ -1,6 +1,7 @@
 //! The options of an [`AdminRequest`]. Each call has only those that it honours, so `validate_only` is never ignored.
 
-use milena_core::{cluster::NodeId, consumer::IsolationLevel};
+use milena_core::cluster::NodeId;
+use milena_core::consumer::IsolationLevel;
 
 use super::AdminRequest;
 

@@ -1,15 +1,13 @@
 //! The calls for the KRaft quorum of the controllers.
 
 use milena_core::cluster::NodeId;
-use milena_protocol::{
-    Uuid,
-    messages::{
-        AddRaftVoterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
-        UnregisterControllerRequest,
-        add_raft_voter_request::Listener,
-        describe_quorum_request::{PartitionData, TopicData},
-        describe_quorum_response::{Node, ReplicaState},
-    },
+use milena_protocol::Uuid;
+use milena_protocol::messages::add_raft_voter_request::Listener;
+use milena_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use milena_protocol::messages::describe_quorum_response::{Node, ReplicaState};
+use milena_protocol::messages::{
+    AddRaftVoterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
+    UnregisterControllerRequest,
 };
 
 use super::{Admin, AdminRequest, Call, known};

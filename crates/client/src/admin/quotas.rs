@@ -1,17 +1,16 @@
 //! The calls for client quotas (KIP-546).
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
+use std::fmt;
 
 use milena_core::admin::{ItemError, Target};
+use milena_protocol::messages::alter_client_quotas_request::{EntityData, EntryData};
 use milena_protocol::messages::{
     AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest, OpData,
-    alter_client_quotas_request::{EntityData, EntryData},
 };
 
-use super::{
-    Admin, AdminRequest, AlterOptions, PerItem,
-    item_call::{ItemCall, ItemRoute},
-};
+use super::item_call::{ItemCall, ItemRoute};
+use super::{Admin, AdminRequest, AlterOptions, PerItem};
 use crate::error::{Error, Subject};
 
 /// Kafka's `DescribeClientQuotasRequest.MATCH_TYPE_*`.

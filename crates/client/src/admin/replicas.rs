@@ -2,23 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::{
-    admin::{ItemError, ItemResults, Target, by_topic},
-    cluster::{NodeId, TopicPartition},
-};
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        AlterPartitionReassignmentsRequest, ElectLeadersRequest, ElectLeadersResponse,
-        ListPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
-        elect_leaders_request::TopicPartitions,
-    },
+use milena_core::admin::{ItemError, ItemResults, Target, by_topic};
+use milena_core::cluster::{NodeId, TopicPartition};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::elect_leaders_request::TopicPartitions;
+use milena_protocol::messages::{
+    AlterPartitionReassignmentsRequest, ElectLeadersRequest, ElectLeadersResponse,
+    ListPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 
-use super::{
-    Admin, AdminRequest, Call, PerItem, ReassignmentOptions,
-    item_call::{ItemCall, ItemRoute, of_topic, without_input},
-};
+use super::item_call::{ItemCall, ItemRoute, of_topic, without_input};
+use super::{Admin, AdminRequest, Call, PerItem, ReassignmentOptions};
 use crate::error::{Error, Subject};
 
 /// Which replica an election makes the leader.

@@ -1,22 +1,20 @@
 //! [`AdminRequest`]: a call that is sent when it is awaited.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    fmt,
-    marker::PhantomData,
-    pin::Pin,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::time::Duration;
 
 pub(super) use milena_core::admin::Versioned;
-use milena_core::{
-    admin::{AdminApiHandler, RetryPolicy, Target, metadata_request},
-    cluster::NodeId,
-    time::Instant,
-};
-use milena_protocol::{ErrorCode, Request, messages::MetadataResponse};
+use milena_core::admin::{AdminApiHandler, RetryPolicy, Target, metadata_request};
+use milena_core::cluster::NodeId;
+use milena_core::time::Instant;
+use milena_protocol::messages::MetadataResponse;
+use milena_protocol::{ErrorCode, Request};
 
-use super::{Admin, options::CallOptions};
+use super::Admin;
+use super::options::CallOptions;
 use crate::error::{Error, ErrorKind, Fault, Result, Subject};
 
 /// The future of an [`AdminRequest`].

@@ -2,23 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::{
-    admin::{ItemError, Target, by_topic},
-    cluster::TopicPartition,
-};
+use milena_core::admin::{ItemError, Target, by_topic};
+use milena_core::cluster::TopicPartition;
+use milena_protocol::messages::share_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition as AlteredPartition,
     AlterShareGroupOffsetsRequestTopic as AlteredTopic, DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsRequestTopic, DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseGroup, ShareGroupDescribeRequest,
-    share_group_describe_response::DescribedGroup,
 };
 
-use super::{
-    Admin, AdminRequest, GroupDescription, MemberDescription, PerItem,
-    item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input},
-    known, names,
-};
+use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
+use super::{Admin, AdminRequest, GroupDescription, MemberDescription, PerItem, known, names};
 use crate::error::Subject;
 
 /// The progress of a share group in a partition.

@@ -3,16 +3,13 @@
 use std::collections::BTreeMap;
 
 use milena_core::admin::ItemError;
-use milena_protocol::messages::{
-    StreamsGroupDescribeRequest,
-    streams_group_describe_response::{Assignment, DescribedGroup, TaskIds, TopicInfo},
+use milena_protocol::messages::StreamsGroupDescribeRequest;
+use milena_protocol::messages::streams_group_describe_response::{
+    Assignment, DescribedGroup, TaskIds, TopicInfo,
 };
 
-use super::{
-    Admin, AdminRequest, PerItem,
-    item_call::{ItemCall, ItemRoute, keys_of, without_input},
-    names,
-};
+use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
+use super::{Admin, AdminRequest, PerItem, names};
 
 /// A group of Kafka Streams with group.protocol=streams.
 #[derive(Clone, Debug, PartialEq, Eq)]

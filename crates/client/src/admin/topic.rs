@@ -1,9 +1,7 @@
 //! Topics as an [`Admin`](super::Admin) client creates and describes them.
 
-use milena_protocol::{
-    Uuid,
-    messages::{DescribeTopicPartitionsResponsePartition, MetadataResponseTopic},
-};
+use milena_protocol::Uuid;
+use milena_protocol::messages::{DescribeTopicPartitionsResponsePartition, MetadataResponseTopic};
 
 /// A topic to create.
 ///

@@ -3,24 +3,21 @@
 use std::collections::BTreeMap;
 
 use milena_core::admin::{ItemError, Target, only_item};
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{
-        CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatePartitionsAssignment,
-        CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest, DeleteTopicState,
-        DeleteTopicsRequest, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponseTopic,
-        MetadataRequest, MetadataRequestTopic, MetadataResponseTopic,
-        describe_topic_partitions_request::{Cursor, TopicRequest},
-    },
+use milena_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
+use milena_protocol::messages::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatePartitionsAssignment,
+    CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest, DeleteTopicState,
+    DeleteTopicsRequest, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponseTopic,
+    MetadataRequest, MetadataRequestTopic, MetadataResponseTopic,
 };
+use milena_protocol::{ErrorCode, Uuid};
 
+use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
+use super::request::check_unique;
+use super::topic::described_partition;
 use super::{
     Admin, AdminRequest, AlterOptions, Call, CreateTopicsOptions, CreatedTopic, NewPartitions, NewTopic,
-    PerItem, TopicDescription,
-    item_call::{ItemCall, ItemRoute, keys_of, without_input},
-    known, names,
-    request::check_unique,
-    topic::described_partition,
+    PerItem, TopicDescription, known, names,
 };
 use crate::error::{Error, ErrorKind, Result, Subject};
 

@@ -2,24 +2,17 @@
 
 use std::time::Duration;
 
-use milena_core::{
-    admin::{ItemError, Target, by_topic, only_item},
-    cluster::{NodeId, TopicPartition},
-};
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest,
-        ListTransactionsRequest, ProducerState, WritableTxnMarker, WritableTxnMarkerTopic,
-        WriteTxnMarkersRequest, describe_producers_request::TopicRequest,
-    },
+use milena_core::admin::{ItemError, Target, by_topic, only_item};
+use milena_core::cluster::{NodeId, TopicPartition};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::describe_producers_request::TopicRequest;
+use milena_protocol::messages::{
+    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
+    ProducerState, WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
-use super::{
-    Admin, AdminRequest, Call, DescribeProducersOptions, PerItem,
-    item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input},
-    known, names,
-};
+use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
+use super::{Admin, AdminRequest, Call, DescribeProducersOptions, PerItem, known, names};
 use crate::error::Subject;
 
 /// Selects transactions. The default selects all of them.

@@ -1,6 +1,7 @@
 //! The SCRAM credentials of users (KIP-554).
 
-use std::{fmt, str::FromStr};
+use std::fmt;
+use std::str::FromStr;
 
 use bytes::Bytes;
 use milena_protocol::ErrorCode;
@@ -8,19 +9,13 @@ use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ScramCredentialDeletion,
     ScramCredentialUpsertion, UserName,
 };
-use milena_security::{
-    Secret,
-    hash::Hash,
-    sasl::{
-        Mechanism,
-        scram::{DEFAULT_ITERATIONS, MECHANISM_CODES, random_salt},
-    },
-};
+use milena_security::Secret;
+use milena_security::hash::Hash;
+use milena_security::sasl::Mechanism;
+use milena_security::sasl::scram::{DEFAULT_ITERATIONS, MECHANISM_CODES, random_salt};
 
-use super::{
-    Admin, AdminRequest, PerItem, names,
-    request::{Call, check_unique},
-};
+use super::request::{Call, check_unique};
+use super::{Admin, AdminRequest, PerItem, names};
 use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// A SCRAM mechanism. A user can have one credential for each.

@@ -1,23 +1,21 @@
 //! [`ConsumerBuilder`]: the settings of a consumer.
 
-use std::{marker::PhantomData, sync::Arc, time::Duration};
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    consumer::{
-        ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig, share::ShareConfig,
-    },
-    metadata::AuthenticationWatch,
-};
+use milena_core::consumer::group::GroupConfig;
+use milena_core::consumer::share::ShareConfig;
+use milena_core::consumer::{ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset};
+use milena_core::metadata::AuthenticationWatch;
 
 use super::{Consumer, ConsumerControl};
-use crate::{
-    client_config::{ClientConfig, Settings},
-    clock::Clock,
-    driver,
-    error::Result,
-    group_consumer::{GroupConsumer, GroupConsumerBuilder},
-    share_consumer::ShareConsumerBuilder,
-};
+use crate::client_config::{ClientConfig, Settings};
+use crate::clock::Clock;
+use crate::driver;
+use crate::error::Result;
+use crate::group_consumer::{GroupConsumer, GroupConsumerBuilder};
+use crate::share_consumer::ShareConsumerBuilder;
 
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
 ///

@@ -1,19 +1,16 @@
 //! [`ConsumerControl`]: pause, seek and close, from other tasks.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    cluster::TopicPartition,
-    consumer::{ConsumerHandle, StartAt},
-};
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::{ConsumerHandle, StartAt};
 use milena_metrics::Metrics;
 
 use super::check_start;
-use crate::{
-    clock::Clock,
-    error::{Error, Result},
-    meters::Meter,
-};
+use crate::clock::Clock;
+use crate::error::{Error, Result};
+use crate::meters::Meter;
 
 /// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method waits.
 #[derive(Clone, Debug)]

@@ -1,19 +1,16 @@
 //! Looks up partitions and offsets, for consumers with and without a group.
 
-use std::{collections::BTreeMap, task::Poll};
+use std::collections::BTreeMap;
+use std::task::Poll;
 
-use milena_core::{
-    cluster::{PartitionInfo, TopicPartition},
-    consumer::{OffsetAndTimestamp, Offsets, PendingOffsets, StartAt},
-    metadata::{MetadataError, MetadataWait},
-};
+use milena_core::cluster::{PartitionInfo, TopicPartition};
+use milena_core::consumer::{OffsetAndTimestamp, Offsets, PendingOffsets, StartAt};
+use milena_core::metadata::{MetadataError, MetadataWait};
 use milena_protocol::ErrorCode;
 
 use super::ConsumerControl;
-use crate::{
-    error::{Error, Result},
-    metadata::unless_refused,
-};
+use crate::error::{Error, Result};
+use crate::metadata::unless_refused;
 
 impl ConsumerControl {
     pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {

@@ -14,32 +14,26 @@ mod lookups;
 mod records;
 mod stream;
 
-use std::{
-    collections::BTreeMap,
-    future::poll_fn,
-    sync::Arc,
-    task::{Context, Poll, ready},
-};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 pub use builder::ConsumerBuilder;
 pub use control::ConsumerControl;
-use milena_core::{
-    cluster::{PartitionInfo, TopicPartition},
-    consumer::{OffsetAndTimestamp, StartAt},
-    metadata::{AuthenticationWatch, MetadataError},
-};
+use milena_core::cluster::{PartitionInfo, TopicPartition};
+use milena_core::consumer::{OffsetAndTimestamp, StartAt};
+use milena_core::metadata::{AuthenticationWatch, MetadataError};
 use milena_metrics::Metrics;
 pub(crate) use records::Cursor;
 pub use records::{ConsumerRecord, ConsumerRecords, ConsumerRecordsIter};
 pub use stream::ConsumerStream;
 pub(crate) use stream::StreamedRecords;
 
-use crate::{
-    client_config::ClientConfig,
-    driver::DriverHandle,
-    error::{Error, ErrorKind, Fault, Result},
-    metadata::MetadataWatch,
-};
+use crate::client_config::ClientConfig;
+use crate::driver::DriverHandle;
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::metadata::MetadataWatch;
 
 /// Reads partitions that the program assigns, without a consumer group. It commits no offsets.
 ///

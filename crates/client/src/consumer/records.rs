@@ -1,13 +1,14 @@
 //! [`ConsumerRecords`]: the records of one partition from one fetch.
 
-use std::{fmt, str, sync::Arc};
+use std::sync::Arc;
+use std::{fmt, str};
 
 use bytes::Bytes;
-use milena_core::{
-    cluster::TopicPartition,
-    consumer::{BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of},
-    record::{Record, RecordBuf},
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::{
+    BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of,
 };
+use milena_core::record::{Record, RecordBuf};
 use milena_protocol::records::{
     AnyRecordBatch, AnyRecords, Headers, NO_TIMESTAMP, Record as DecodedRecord, RecordsError, TimestampType,
 };

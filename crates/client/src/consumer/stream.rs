@@ -1,19 +1,16 @@
 //! [`ConsumerStream`]: the records one by one.
 
-use std::{
-    future::poll_fn,
-    pin::Pin,
-    task::{Context, Poll, ready},
-};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use milena_core::consumer::ConsumerHandle;
 
-use super::{
-    Consumer, ConsumerRecords,
-    records::{ConsumerRecord, Cursor},
-};
-use crate::{error::Result, process::Process};
+use super::records::{ConsumerRecord, Cursor};
+use super::{Consumer, ConsumerRecords};
+use crate::error::Result;
+use crate::process::Process;
 
 /// The records of a [`Consumer`] as a `Stream`, made by [`Consumer::stream`].
 ///

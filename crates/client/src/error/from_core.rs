@@ -2,21 +2,18 @@
 
 use std::io;
 
-use milena_core::{
-    admin::{AdminError, ItemError},
-    authentication::AuthenticationFailure,
-    cluster::TopicPartition,
-    config::ConfigError,
-    consumer::{
-        LeaderRequestError, PartitionError,
-        group::{CommitError, MembershipError},
-        share::{ShareError, UnconfirmedOffsets},
-    },
-    metadata::{MetadataError, MetadataView},
-    network::RequestFailure,
-    producer::{AppendError, ProduceError, Undelivered},
-};
-use milena_protocol::{DecodeError, ErrorCode, records::RecordsError};
+use milena_core::admin::{AdminError, ItemError};
+use milena_core::authentication::AuthenticationFailure;
+use milena_core::cluster::TopicPartition;
+use milena_core::config::ConfigError;
+use milena_core::consumer::group::{CommitError, MembershipError};
+use milena_core::consumer::share::{ShareError, UnconfirmedOffsets};
+use milena_core::consumer::{LeaderRequestError, PartitionError};
+use milena_core::metadata::{MetadataError, MetadataView};
+use milena_core::network::RequestFailure;
+use milena_core::producer::{AppendError, ProduceError, Undelivered};
+use milena_protocol::records::RecordsError;
+use milena_protocol::{DecodeError, ErrorCode};
 use milena_security::SecurityError;
 
 use super::{Details, Error, ErrorKind, Fault, Subject};

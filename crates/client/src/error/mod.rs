@@ -10,7 +10,9 @@ mod from_core;
 mod send_all;
 mod transactions;
 
-use std::{error::Error as StdError, fmt, sync::Arc};
+use std::error::Error as StdError;
+use std::fmt;
+use std::sync::Arc;
 
 use milena_core::cluster::TopicPartition;
 pub use milena_core::producer::Fault;

@@ -1,9 +1,7 @@
 //! The errors of transactions, and how an application continues after them (KIP-1050).
 
-use milena_core::{
-    cluster::TopicPartition,
-    producer::{TransactionError, TransactionFailure},
-};
+use milena_core::cluster::TopicPartition;
+use milena_core::producer::{TransactionError, TransactionFailure};
 
 use super::{Details, Error, ErrorCode, ErrorKind, Fault};
 

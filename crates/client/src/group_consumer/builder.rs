@@ -1,14 +1,18 @@
 //! [`GroupConsumerBuilder`]: the settings of a consumer that belongs to a group.
 
-use std::{fmt, marker::PhantomData, sync::Arc};
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
 
-use milena_core::consumer::{ConsumerEngine, IsolationLevel, OffsetReset, group::GroupConfig};
+use milena_core::consumer::group::GroupConfig;
+use milena_core::consumer::{ConsumerEngine, IsolationLevel, OffsetReset};
 
-use super::{
-    GroupConsumer, GroupControl, PartitionSource, RebalanceListener,
-    rebalance_listener::{AnyListener, Callbacks},
-};
-use crate::{client_config::Settings, clock::Clock, driver, error::Result};
+use super::rebalance_listener::{AnyListener, Callbacks};
+use super::{GroupConsumer, GroupControl, PartitionSource, RebalanceListener};
+use crate::client_config::Settings;
+use crate::clock::Clock;
+use crate::driver;
+use crate::error::Result;
 
 /// Collects the settings of a [`GroupConsumer`].
 ///

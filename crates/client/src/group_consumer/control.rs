@@ -1,26 +1,24 @@
 //! [`GroupControl`]: commit, pause, seek and close, from other tasks.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    admin::{AdminError, OffsetAndMetadata},
-    cluster::TopicPartition,
-    consumer::{
-        StartAt,
-        group::{CommitError, CommitMode, CommitScope, GroupHandle, GroupMetadata, MembershipError},
-    },
-    metadata::MetadataError,
-    metrics::SensorId,
+use milena_core::admin::{AdminError, OffsetAndMetadata};
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::StartAt;
+use milena_core::consumer::group::{
+    CommitError, CommitMode, CommitScope, GroupHandle, GroupMetadata, MembershipError,
 };
+use milena_core::metadata::MetadataError;
+use milena_core::metrics::SensorId;
 use milena_metrics::Metrics;
 
-use crate::{
-    clock::Clock,
-    consumer::{ConsumerControl, ConsumerRecord, check_start},
-    error::{Error, Result},
-    metadata::unless_refused,
-    meters::Meter,
-};
+use crate::clock::Clock;
+use crate::consumer::{ConsumerControl, ConsumerRecord, check_start};
+use crate::error::{Error, Result};
+use crate::metadata::unless_refused;
+use crate::meters::Meter;
 
 /// How long a dropped consumer may take in the background to commit and to leave its group.
 const DROP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -16,25 +16,19 @@ mod pattern;
 mod rebalance_listener;
 mod stream;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    future::poll_fn,
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
 
 pub use builder::GroupConsumerBuilder;
 pub use control::GroupControl;
-use milena_core::{
-    cluster::{PartitionInfo, TopicPartition},
-    consumer::{
-        FetchedBatches, OffsetAndTimestamp, StartAt,
-        group::{
-            GroupEvent, GroupHandle, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection,
-        },
-    },
+use milena_core::cluster::{PartitionInfo, TopicPartition};
+use milena_core::consumer::group::{
+    GroupEvent, GroupHandle, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection,
 };
+use milena_core::consumer::{FetchedBatches, OffsetAndTimestamp, StartAt};
 use milena_metrics::Metrics;
 pub use partitions::{PartitionReader, Partitions};
 pub use pattern::Pattern;
@@ -42,13 +36,11 @@ use rebalance_listener::Callbacks;
 pub use rebalance_listener::RebalanceListener;
 pub use stream::GroupStream;
 
-use crate::{
-    client_config::Settings,
-    consumer::{ConsumerRecord, ConsumerRecords, check_start},
-    driver::DriverHandle,
-    error::{Error, ErrorKind, Fault, Result},
-    metadata::MetadataWatch,
-};
+use crate::client_config::Settings;
+use crate::consumer::{ConsumerRecord, ConsumerRecords, check_start};
+use crate::driver::DriverHandle;
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::metadata::MetadataWatch;
 
 /// Reads topics, and shares their partitions with the other consumers of its group.
 ///

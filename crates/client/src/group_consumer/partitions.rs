@@ -1,14 +1,13 @@
 //! [`Partitions`]: reads each partition in its own task.
 
-use std::{future::poll_fn, time::Duration};
+use std::future::poll_fn;
+use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
 
 use super::{GroupConsumer, GroupControl, PollGuard};
-use crate::{
-    consumer::{ConsumerRecord, ConsumerRecords},
-    error::{Error, ErrorKind, Fault, Result},
-};
+use crate::consumer::{ConsumerRecord, ConsumerRecords};
+use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// Returns a reader for each partition that is assigned to a [`GroupConsumer`]. Run each reader in its own task, so that a slow
 /// partition does not delay the others.

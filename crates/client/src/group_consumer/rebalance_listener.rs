@@ -1,16 +1,16 @@
 //! [`RebalanceListener`]: callbacks for a rebalance.
 
-use std::{
-    future::{Future, poll_fn},
-    pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
-    task::{Context, Poll, ready},
-};
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
 
-use milena_core::{
-    cluster::TopicPartition, consumer::group::RebalanceEvent, metrics::SensorId, time::Instant,
-};
-use tokio::{runtime::Handle, task::JoinHandle};
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::group::RebalanceEvent;
+use milena_core::metrics::SensorId;
+use milena_core::time::Instant;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 
 use super::GroupControl;
 use crate::error::{Error, Result};

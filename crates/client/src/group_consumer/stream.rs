@@ -1,20 +1,16 @@
 //! [`GroupStream`]: the records one by one.
 
-use std::{
-    fmt,
-    future::poll_fn,
-    pin::Pin,
-    task::{Context, Poll},
-};
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use milena_core::consumer::group::GroupHandle;
 
 use super::GroupConsumer;
-use crate::{
-    consumer::{ConsumerRecord, ConsumerRecords, StreamedRecords},
-    error::Result,
-};
+use crate::consumer::{ConsumerRecord, ConsumerRecords, StreamedRecords};
+use crate::error::Result;
 
 /// A running poll, which returns the consumer when it completes.
 type PendingPoll<'a> =

@@ -1,21 +1,19 @@
 //! [`ProducerBuilder`]: the settings of a producer.
 
-use std::{marker::PhantomData, sync::Arc, time::Duration};
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    config::{Acks, KeyPartitioner, ProducerConfig},
-    producer::{ProducerEngine, ProducerShared},
-};
+use milena_core::config::{Acks, KeyPartitioner, ProducerConfig};
+use milena_core::producer::{ProducerEngine, ProducerShared};
 use milena_protocol::records::Compression;
 
 use super::{Closer, Extensions, Partitioner, Producer, ProducerInterceptor};
-use crate::{
-    client_config::{ClientConfig, Settings},
-    clock::Clock,
-    driver::{self, DriverHandle},
-    error::{Error, ErrorKind, Fault, Result},
-    transport::{ChannelBuilder, Connector},
-};
+use crate::client_config::{ClientConfig, Settings};
+use crate::clock::Clock;
+use crate::driver::{self, DriverHandle};
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::transport::{ChannelBuilder, Connector};
 
 /// Collects the settings of a [`Producer`]: by methods, or by their Kafka names with [`set`](Self::set).
 ///

@@ -1,19 +1,16 @@
 //! [`Delivery`] and [`Deliveries`]: the results of sent records.
 
-use std::{
-    collections::VecDeque,
-    future::poll_fn,
-    pin::Pin,
-    task::{Context, Poll, ready},
-};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use milena_core::{producer, record::RecordMetadata};
+use milena_core::producer;
+use milena_core::record::RecordMetadata;
 
-use crate::{
-    error::{Error, Result},
-    process::Process,
-};
+use crate::error::{Error, Result};
+use crate::process::Process;
 
 /// The future result of a queued record. Any executor can poll it.
 ///

@@ -1,15 +1,11 @@
 //! [`ProducerInterceptor`]: code of the program that is called for every record.
 
-use std::{
-    fmt::Debug,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
+use std::fmt::Debug;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
-use milena_core::{
-    producer::{BatchObserver, CompletedBatch},
-    record::{Record, RecordMetadata},
-};
+use milena_core::producer::{BatchObserver, CompletedBatch};
+use milena_core::record::{Record, RecordMetadata};
 use milena_protocol::records::{Header, Headers};
 
 use crate::error::{Error, Result};

@@ -16,20 +16,22 @@ mod partitioner;
 mod transactional;
 mod typed;
 
-use std::{sync::Arc, task::Poll, time::Duration};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
 pub use builder::ProducerBuilder;
 pub use delivery::{Deliveries, Delivery};
 use interceptor::Interceptors;
 pub use interceptor::{HeaderSink, ProducerInterceptor, RecordInfo};
-use milena_core::{
-    cluster::{PartitionInfo, TopicInfo},
-    metadata::MetadataWait,
-    metrics::SensorId,
-    producer::{Append, AppendError, MemoryWait, PoolClosed, ProducerShared, Reservation, Undelivered},
-    record::Record,
-    time::Instant,
+use milena_core::cluster::{PartitionInfo, TopicInfo};
+use milena_core::metadata::MetadataWait;
+use milena_core::metrics::SensorId;
+use milena_core::producer::{
+    Append, AppendError, MemoryWait, PoolClosed, ProducerShared, Reservation, Undelivered,
 };
+use milena_core::record::Record;
+use milena_core::time::Instant;
 pub use partitioner::Partitioner;
 pub use transactional::{
     PreparedOutcome, PreparedTransaction, Transaction, TransactionalProducer, TransactionalProducerBuilder,
@@ -39,14 +41,12 @@ pub use typed::{BoxError, Serializer, TypedProducer};
 use milena_metrics::Metrics;
 use milena_protocol::records::Headers;
 
-use crate::{
-    client_config::ClientConfig,
-    clock::Clock,
-    driver::DriverHandle,
-    error::{Error, ErrorKind, Fault, Result},
-    metadata::MetadataWatch,
-    meters::Meter,
-};
+use crate::client_config::ClientConfig;
+use crate::clock::Clock;
+use crate::driver::DriverHandle;
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::metadata::MetadataWatch;
+use crate::meters::Meter;
 
 /// Sends records to Kafka.
 ///
@@ -444,18 +444,14 @@ fn would_block() -> Error {
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use milena_core::{
-        config::ProducerConfig,
-        engine::{Command, Engine, Event},
-        producer::ProducerEngine,
-    };
+    use milena_core::config::ProducerConfig;
+    use milena_core::engine::{Command, Engine, Event};
+    use milena_core::producer::ProducerEngine;
 
     use super::*;
-    use crate::{
-        blocking::wait,
-        driver,
-        transport::{ChannelBuilder, TcpConnector},
-    };
+    use crate::blocking::wait;
+    use crate::driver;
+    use crate::transport::{ChannelBuilder, TcpConnector};
 
     /// An engine that panics once `now` is set, to simulate a bug.
     struct Panics {

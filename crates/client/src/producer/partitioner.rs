@@ -2,7 +2,8 @@
 
 use std::fmt::Debug;
 
-use milena_core::{cluster::TopicInfo, record::Record};
+use milena_core::cluster::TopicInfo;
+use milena_core::record::Record;
 
 /// Chooses the partitions of records. For the partitioners of Kafka and librdkafka, use
 /// [`ProducerBuilder::key_partitioner`](crate::ProducerBuilder::key_partitioner) instead.

@@ -1,22 +1,19 @@
 //! [`TransactionalProducer`] and its [`Transaction`]s.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::{
-    cluster::PartitionInfo,
-    metrics::SensorId,
-    producer::{ProducerIdentity, TransactionHandle},
-    record::Record,
-};
+use milena_core::cluster::PartitionInfo;
+use milena_core::metrics::SensorId;
+use milena_core::producer::{ProducerIdentity, TransactionHandle};
+use milena_core::record::Record;
 use milena_metrics::Metrics;
 use tracing::{Instrument, Span, field};
 
 use super::{Delivery, Producer, ProducerBuilder};
-use crate::{
-    error::{Error, ErrorKind, Fault, Result},
-    group_consumer::GroupControl,
-    metadata::MetadataWatch,
-};
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::group_consumer::GroupControl;
+use crate::metadata::MetadataWatch;
 
 /// Starts a [`TransactionalProducer`]. [`ProducerBuilder::transactional`] returns it.
 #[derive(Clone, Debug)]

@@ -1,6 +1,7 @@
 //! [`TypedProducer`]: serializes values of any type.
 
-use std::{cell::RefCell, error::Error as StdError};
+use std::cell::RefCell;
+use std::error::Error as StdError;
 
 use milena_core::record::Record;
 

@@ -1,18 +1,14 @@
 //! [`ConfigProviders`]: values of settings that come from files and from the environment.
 
-use std::{
-    collections::BTreeMap,
-    env, fs,
-    path::{Component, Path, PathBuf},
-};
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+use std::{env, fs};
 
 use milena_security::Secret;
 use regex_lite::Regex;
 
-use crate::{
-    BoxError,
-    error::{Error, ErrorKind, Fault, Result},
-};
+use crate::BoxError;
+use crate::error::{Error, ErrorKind, Fault, Result};
 
 pub(super) const PREFIX: &str = "config.providers";
 

@@ -1,22 +1,17 @@
 //! [`Authenticator`]: runs the mechanism of a login. The core sends its tokens, and passes the broker's replies back.
 
 use bytes::Bytes;
-use milena_core::{
-    authentication::{SaslBytes, SaslStep, SaslToken},
-    engine::{ConnectionId, Event},
-};
-use milena_security::{
-    Secret, SecretBytes, SecurityError,
-    hash::random_text,
-    sasl::{oauthbearer, scram::ScramClient},
-};
+use milena_core::authentication::{SaslBytes, SaslStep, SaslToken};
+use milena_core::engine::{ConnectionId, Event};
+use milena_security::hash::random_text;
+use milena_security::sasl::oauthbearer;
+use milena_security::sasl::scram::ScramClient;
+use milena_security::{Secret, SecretBytes, SecurityError};
 use tokio::sync::mpsc;
 
-use super::{
-    SecurityResult, aws,
-    sasl::{Sasl, SaslCredentials, ScramLogin},
-    token_cache::{TokenCache, TokenSchedule},
-};
+use super::sasl::{Sasl, SaslCredentials, ScramLogin};
+use super::token_cache::{TokenCache, TokenSchedule};
+use super::{SecurityResult, aws};
 
 /// The channels between one login and the driver.
 pub(crate) struct SaslExchange {

@@ -1,16 +1,13 @@
 //! Credentials for the IAM access control of AWS MSK.
 
-use std::{env, time::SystemTime};
+use std::env;
+use std::time::SystemTime;
 
-use milena_security::{
-    Secret, SecurityError,
-    login::{AwsKeys, region_of_broker},
-};
+use milena_security::login::{AwsKeys, region_of_broker};
+use milena_security::{Secret, SecurityError};
 
-use super::{
-    SecurityResult,
-    token::{AnyProvider, Token},
-};
+use super::SecurityResult;
+use super::token::{AnyProvider, Token};
 use crate::producer::BoxError;
 
 /// The credentials of an AWS user or role, for [`Sasl::aws_msk_iam`](crate::Sasl::aws_msk_iam). Secrets print as `[hidden]`.

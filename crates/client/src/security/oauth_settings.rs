@@ -1,22 +1,18 @@
 //! Makes a token provider of the settings sasl.oauthbearer.* and sasl.login.* (KIP-768, KIP-1139).
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 
-use milena_security::{
-    Secret, SecurityError,
-    http::{HttpClient, file_of},
-    login::{Assertion, AssertionSigner, BearerToken, Grant, RefreshPolicy, TokenEndpoint},
-    sasl::oauthbearer::validate_extensions,
-    tls::SslSettings,
-};
+use milena_security::http::{HttpClient, file_of};
+use milena_security::login::{Assertion, AssertionSigner, BearerToken, Grant, RefreshPolicy, TokenEndpoint};
+use milena_security::sasl::oauthbearer::validate_extensions;
+use milena_security::tls::SslSettings;
+use milena_security::{Secret, SecurityError};
 
-use super::{
-    SecurityResult,
-    token::{AnyProvider, Token},
-    token_cache::TokenSchedule,
-    unblock,
-    values::SettingValues,
-};
+use super::token::{AnyProvider, Token};
+use super::token_cache::TokenSchedule;
+use super::values::SettingValues;
+use super::{SecurityResult, unblock};
 
 pub(super) const ENDPOINT_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";

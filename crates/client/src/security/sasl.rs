@@ -2,21 +2,18 @@
 
 use std::sync::Arc;
 
+use milena_security::Secret;
+use milena_security::hash::Hash;
 #[cfg(feature = "gssapi")]
 use milena_security::login::KerberosLogin;
-use milena_security::{
-    Secret,
-    hash::Hash,
-    sasl::{Mechanism, plain::PlainMessage, scram::ScramKeys},
-};
+use milena_security::sasl::Mechanism;
+use milena_security::sasl::plain::PlainMessage;
+use milena_security::sasl::scram::ScramKeys;
 use tokio::sync::Mutex;
 
-use super::{
-    SecurityResult,
-    aws::{AwsCredentials, AwsCredentialsProvider},
-    token::{AnyProvider, Token, TokenProvider, provider_error},
-    unblock,
-};
+use super::aws::{AwsCredentials, AwsCredentialsProvider};
+use super::token::{AnyProvider, Token, TokenProvider, provider_error};
+use super::{SecurityResult, unblock};
 
 /// Brokers can have different salts while a changed credential spreads.
 const CACHED_KEYS_MAX: usize = 8;

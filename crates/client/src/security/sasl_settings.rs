@@ -1,14 +1,14 @@
 //! Builds a [`Sasl`] from sasl.mechanism, sasl.jaas.config and the settings that belong to them (security_28).
 
-use milena_security::{SecurityError, jaas::LoginModule, sasl::Mechanism};
+use milena_security::SecurityError;
+use milena_security::jaas::LoginModule;
+use milena_security::sasl::Mechanism;
 
-use super::{
-    SecurityResult,
-    aws::AwsCredentials,
-    oauth_settings::{self, ENDPOINT_URL, JaasOptions},
-    sasl::{Sasl, SaslCredentials},
-    values::SettingValues,
-};
+use super::SecurityResult;
+use super::aws::AwsCredentials;
+use super::oauth_settings::{self, ENDPOINT_URL, JaasOptions};
+use super::sasl::{Sasl, SaslCredentials};
+use super::values::SettingValues;
 
 const JAAS_CONFIG: &str = "sasl.jaas.config";
 /// librdkafka's settings instead of sasl.jaas.config, and their options there.

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use milena_core::config::is_security_setting;
-use milena_security::{SecurityError, SecurityProtocol, sasl::Mechanism};
+use milena_security::sasl::Mechanism;
+use milena_security::{SecurityError, SecurityProtocol};
 
-use super::{
-    Authenticator, Sasl, SecurityResult, Tls, TlsConfigSource, oauth_settings, sasl_settings,
-    values::SettingValues,
-};
+use super::values::SettingValues;
+use super::{Authenticator, Sasl, SecurityResult, Tls, TlsConfigSource, oauth_settings, sasl_settings};
 
 /// The settings that show that a user expects TLS.
 const STORES: [&str; 4] =

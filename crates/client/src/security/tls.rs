@@ -1,12 +1,12 @@
 //! [`Tls`], and certificates that change while a client runs (security_11).
 
-use std::{fmt, path::PathBuf, sync::Arc};
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
-use milena_security::{
-    Secret, SecretBytes, SecurityError,
-    tls::{SslSettings, StoreSettings},
-};
+use milena_security::tls::{SslSettings, StoreSettings};
+use milena_security::{Secret, SecretBytes, SecurityError};
 use tokio::sync::Mutex;
 
 use super::{SecurityResult, unblock};

@@ -1,14 +1,13 @@
 //! [`Token`] and [`TokenProvider`], for OAUTHBEARER.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    pin::Pin,
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
-use milena_security::{Secret, SecurityError, login::BearerToken};
+use milena_security::login::BearerToken;
+use milena_security::{Secret, SecurityError};
 
 use super::SecurityResult;
 use crate::producer::BoxError;

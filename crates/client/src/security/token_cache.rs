@@ -2,21 +2,17 @@
 //!
 //! Kafka: `ExpiringCredentialRefreshingLogin`.
 
-use std::{
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
-use milena_security::{SecretBytes, SecurityError, login::RefreshPolicy, sasl::oauthbearer::InitialResponse};
-use tokio::{
-    sync::{Notify, watch},
-    time::{Instant, sleep, timeout},
-};
+use milena_security::login::RefreshPolicy;
+use milena_security::sasl::oauthbearer::InitialResponse;
+use milena_security::{SecretBytes, SecurityError};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    SecurityResult,
-    token::{AnyProvider, Token},
-};
+use super::SecurityResult;
+use super::token::{AnyProvider, Token};
 
 /// Logins keep waiting through this number of retriable errors. Then they fail, so that callers see the reason.
 const SILENT_RETRIES: u32 = 3;

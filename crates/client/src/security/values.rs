@@ -1,6 +1,10 @@
 //! [`SettingValues`]: the settings of TLS and SASL that were set by name.
 
-use std::{collections::BTreeMap, fmt::Display, ops::RangeInclusive, str::FromStr, time::Duration};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+use std::time::Duration;
 
 use milena_security::{Secret, SecurityError};
 

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use milena_core::consumer::share::{AcknowledgementMode, AcquireMode, ShareConfig, ShareEngine};
 
 use super::{ShareConsumer, ShareControl};
-use crate::{client_config::Settings, clock::Clock, driver, error::Result};
+use crate::client_config::Settings;
+use crate::clock::Clock;
+use crate::driver;
+use crate::error::Result;
 
 /// Collects the settings of a [`ShareConsumer`].
 #[derive(Debug)]

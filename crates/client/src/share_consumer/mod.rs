@@ -8,32 +8,26 @@
 mod builder;
 mod record;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    future::poll_fn,
-    ops::RangeInclusive,
-    sync::Arc,
-    task::Poll,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
 pub use builder::ShareConsumerBuilder;
-use milena_core::{
-    cluster::TopicPartition,
-    consumer::share::ShareHandle,
-    metadata::{AuthenticationWatch, MetadataError},
-};
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::share::ShareHandle;
+use milena_core::metadata::{AuthenticationWatch, MetadataError};
 use milena_metrics::Metrics;
 pub use record::ShareRecord;
 
-use crate::{
-    client_config::Settings,
-    clock::Clock,
-    driver::DriverHandle,
-    error::{Error, ErrorKind, Fault, Result},
-    metadata::MetadataWatch,
-    meters::Meter,
-};
+use crate::client_config::Settings;
+use crate::clock::Clock;
+use crate::driver::DriverHandle;
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::metadata::MetadataWatch;
+use crate::meters::Meter;
 
 /// How long a close in the background may take.
 const BACKGROUND_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,19 +1,16 @@
 //! [`ShareRecord`]: a record that is locked for this member.
 
-use std::{
-    fmt,
-    ops::Deref,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use milena_core::consumer::{
-    RecordOrigin,
-    share::{AcknowledgeType, LockedRecord},
-};
+use milena_core::consumer::RecordOrigin;
+use milena_core::consumer::share::{AcknowledgeType, LockedRecord};
 
 use super::ShareControl;
-use crate::{consumer::ConsumerRecord, error::Result};
+use crate::consumer::ConsumerRecord;
+use crate::error::Result;
 
 /// A record that the leader of its partition has locked for this member. It has all fields of a [`ConsumerRecord`].
 ///

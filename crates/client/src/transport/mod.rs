@@ -8,7 +8,8 @@ mod progress;
 mod tcp;
 mod tls;
 
-use std::{io, net::SocketAddr};
+use std::io;
+use std::net::SocketAddr;
 
 pub(crate) use progress::ProgressReporter;
 pub(crate) use tcp::TcpConnector;

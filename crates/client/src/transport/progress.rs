@@ -1,18 +1,15 @@
 //! [`ProgressReporter`]: shows the core that a slow link still moves bytes, so that it does not count as silent (unhealthy_60).
 
-use std::{
-    io::{self, IoSlice},
-    pin::Pin,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
-use milena_core::{engine::Event, network::ConnectionId};
-use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
-    sync::mpsc,
-    time::{Instant, Sleep, sleep},
-};
+use milena_core::engine::Event;
+use milena_core::network::ConnectionId;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, Sleep, sleep};
 
 /// The time between two checks of a stream that has bytes to send.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -132,10 +129,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ProgressReporter<'_, S> {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    use tokio::{
-        io::{AsyncReadExt, AsyncWriteExt, duplex},
-        time::timeout,
-    };
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+    use tokio::time::timeout;
 
     use super::*;
 

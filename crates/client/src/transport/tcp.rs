@@ -1,6 +1,7 @@
 //! Plain TCP.
 
-use std::{io, net::SocketAddr};
+use std::io;
+use std::net::SocketAddr;
 
 use milena_core::config::ClientConfig;
 use tokio::net::{TcpSocket, TcpStream};

@@ -2,15 +2,18 @@
 //!
 //! Kafka: `SslTransportLayer`.
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
 
-use milena_protocol::{encode_request, frame::FrameError, messages::ApiVersionsRequest};
+use milena_protocol::encode_request;
+use milena_protocol::frame::FrameError;
+use milena_protocol::messages::ApiVersionsRequest;
 use milena_security::{SecurityProtocol, tls};
-use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
-    time::timeout,
-};
-use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use super::{ChannelBuilder, Connector};
 use crate::security::TlsConfigSource;

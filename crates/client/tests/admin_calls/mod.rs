@@ -2,20 +2,17 @@
 
 mod settings;
 
-use std::{
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use milena::{
     Admin, ConfigAlteration, ConfigResource, ElectionType, ErrorCode, FeatureUpdate, NewPartitions, NewTopic,
     QuotaAlteration, QuotaEntity, TopicPartition, Uuid,
 };
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
-use milena_protocol::{ApiKey, messages::*};
+use milena_protocol::ApiKey;
+use milena_protocol::messages::*;
 
 use crate::{LIMIT, TestResult};
 

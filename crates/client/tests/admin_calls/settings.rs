@@ -1,9 +1,9 @@
 //! Settings that change while the cluster runs.
 
+use milena::ConfigResource::{self, Broker, BrokerDefaults, BrokerLogger, ClientMetrics, Group};
 use milena::{
-    Admin, ClientConfig, ConfigAlteration, ConfigEntry,
-    ConfigResource::{self, Broker, BrokerDefaults, BrokerLogger, ClientMetrics, Group},
-    ConfigSource, ErrorCode, ErrorKind, OffsetSpec, Producer, Record, Tls,
+    Admin, ClientConfig, ConfigAlteration, ConfigEntry, ConfigSource, ErrorCode, ErrorKind, OffsetSpec,
+    Producer, Record, Tls,
 };
 use milena_broker::{CertificateAuthority, EmbeddedCluster};
 

@@ -7,11 +7,9 @@ mod queues;
 mod reading;
 mod transactions;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use milena::{
     Admin, Consumer, ErrorKind, GroupConsumer, GroupControl, NewTopic, PartitionReader, Pattern, Producer,

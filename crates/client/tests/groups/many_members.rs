@@ -1,9 +1,7 @@
 //! A rebalance of 50 members on 200 partitions.
 
-use tokio::{
-    sync::{oneshot, watch},
-    task::JoinHandle,
-};
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
 
 use super::*;
 

@@ -1,17 +1,13 @@
 //! Polls and streams.
 
-use std::{
-    pin::pin,
-    task::{Context, Poll, Waker},
-};
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 
 use milena::OffsetAndMetadata;
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
-use milena_protocol::{
-    ApiKey,
-    messages::FetchRequest,
-    records::{BATCH_HEADER_LEN, RecordBatches},
-};
+use milena_protocol::ApiKey;
+use milena_protocol::messages::FetchRequest;
+use milena_protocol::records::{BATCH_HEADER_LEN, RecordBatches};
 
 use super::*;
 

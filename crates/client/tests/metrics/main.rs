@@ -10,7 +10,8 @@ use milena::{
     TopicPartition,
 };
 use milena_broker::{EmbeddedCluster, TelemetryReceiver};
-use tokio::{sync::mpsc, time::timeout};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 

@@ -1,9 +1,7 @@
 //! The `tracing` spans of the clients.
 
-use std::{
-    io,
-    sync::{Mutex, Once},
-};
+use std::io;
+use std::sync::{Mutex, Once};
 
 use tracing_subscriber::fmt::format::FmtSpan;
 

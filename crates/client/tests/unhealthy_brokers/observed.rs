@@ -1,17 +1,13 @@
 //! The brokers' responses to a client, and the batches that they have written.
 
-use std::{
-    path::Path,
-    sync::mpsc::{Receiver, Sender, channel},
-    time::Instant,
-};
+use std::path::Path;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Instant;
 
 use milena_broker::{EmbeddedCluster, FaultGuard, Intercept, InterceptAction};
-use milena_protocol::{
-    ApiKey,
-    messages::{MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse},
-    records::{BatchHeader, RecordBatches},
-};
+use milena_protocol::ApiKey;
+use milena_protocol::messages::{MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse};
+use milena_protocol::records::{BatchHeader, RecordBatches};
 
 use crate::support::{Error, TOPIC};
 

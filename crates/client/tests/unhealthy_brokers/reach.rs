@@ -1,21 +1,17 @@
 //! Tests of the consequences of dead and slow brokers, in the order of the list in `main.rs`.
 
-use std::{
-    collections::BTreeSet,
-    net::{TcpListener, TcpStream},
-    time::{Duration, Instant},
-};
+use std::collections::BTreeSet;
+use std::net::{TcpListener, TcpStream};
+use std::time::{Duration, Instant};
 
 use milena::{Record, RefreshReason};
 use milena_broker::EmbeddedCluster;
 use milena_protocol::records::BatchHeader;
 
-use crate::{
-    observed::{Answer, Observer, batches},
-    support::{
-        AN_HOUR, Error, LIMIT, PARTITIONS, TOPIC, TestResult, acknowledged, all_acknowledged, asked_because,
-        assert_written, cluster, led_by, patient, send, send_all, start, suspected,
-    },
+use crate::observed::{Answer, Observer, batches};
+use crate::support::{
+    AN_HOUR, Error, LIMIT, PARTITIONS, TOPIC, TestResult, acknowledged, all_acknowledged, asked_because,
+    assert_written, cluster, led_by, patient, send, send_all, start, suspected,
 };
 
 /// The minimum interval between two metadata requests while a broker is suspected.

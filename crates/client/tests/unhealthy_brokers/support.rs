@@ -1,6 +1,8 @@
 //! The cluster, a producer with very long timeouts, and checks of the written records.
 
-use std::{collections::BTreeSet, ops::Range, time::Duration};
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
 
 use milena::{
     Consumer, Delivery, Producer, ProducerBuilder, Record, RecordMetadata, RefreshReason, StartAt,

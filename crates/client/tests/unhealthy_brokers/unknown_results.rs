@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use milena::Producer;
-use milena_broker::{
-    EmbeddedCluster, Intercept, InterceptAction,
-    protocol::{ApiKey, ErrorCode, messages::ProduceRequest},
-};
+use milena_broker::protocol::messages::ProduceRequest;
+use milena_broker::protocol::{ApiKey, ErrorCode};
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 
 use crate::support::{Error, LIMIT, TOPIC, TestResult, patient, send};
 

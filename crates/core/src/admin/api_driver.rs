@@ -1,22 +1,22 @@
 //! [`AdminApiDriver`]: runs an admin call whose items belong to different brokers.
 
-use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::{DecodeError, ErrorCode};
-use rand::{SeedableRng as _, rngs::SmallRng};
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
 
-use super::{
-    AdminApiHandler, AdminError, ItemError, ItemResults, RequestForm, Slot,
-    lookups::{build_lookup, parse_lookup},
-};
-use crate::{
-    backoff::ExponentialBackoff,
-    client::{ClientCore, Completion, Target, UnsentRequest},
-    cluster::NodeId,
-    metadata::RefreshReason,
-    network::{RequestFailure, RequestToken, Response},
-    time::Instant,
-};
+use super::lookups::{build_lookup, parse_lookup};
+use super::{AdminApiHandler, AdminError, ItemError, ItemResults, RequestForm, Slot};
+use crate::backoff::ExponentialBackoff;
+use crate::client::{ClientCore, Completion, Target, UnsentRequest};
+use crate::cluster::NodeId;
+use crate::metadata::RefreshReason;
+use crate::network::{RequestFailure, RequestToken, Response};
+use crate::time::Instant;
 
 /// How often a request without a response checks that its broker is still in the cluster. A lookup then goes to a second broker.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,14 +1,13 @@
 //! [`AdminApiHandler`]: the requests and responses of an admin call with many items.
 
-use std::{fmt::Debug, time::Duration};
+use std::fmt::Debug;
+use std::time::Duration;
 
 use milena_protocol::{DecodeError, ErrorCode};
 
-use crate::{
-    client::Target,
-    cluster::TopicPartition,
-    network::{RequestFailure, Response, SharedRequest},
-};
+use crate::client::Target;
+use crate::cluster::TopicPartition;
+use crate::network::{RequestFailure, Response, SharedRequest};
 
 /// The result of each item of a call or a response.
 pub type ItemResults<K, V> = Vec<(K, Result<V, ItemError>)>;

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use crate::config::{
-    ClientConfig,
-    setting::settings,
-    value::{INT_MAX, between, millis},
-};
+use crate::config::ClientConfig;
+use crate::config::setting::settings;
+use crate::config::value::{INT_MAX, between, millis};
 
 settings! {
     /// Settings of the admin client.

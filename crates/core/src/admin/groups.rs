@@ -1,22 +1,16 @@
 //! The handlers that list, describe and delete groups.
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest,
-        ListedGroup, consumer_group_describe_response, describe_groups_response,
-    },
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest, ListedGroup,
+    consumer_group_describe_response, describe_groups_response,
 };
 
-use super::{
-    AdminApiHandler, ItemError, RequestForm, Versioned,
-    api_handler::{ParsedItems, only_item},
-};
-use crate::{
-    client::Target,
-    cluster::NodeId,
-    network::{Response, SharedRequest},
-};
+use super::api_handler::{ParsedItems, only_item};
+use super::{AdminApiHandler, ItemError, RequestForm, Versioned};
+use crate::client::Target;
+use crate::cluster::NodeId;
+use crate::network::{Response, SharedRequest};
 
 /// Lists the groups of brokers.
 #[derive(Debug)]

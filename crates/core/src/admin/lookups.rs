@@ -2,17 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milena_protocol::{
-    DecodeError, ErrorCode,
-    messages::{FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse},
+use milena_protocol::messages::{
+    FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse,
 };
+use milena_protocol::{DecodeError, ErrorCode};
 
 use super::{ItemError, RequestForm, Versioned};
-use crate::{
-    client::Target,
-    cluster::NodeId,
-    network::{Response, SharedRequest},
-};
+use crate::client::Target;
+use crate::cluster::NodeId;
+use crate::network::{Response, SharedRequest};
 
 /// From this version, FindCoordinator has a list of keys (KIP-699).
 const FIND_WITH_KEYS: i16 = 4;

@@ -41,7 +41,8 @@ pub use requests::{AdminEngine, AdminHandle};
 pub use retry::{RetryPolicy, Verdict};
 
 pub use crate::client::Target;
-use crate::{engine::DRIVER_LOST, network::RequestFailure};
+use crate::engine::DRIVER_LOST;
+use crate::network::RequestFailure;
 
 /// Why a request has no answer.
 #[derive(Clone, Debug, thiserror::Error)]

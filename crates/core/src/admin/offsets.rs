@@ -1,29 +1,21 @@
 //! The handlers for the offsets of partitions, and for those that groups have committed.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest,
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetDeleteRequest,
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetFetchRequest, OffsetFetchRequestGroup,
 };
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetCommitRequest,
-        OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetDeleteRequest,
-        OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetFetchRequest, OffsetFetchRequestGroup,
-    },
-};
-
-use super::{
-    AdminApiHandler, ItemError, RequestForm, Versioned,
-    api_handler::{ParsedItems, by_topic, only_item},
-};
-use crate::{
-    client::Target,
-    cluster::TopicPartition,
-    network::{Response, SharedRequest},
-};
+use super::api_handler::{ParsedItems, by_topic, only_item};
+use super::{AdminApiHandler, ItemError, RequestForm, Versioned};
+use crate::client::Target;
+use crate::cluster::TopicPartition;
+use crate::network::{Response, SharedRequest};
 
 /// From this version, OffsetFetch can return all offsets of a group.
 const FETCH_ALL_TOPICS: i16 = 2;

@@ -1,27 +1,21 @@
 //! [`AdminEngine`]: sends the requests of an admin client.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{
-    AdminApiHandler, AdminError, ItemResults, Pending, PendingResponse, RetryPolicy, Verdict,
-    api_driver::{AdminApiDriver, AnyApiDriver},
-    pending::Slot,
-};
-use crate::{
-    backoff::ExponentialBackoff,
-    client::{ClientEngine, ClientHandle, Completion, RequestManager, Target, Turn, UnsentRequest},
-    config::ClientConfig,
-    metadata::{MetadataHandle, MetadataTopics},
-    metrics::MetricsRole,
-    network::{NodeStateChange, OutboundRequest, RequestToken},
-    signal::Signal,
-    time::Instant,
-};
+use super::api_driver::{AdminApiDriver, AnyApiDriver};
+use super::pending::Slot;
+use super::{AdminApiHandler, AdminError, ItemResults, Pending, PendingResponse, RetryPolicy, Verdict};
+use crate::backoff::ExponentialBackoff;
+use crate::client::{ClientEngine, ClientHandle, Completion, RequestManager, Target, Turn, UnsentRequest};
+use crate::config::ClientConfig;
+use crate::metadata::{MetadataHandle, MetadataTopics};
+use crate::metrics::MetricsRole;
+use crate::network::{NodeStateChange, OutboundRequest, RequestToken};
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// Maximum number of queued requests and requests in flight.
 const REQUESTS_MAX: usize = 10_000;

@@ -1,19 +1,16 @@
 //! Timeouts of waiting callers. The driver checks them, so that callers do not need a timer of their runtime.
 
-use std::{
-    collections::BTreeMap,
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
-    task::{Context, Poll},
-};
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Poll};
 
 use atomic_waker::AtomicWaker;
 use parking_lot::Mutex;
 
-use crate::{signal::Signal, time::Instant};
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// All waiting callers. Their number is not limited, because each one is a task or thread of the application.
 #[derive(Debug)]

@@ -1,27 +1,26 @@
 //! [`ClientCore`]: the metadata, connections and requests that the managers of a client share.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{ApiKey, ErrorCode, Request, messages::FindCoordinatorRequest};
+use milena_protocol::messages::FindCoordinatorRequest;
+use milena_protocol::{ApiKey, ErrorCode, Request};
 
-use super::{
-    ClientHandle, Completion, Target, UnsentRequest,
-    coordinators::{Coordinators, FindCoordinator, found_in, nodes_in},
-    throttle::throttle_time,
-    unsent_requests::{UnsentRequests, obstacle_of},
+use super::coordinators::{Coordinators, FindCoordinator, found_in, nodes_in};
+use super::throttle::throttle_time;
+use super::unsent_requests::{UnsentRequests, obstacle_of};
+use super::{ClientHandle, Completion, Target, UnsentRequest};
+use crate::cluster::NodeId;
+use crate::config::ClientConfig;
+use crate::engine::{Command, Event, Job};
+use crate::metadata::{Metadata, MetadataTopics, MetadataUpdater};
+use crate::network::{
+    ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure, RequestOwner,
+    RequestToken, StateChange,
 };
-use crate::{
-    cluster::NodeId,
-    config::ClientConfig,
-    engine::{Command, Event, Job},
-    metadata::{Metadata, MetadataTopics, MetadataUpdater},
-    network::{
-        ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure,
-        RequestOwner, RequestToken, StateChange,
-    },
-    signal::Signal,
-    time::Instant,
-};
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// After this time without a response, a second broker is asked for a coordinator.
 const LOOKUP_HEDGE: Duration = Duration::from_millis(500);

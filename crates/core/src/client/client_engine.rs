@@ -1,18 +1,18 @@
 //! [`ClientEngine`]: the main loop of all clients.
 
-use std::{any::Any, collections::VecDeque, sync::Arc};
+use std::any::Any;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use super::{
-    ClientCore, ClientHandle, RequestManager, Turn, client_core::OwnedJob, telemetry::TelemetryManager,
-};
-use crate::{
-    config::ClientConfig,
-    engine::{Command, Engine, Event},
-    metadata::{Metadata, MetadataTopics},
-    metrics::{ClientMetrics, MetricsRole, Sensors},
-    network::NetworkClient,
-    time::Instant,
-};
+use super::client_core::OwnedJob;
+use super::telemetry::TelemetryManager;
+use super::{ClientCore, ClientHandle, RequestManager, Turn};
+use crate::config::ClientConfig;
+use crate::engine::{Command, Engine, Event};
+use crate::metadata::{Metadata, MetadataTopics};
+use crate::metrics::{ClientMetrics, MetricsRole, Sensors};
+use crate::network::NetworkClient;
+use crate::time::Instant;
 
 /// An [`Engine`] with a list of request managers, which share the state `S` and one [`ClientCore`].
 #[derive(Debug)]

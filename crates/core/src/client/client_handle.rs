@@ -1,17 +1,16 @@
 //! [`ClientHandle`]: shared by the callers' threads and the driver of a client.
 
-use std::{
-    future::poll_fn,
-    pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    task::Poll,
-};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 
 use super::caller_timeouts::CallerTimeouts;
-use crate::{metadata::MetadataHandle, metrics::ClientMetrics, signal::Signal, time::Instant};
+use crate::metadata::MetadataHandle;
+use crate::metrics::ClientMetrics;
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// The value of `close_at` before the client is closed.
 const OPEN: u64 = u64::MAX;

@@ -1,22 +1,18 @@
 //! [`Coordinators`]: finds the coordinators of groups and transactions (KIP-699).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
+use milena_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use milena_protocol::{
     ApiKey, EncodeError, ErrorCode, Frame, Message, Request, VersionRange, encode_request,
-    messages::{FindCoordinatorRequest, FindCoordinatorResponse},
 };
 
-use crate::{
-    cluster::{Node, NodeId},
-    network::{OutboundRequest, RequestToken},
-    time::Instant,
-};
+use crate::cluster::{Node, NodeId};
+use crate::network::{OutboundRequest, RequestToken};
+use crate::time::Instant;
 
 /// Maximum number of known coordinators. Above it, all are removed and looked up again.
 const COORDINATORS_MAX: usize = 10_000;

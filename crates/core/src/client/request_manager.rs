@@ -3,7 +3,10 @@
 use std::fmt::Debug;
 
 use super::{ClientCore, Completion};
-use crate::{engine::Job, metadata::MetadataChange, network::NodeStateChange, time::Instant};
+use crate::engine::Job;
+use crate::metadata::MetadataChange;
+use crate::network::NodeStateChange;
+use crate::time::Instant;
 
 /// One kind of work that needs requests to brokers. `S` is the shared state of all managers of a client.
 ///

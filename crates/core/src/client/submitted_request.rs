@@ -1,14 +1,13 @@
 //! A submitted request with its progress.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ApiKey;
 
 use super::Target;
-use crate::{
-    network::{Attempts, Lane, OutboundRequest, RequestToken, SharedRequest},
-    time::Instant,
-};
+use crate::network::{Attempts, Lane, OutboundRequest, RequestToken, SharedRequest};
+use crate::time::Instant;
 
 /// The maximum number of brokers that get the same request at a time, if the first ones do not respond.
 const ATTEMPTS_MAX: usize = 3;

@@ -1,6 +1,7 @@
 //! [`Target`]: the broker that a request is for.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
+use std::sync::Arc;
 
 use super::{CoordinatorKey, CoordinatorType};
 use crate::cluster::{Cluster, NodeId, TopicPartition};

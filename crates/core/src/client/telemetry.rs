@@ -2,32 +2,28 @@
 //!
 //! Telemetry must not disturb the client: it opens and closes no connection, and logs nothing above `debug`.
 
-use std::{
-    any::Any,
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_metrics::{
-    Metric, MetricKind, MetricLabels,
-    otlp::{self, PayloadHeader},
+use milena_metrics::otlp::{self, PayloadHeader};
+use milena_metrics::{Metric, MetricKind, MetricLabels};
+use milena_protocol::messages::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest,
 };
-use milena_protocol::{
-    ApiKey, ErrorCode, Request, Uuid,
-    messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest},
-    records::{Compression, compression::compress},
-};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use milena_protocol::records::Compression;
+use milena_protocol::records::compression::compress;
+use milena_protocol::{ApiKey, ErrorCode, Request, Uuid};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 use super::{Completion, RequestManager, Turn};
-use crate::{
-    cluster::NodeId,
-    engine::Job,
-    metrics::ClientMetrics,
-    network::{ClientRequest, Lane, NodeStateChange, Response},
-    time::Instant,
-};
+use crate::cluster::NodeId;
+use crate::engine::Job;
+use crate::metrics::ClientMetrics;
+use crate::network::{ClientRequest, Lane, NodeStateChange, Response};
+use crate::time::Instant;
 
 /// The interval until a broker has sent a valid one.
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use milena_protocol::{
-    ApiKey,
-    messages::{
-        CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
-        OffsetDeleteRequest, RenewDelegationTokenRequest,
-    },
+use milena_protocol::ApiKey;
+use milena_protocol::messages::{
+    CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
+    OffsetDeleteRequest, RenewDelegationTokenRequest,
 };
 
 use crate::network::Response;

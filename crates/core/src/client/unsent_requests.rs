@@ -1,30 +1,25 @@
 //! Submitted requests: the client finds the right broker, connects to it, sends the request, and retries.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
-use rand::{SeedableRng, rngs::SmallRng};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
-use super::{
-    Completion, Target, UnsentRequest,
-    coordinators::{CoordinatorKey, Coordinators, SUSPICION_INTERVAL},
-    submitted_request::SubmittedRequest,
+use super::coordinators::{CoordinatorKey, Coordinators, SUSPICION_INTERVAL};
+use super::submitted_request::SubmittedRequest;
+use super::{Completion, Target, UnsentRequest};
+use crate::backoff::ExponentialBackoff;
+use crate::config::ClientConfig;
+use crate::metadata::{Metadata, RefreshReason};
+use crate::metrics::SensorId;
+use crate::network::{
+    Attempts, ClientRequest, ClientResponse, Lane, NetworkClient, NodeId, NodeLane, RequestFailure,
+    RequestOwner, RequestToken, Response,
 };
-use crate::{
-    backoff::ExponentialBackoff,
-    config::ClientConfig,
-    metadata::{Metadata, RefreshReason},
-    metrics::SensorId,
-    network::{
-        Attempts, ClientRequest, ClientResponse, Lane, NetworkClient, NodeId, NodeLane, RequestFailure,
-        RequestOwner, RequestToken, Response,
-    },
-    time::Instant,
-};
+use crate::time::Instant;
 
 /// The minimum time between two attempts to find a broker for a request that is due.
 const ROUTE_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(1);

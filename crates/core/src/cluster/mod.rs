@@ -6,11 +6,9 @@ mod topic;
 mod topic_map;
 mod topic_partition;
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    fmt,
-    sync::{Arc, OnceLock},
-};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
+use std::sync::{Arc, OnceLock};
 
 use milena_protocol::{HostPort, Uuid};
 

@@ -1,17 +1,14 @@
 //! A topic and its partitions in one metadata snapshot.
 
-use std::{
-    any::Any,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicU64, Ordering},
-    },
-};
+use std::any::Any;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use milena_protocol::Uuid;
 
 use super::NodeId;
-use crate::{time::Instant, work};
+use crate::time::Instant;
+use crate::work;
 
 /// A topic use is recorded only once per second, so that the threads of a producer do not write to the same cache line for each record.
 const TOUCH_RESOLUTION_NANOS: u64 = 1_000_000_000;

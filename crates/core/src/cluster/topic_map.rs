@@ -1,6 +1,8 @@
 //! [`TopicMap`]: a map by topic name. Its copies share all unchanged parts.
 
-use std::{array, hash::BuildHasher, sync::Arc};
+use std::array;
+use std::hash::BuildHasher;
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
@@ -94,7 +96,8 @@ impl<V> Default for TopicMap<V> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use rand::{RngExt, SeedableRng, rngs::SmallRng};
+    use rand::rngs::SmallRng;
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

@@ -1,6 +1,7 @@
 //! [`TopicPartition`]: the name of a partition.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
+use std::sync::Arc;
 
 /// A partition: the name of its topic and its number.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

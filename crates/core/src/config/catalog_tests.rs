@@ -1,15 +1,14 @@
 //! Compares the catalog with the rows of the configurations, and generates the tables of docs/configuration.md from both.
 
-use std::{env, fmt::Debug, fs};
+use std::fmt::Debug;
+use std::{env, fs};
 
-use super::{
-    CatalogEntry, ClientConfig, ProducerConfig, Support, catalog, is_security_setting,
-    setting::{self, Settings},
-};
-use crate::{
-    admin::AdminConfig,
-    consumer::{ConsumerConfig, group::GroupConfig, share::ShareConfig},
-};
+use super::setting::{self, Settings};
+use super::{CatalogEntry, ClientConfig, ProducerConfig, Support, catalog, is_security_setting};
+use crate::admin::AdminConfig;
+use crate::consumer::ConsumerConfig;
+use crate::consumer::group::GroupConfig;
+use crate::consumer::share::ShareConfig;
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
 const MARKER: &str =

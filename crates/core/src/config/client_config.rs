@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use super::{
-    ConfigError,
-    setting::settings,
-    value::{
-        INT_MAX, between, boolean, bootstrap, millis, millis_or_never, recovery_strategy, security_protocol,
-        text,
-    },
+use super::ConfigError;
+use super::setting::settings;
+use super::value::{
+    INT_MAX, between, boolean, bootstrap, millis, millis_or_never, recovery_strategy, security_protocol, text,
 };
 
 settings! {

@@ -1,17 +1,17 @@
 //! [`ProducerConfig`]: settings of the producer (defaults: Kafka 4.4, behaviours "Defaults").
 
-use std::{fmt, str::FromStr, time::Duration};
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
 
 use milena_protocol::records::Compression;
 
-use super::{
-    ClientConfig, ConfigError,
-    setting::settings,
-    value::{
-        INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, some_text, text,
-        zstd_level,
-    },
+use super::setting::settings;
+use super::value::{
+    INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, some_text, text,
+    zstd_level,
 };
+use super::{ClientConfig, ConfigError};
 
 /// Which replicas must have a batch before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,7 @@
 //! Defines a configuration from a table of settings, and sets its fields by their Kafka names.
 
-use super::{
-    ConfigError,
-    catalog::{self, CatalogEntry, Support},
-};
+use super::ConfigError;
+use super::catalog::{self, CatalogEntry, Support};
 
 /// A setting of a configuration.
 #[derive(Debug)]

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use milena_protocol::{HostPort, records::Compression};
+use milena_protocol::HostPort;
+use milena_protocol::records::Compression;
 
 use super::ConfigError;
 

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use super::start_at::OffsetLookup;
-use crate::config::{
-    ClientConfig, ConfigError,
-    setting::settings,
-    value::{INT_MAX, between, boolean, invalid, millis, text},
-};
+use crate::config::setting::settings;
+use crate::config::value::{INT_MAX, between, boolean, invalid, millis, text};
+use crate::config::{ClientConfig, ConfigError};
 
 /// Which transactional records a consumer returns (isolation.level).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

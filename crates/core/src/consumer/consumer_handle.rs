@@ -1,22 +1,18 @@
 //! [`ConsumerHandle`]: the application's handle of a consumer, and the mailbox for its driver.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use super::{FetchBuffer, FetchOutcome, LeaderRequestError, StartAt};
-use crate::{
-    admin::{AdminError, OffsetAndTimestamp, Pending, Slot},
-    client::ClientHandle,
-    cluster::TopicPartition,
-    metadata::MetadataHandle,
-    time::Instant,
-};
+use crate::admin::{AdminError, OffsetAndTimestamp, Pending, Slot};
+use crate::client::ClientHandle;
+use crate::cluster::TopicPartition;
+use crate::metadata::MetadataHandle;
+use crate::time::Instant;
 
 /// How long a close waits until the brokers have closed the fetch sessions. Brokers also remove unused
 /// sessions themselves.

@@ -1,8 +1,10 @@
 //! [`PartitionError`]: why a consumer cannot read a partition.
 
-use milena_protocol::{ErrorCode, records::RecordsError};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::RecordsError;
 
-use crate::{cluster::TopicPartition, network::RequestFailure};
+use crate::cluster::TopicPartition;
+use crate::network::RequestFailure;
 
 /// The consumer cannot read a partition. It still reads the other ones.
 ///

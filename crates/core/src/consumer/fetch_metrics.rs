@@ -1,12 +1,11 @@
 //! The metrics of fetches and polls. Kafka: `FetchMetricsManager`, `FetchMetricsAggregator`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::{FetchBuffer, FetchedBatches};
-use crate::{
-    cluster::NodeId,
-    metrics::{ClientMetrics, SensorId, Sensors},
-};
+use crate::cluster::NodeId;
+use crate::metrics::{ClientMetrics, SensorId, Sensors};
 
 /// The bytes and the records of a fetch response, by topic.
 #[derive(Debug, Default)]

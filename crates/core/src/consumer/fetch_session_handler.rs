@@ -1,18 +1,12 @@
 //! The client's part of a fetch session (KIP-227). The first request contains all partitions, later ones only the changes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{
-        FetchRequest, FetchResponse,
-        fetch_request::{FetchPartition, FetchTopic, ForgottenTopic},
-    },
-};
+use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use milena_protocol::messages::{FetchRequest, FetchResponse};
+use milena_protocol::{ErrorCode, Uuid};
 
 use crate::cluster::TopicPartition;
 

@@ -1,19 +1,18 @@
 //! The records of a partition in a fetch response.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::{
-    Uuid,
-    messages::fetch_response::{AbortedTransaction, PartitionData},
-    records::{AnyRecordBatch, AnyRecordBatches, AnyRecords, ControlType, RecordBatch, RecordsError},
+use milena_protocol::Uuid;
+use milena_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
+use milena_protocol::records::{
+    AnyRecordBatch, AnyRecordBatches, AnyRecords, ControlType, RecordBatch, RecordsError,
 };
 use parking_lot::Mutex;
 
-use super::{
-    BatchOrigin, ConsumerConfig, FetchPosition, PartitionError, RecordOrigin,
-    shared_response::{COPIED_SLICE_MAX, SharedResponse},
-};
+use super::shared_response::{COPIED_SLICE_MAX, SharedResponse};
+use super::{BatchOrigin, ConsumerConfig, FetchPosition, PartitionError, RecordOrigin};
 use crate::cluster::TopicPartition;
 
 /// The maximum size of a decompressed batch in bytes.

@@ -1,41 +1,34 @@
 //! [`Fetcher`]: keeps one Fetch request in flight to each leader of an assigned partition. Kafka:
 //! `FetchRequestManager`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode, Uuid, VersionRange,
-    messages::{
-        FetchRequest, FetchResponse,
-        fetch_response::{NodeEndpoint, PartitionData},
-    },
-    records::RecordsError,
-};
-use rand::{SeedableRng, rngs::SmallRng};
+use milena_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
+use milena_protocol::messages::{FetchRequest, FetchResponse};
+use milena_protocol::records::RecordsError;
+use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
+use super::consumer_handle::CLOSE_TIMEOUT;
+use super::fetch_metrics::FetchTotals;
+use super::fetch_session_handler::{FetchSessionHandler, PartitionFetch};
+use super::missing_topics::{MissingTopics, refused_topics};
+use super::offset_query::is_retriable_failure;
+use super::shared_response::SharedResponse;
 use super::{
     ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, LeaderRequestError,
     PartitionError,
-    consumer_handle::CLOSE_TIMEOUT,
-    fetch_metrics::FetchTotals,
-    fetch_session_handler::{FetchSessionHandler, PartitionFetch},
-    missing_topics::{MissingTopics, refused_topics},
-    offset_query::is_retriable_failure,
-    shared_response::SharedResponse,
 };
-use crate::{
-    backoff::ExponentialBackoff,
-    client::{Completion, RequestManager, Turn},
-    cluster::{Node, NodeId, PartitionInfo, TopicPartition},
-    metadata::{LeaderHint, MetadataChange, RefreshReason},
-    metrics::Traffic,
-    network::{ClientRequest, Lane, NodeStateChange, RequestToken, StateChange},
-    time::Instant,
-};
+use crate::backoff::ExponentialBackoff;
+use crate::client::{Completion, RequestManager, Turn};
+use crate::cluster::{Node, NodeId, PartitionInfo, TopicPartition};
+use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
+use crate::metrics::Traffic;
+use crate::network::{ClientRequest, Lane, NodeStateChange, RequestToken, StateChange};
+use crate::time::Instant;
 
 /// The shortest wait of a fetch that lacks a partition because its reader is behind.
 const WAIT_MIN: Duration = Duration::from_millis(2);

@@ -1,10 +1,13 @@
 //! [`MissingTopics`]: assigned topics that do not exist.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
-use crate::{metadata::Metadata, time::Instant};
+use crate::metadata::Metadata;
+use crate::time::Instant;
 
 /// Assigned topics that do not exist according to a broker: they were deleted, or not created yet.
 ///

@@ -52,13 +52,11 @@ pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epo
 pub use response_compactor::{ResponseCompactor, SparseResponses};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
-use crate::{
-    client::ClientEngine,
-    cluster::TopicPartition,
-    metadata::MetadataTopics,
-    metrics::MetricsRole,
-    time::{Instant, WallClock},
-};
+use crate::client::ClientEngine;
+use crate::cluster::TopicPartition;
+use crate::metadata::MetadataTopics;
+use crate::metrics::MetricsRole;
+use crate::time::{Instant, WallClock};
 use fetch_buffer::FetchBuffer;
 use fetcher::Fetcher;
 use group::{GroupMetadata, MemberState};

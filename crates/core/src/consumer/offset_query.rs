@@ -1,23 +1,22 @@
 //! [`OffsetQuery`]: looks up offsets of many partitions. Only the leader of a partition can answer.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode, VersionRange,
-    messages::{
-        ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetForLeaderEpochRequest,
-        OffsetForLeaderPartition, OffsetForLeaderTopic,
-    },
+use milena_protocol::messages::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetForLeaderEpochRequest,
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
+use milena_protocol::{ErrorCode, VersionRange};
 
-use super::{FetchId, IsolationLevel, LeaderRequestError, subscription_state::RETRY_MIN};
-use crate::{
-    client::{ClientCore, Completion, Target},
-    cluster::{NodeId, TopicPartition},
-    metadata::RefreshReason,
-    network::{ClientRequest, RequestFailure, RequestToken},
-    time::Instant,
-};
+use super::subscription_state::RETRY_MIN;
+use super::{FetchId, IsolationLevel, LeaderRequestError};
+use crate::client::{ClientCore, Completion, Target};
+use crate::cluster::{NodeId, TopicPartition};
+use crate::metadata::RefreshReason;
+use crate::network::{ClientRequest, RequestFailure, RequestToken};
+use crate::time::Instant;
 
 /// The first version of OffsetForLeaderEpoch for consumers (KIP-320).
 const EPOCH_VERSION_MIN: i16 = 3;

@@ -1,29 +1,27 @@
 //! [`OffsetsManager`]: looks up offsets of partitions. Kafka: `OffsetsRequestManager`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use milena_protocol::{ErrorCode, records::NO_TIMESTAMP};
-use rand::{SeedableRng, rngs::SmallRng};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::NO_TIMESTAMP;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
+use super::consumer_handle::{Mailbox, OffsetsCall};
+use super::offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset};
+use super::start_at::{LookupStep, OffsetLookup};
 use super::{
     ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, LeaderRequestError,
     OffsetAndTimestamp, Offsets, PartitionError,
-    consumer_handle::{Mailbox, OffsetsCall},
-    offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset},
-    start_at::{LookupStep, OffsetLookup},
 };
-use crate::{
-    admin::{AdminError, Slot},
-    backoff::ExponentialBackoff,
-    client::{Completion, RequestManager, Turn},
-    cluster::TopicPartition,
-    metadata::MetadataChange,
-    network::RequestFailure,
-    time::{Instant, WallClock},
-};
+use crate::admin::{AdminError, Slot};
+use crate::backoff::ExponentialBackoff;
+use crate::client::{Completion, RequestManager, Turn};
+use crate::cluster::TopicPartition;
+use crate::metadata::MetadataChange;
+use crate::network::RequestFailure;
+use crate::time::{Instant, WallClock};
 
 /// The purpose of a query.
 #[derive(Debug)]

@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{FetchedBatches, shared_response::SharedResponse};
+use super::FetchedBatches;
+use super::shared_response::SharedResponse;
 
 /// A search visits all partitions. So it waits until this many bytes for each partition were received.
 const SEARCH_BYTES_PER_PARTITION: usize = 1 << 10;

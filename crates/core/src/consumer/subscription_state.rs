@@ -1,24 +1,19 @@
 //! [`SubscriptionState`]: the assigned partitions with their positions.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::Uuid;
-use rand::{SeedableRng, rngs::SmallRng};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
-use super::{
-    StartAt,
-    start_at::{LookupStep, OffsetLookup},
-};
-use crate::{
-    backoff::ExponentialBackoff,
-    cluster::{NodeId, TopicPartition},
-    config::ClientConfig,
-    time::Instant,
-};
+use super::StartAt;
+use super::start_at::{LookupStep, OffsetLookup};
+use crate::backoff::ExponentialBackoff;
+use crate::cluster::{NodeId, TopicPartition};
+use crate::config::ClientConfig;
+use crate::time::Instant;
 
 /// The minimum pause after an error. Otherwise the driver would retry without a pause if retry.backoff.ms is
 /// 0.

@@ -1,9 +1,7 @@
 //! [`AuthenticationWatch`]: ends a caller's wait when no broker accepts the client (security_30).
 
-use std::{
-    pin::Pin,
-    task::{Context, Poll, ready},
-};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use event_listener::EventListener;
 

@@ -1,6 +1,7 @@
 //! [`MetadataChange`]: the differences between two metadata snapshots.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The changes since the last call of `take_change`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::{network::NodeId, time::Instant};
+use crate::network::NodeId;
+use crate::time::Instant;
 
 /// After this time, the responses of one broker are enough. The client may be unable to reach the others.
 const SECOND_BROKER_TIMEOUT: Duration = Duration::from_secs(5);

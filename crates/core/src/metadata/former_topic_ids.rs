@@ -1,6 +1,7 @@
 //! [`FormerTopicIds`]: recognizes a response from before a topic was deleted and created again (metadata_05).
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milena_protocol::Uuid;
 

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use super::{Metadata, RefreshReason};
-use crate::{
-    cluster::{Cluster, Node},
-    network::NodeId,
-};
+use crate::cluster::{Cluster, Node};
+use crate::network::NodeId;
 
 /// The new leader in a produce or fetch error (KIP-951).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

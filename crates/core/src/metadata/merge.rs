@@ -1,24 +1,17 @@
 //! Builds the next snapshot from the previous one and a metadata response (metadata_05, metadata_08, metadata_09 and metadata_14).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::AtomicU64},
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic},
-};
+use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::{
-    MetadataChange, RefreshReason, WantedTopics,
-    doubt::{Doubt, ResponseSource},
-    former_topic_ids::FormerTopicIds,
-};
-use crate::{
-    cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo},
-    network::NodeId,
-};
+use super::doubt::{Doubt, ResponseSource};
+use super::former_topic_ids::FormerTopicIds;
+use super::{MetadataChange, RefreshReason, WantedTopics};
+use crate::cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo};
+use crate::network::NodeId;
 
 /// From this Metadata version on the leader epochs in responses are reliable (KAFKA-9212).
 const RELIABLE_EPOCHS_FROM: i16 = 9;

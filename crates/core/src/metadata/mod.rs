@@ -18,12 +18,12 @@ mod view;
 mod wait;
 mod wanted_topics;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
-};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 pub use authentication_watch::AuthenticationWatch;
 pub use change::MetadataChange;
@@ -33,10 +33,13 @@ pub use updater::MetadataUpdater;
 pub use view::{MetadataHandle, MetadataView};
 pub use wait::{MetadataError, MetadataWait};
 
-use crate::{
-    authentication::AuthenticationFailure, cluster::Cluster, config::ClientConfig, engine::DRIVER_LOST,
-    network::NodeId, signal::Signal, time::Instant,
-};
+use crate::authentication::AuthenticationFailure;
+use crate::cluster::Cluster;
+use crate::config::ClientConfig;
+use crate::engine::DRIVER_LOST;
+use crate::network::NodeId;
+use crate::signal::Signal;
+use crate::time::Instant;
 use doubt::ResponseSource;
 use merge::Merge;
 use rebootstrap::BootstrapList;

@@ -2,16 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{
-    Metadata, MetadataChange,
-    merge::{Doubts, drop_unknown_leaders},
-};
-use crate::{
-    cluster::{Cluster, Node},
-    config::ClientConfig,
-    network::NetworkClient,
-    time::Instant,
-};
+use super::merge::{Doubts, drop_unknown_leaders};
+use super::{Metadata, MetadataChange};
+use crate::cluster::{Cluster, Node};
+use crate::config::ClientConfig;
+use crate::network::NetworkClient;
+use crate::time::Instant;
 
 /// The maximum number of former broker addresses to keep in addition to bootstrap.servers after a rebootstrap.
 const LEARNED_ADDRESSES_MAX: usize = 16;

@@ -1,10 +1,14 @@
 //! The reasons, requests and results of metadata refreshes.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{ErrorCode, messages::MetadataRequest};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::MetadataRequest;
 
-use crate::{network::NodeId, time::Instant};
+use crate::network::NodeId;
+use crate::time::Instant;
 
 /// The reason of a metadata refresh. If there are several, the first one is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use rand::{SeedableRng, rngs::SmallRng};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
 use super::{PlannedRequest, RefreshReason, WantedTopics};
-use crate::{backoff::ExponentialBackoff, config::ClientConfig, time::Instant};
+use crate::backoff::ExponentialBackoff;
+use crate::config::ClientConfig;
+use crate::time::Instant;
 
 /// The first pauses for a topic that the client has just begun to use. Kafka's brokers learn of a topic some milliseconds after its
 /// creation.

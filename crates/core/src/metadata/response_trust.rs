@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::merge::Doubts;
-use crate::{cluster::Cluster, network::NodeId};
+use crate::cluster::Cluster;
+use crate::network::NodeId;
 
 /// Remembers which brokers have answered, to recognize outdated metadata.
 #[derive(Debug, Default)]

@@ -1,20 +1,20 @@
 //! Sends metadata requests (Kafka: `DefaultMetadataUpdater`). A silent broker does not delay a refresh: the updater asks another one.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{ApiKey, VersionRange, messages::MetadataRequest};
+use milena_protocol::messages::MetadataRequest;
+use milena_protocol::{ApiKey, VersionRange};
 
 use super::{Metadata, PlannedRequest, RefreshReason, UpdateOutcome};
-use crate::{
-    cluster::Cluster,
-    config::ClientConfig,
-    network::{
-        Attempts, ClientRequest, ClientResponse, DisconnectCause, LeastLoaded, NetworkClient, NodeId,
-        NodeLane, NodeReadiness, NodeStateChange, RequestFailure, RequestOwner, RequestToken, Response,
-        StateChange,
-    },
-    time::Instant,
+use crate::cluster::Cluster;
+use crate::config::ClientConfig;
+use crate::network::{
+    Attempts, ClientRequest, ClientResponse, DisconnectCause, LeastLoaded, NetworkClient, NodeId, NodeLane,
+    NodeReadiness, NodeStateChange, RequestFailure, RequestOwner, RequestToken, Response, StateChange,
 };
+use crate::time::Instant;
 
 /// The oldest Metadata version that can request "all topics" and "no topics".
 const OLDEST_VERSION: i16 = 1;

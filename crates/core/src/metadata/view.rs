@@ -1,9 +1,7 @@
 //! The metadata as callers' threads see it, and their requests for topics and refreshes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use event_listener::{Event, EventListener};
@@ -11,7 +9,10 @@ use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 
 use super::{RefreshReason, RefreshReport};
-use crate::{authentication::AuthenticationFailure, cluster::Cluster, signal::Signal, time::Instant};
+use crate::authentication::AuthenticationFailure;
+use crate::cluster::Cluster;
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// The maximum number of stored refresh reports. The oldest is dropped first.
 const REPORTS_MAX: usize = 64;

@@ -1,11 +1,14 @@
 //! Waits for a topic's partitions before a record is sent (Kafka: `KafkaProducer.waitOnMetadata`).
 
-use std::{sync::Arc, task::Poll, time::Duration};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
 use super::{MetadataHandle, MetadataView};
-use crate::{authentication::AuthenticationFailure, time::Instant};
+use crate::authentication::AuthenticationFailure;
+use crate::time::Instant;
 
 /// The reason why a topic's metadata is not available.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,16 +1,13 @@
 //! The topics that the client uses: when each was last used, and which ones still need a metadata response (KIP-526).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use super::RefreshReason;
-use crate::{cluster::touch, time::Instant};
+use crate::cluster::touch;
+use crate::time::Instant;
 
 /// A topic that needs a metadata response.
 #[derive(Clone, Copy, Debug)]

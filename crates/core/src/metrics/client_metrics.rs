@@ -1,26 +1,20 @@
 //! [`ClientMetrics`]: the sensors of a client, and their snapshot.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    ops::DerefMut,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::DerefMut;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use parking_lot::Mutex;
 
-use super::{
-    catalog::{MetricRow, MetricScope, MetricsRole},
-    sensor::{SampleClock, SensorId, SensorSet, SensorWriter, Stat},
-    traffic::{Traffic, TrafficObserver},
-};
-use crate::{
-    cluster::{NodeId, TopicPartition},
-    config::ClientConfig,
-    time::{Instant, WallClock},
-};
+use super::catalog::{MetricRow, MetricScope, MetricsRole};
+use super::sensor::{SampleClock, SensorId, SensorSet, SensorWriter, Stat};
+use super::traffic::{Traffic, TrafficObserver};
+use crate::cluster::{NodeId, TopicPartition};
+use crate::config::ClientConfig;
+use crate::time::{Instant, WallClock};
 
 /// The metrics of a broker or a topic are removed after this time without use.
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);

@@ -2,12 +2,11 @@
 
 use milena_protocol::Frame;
 
-use super::{
-    ConnectionId,
-    handshake::Handshake,
-    in_flight_requests::{InFlightRequest, InFlightRequests},
-};
-use crate::{engine::Command, time::Instant};
+use super::ConnectionId;
+use super::handshake::Handshake;
+use super::in_flight_requests::{InFlightRequest, InFlightRequests};
+use crate::engine::Command;
+use crate::time::Instant;
 
 /// An open connection.
 #[derive(Debug)]

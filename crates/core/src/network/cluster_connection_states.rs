@@ -1,26 +1,28 @@
 //! The state of each connection: addresses, backoffs and requests in flight (Kafka: `ClusterConnectionStates`). It decides about times and
 //! addresses. `NetworkClient` uses it to connect and send.
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::{ApiKey, VersionRange};
 use rand::rngs::SmallRng;
 
-use super::{
-    ConnectionId, Lane, LinkCapacity, NodeId, NodeLane,
-    channel::Channel,
-    connect_race::{ADDRESSES_MAX, ConnectRace},
-    handshake::{self, BrokerIdentity, ChannelSecurity, Handshake},
-    in_flight_requests::InFlightRequest,
-    other_clusters::OtherClusters,
-    outage::{FailedAttempt, Outage, elapsed},
-    rival::{OPEN_AFTER, REPEAT_AFTER, Rival, slowest_transfer},
-    suspicion::ResponseTimes,
-};
-use crate::{
-    authentication::AuthenticationFailure, backoff::ExponentialBackoff, cluster::Node, config::ClientConfig,
-    time::Instant,
-};
+use super::channel::Channel;
+use super::connect_race::{ADDRESSES_MAX, ConnectRace};
+use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
+use super::in_flight_requests::InFlightRequest;
+use super::other_clusters::OtherClusters;
+use super::outage::{FailedAttempt, Outage, elapsed};
+use super::rival::{OPEN_AFTER, REPEAT_AFTER, Rival, slowest_transfer};
+use super::suspicion::ResponseTimes;
+use super::{ConnectionId, Lane, LinkCapacity, NodeId, NodeLane};
+use crate::authentication::AuthenticationFailure;
+use crate::backoff::ExponentialBackoff;
+use crate::cluster::Node;
+use crate::config::ClientConfig;
+use crate::time::Instant;
 
 /// The reason if a handshake waits too long for the SASL mechanism.
 pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";

@@ -3,7 +3,9 @@
 //! Kafka's clients try one address after the other, each for up to socket.connection.setup.timeout.ms, which grows to 30 s. Here the next
 //! address starts while the earlier attempts continue. If no address responds, one of them is tried again every second.
 
-use std::{collections::VecDeque, net::SocketAddr, time::Duration};
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::ConnectionId;
 use crate::time::Instant;

@@ -1,18 +1,17 @@
 //! [`ConnectionMetrics`]: the metrics and the `tracing` span of each connection. Kafka: `Selector.SelectorMetrics`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milena_protocol::ApiKey;
 use tracing::Span;
 
 use super::in_flight_requests::InFlightRequest;
-use crate::{
-    authentication::SaslCommand,
-    cluster::NodeId,
-    engine::{Command, ConnectionId, Event},
-    metrics::{ClientMetrics, SensorId, Sensors, Traffic},
-    time::Instant,
-};
+use crate::authentication::SaslCommand;
+use crate::cluster::NodeId;
+use crate::engine::{Command, ConnectionId, Event};
+use crate::metrics::{ClientMetrics, SensorId, Sensors, Traffic};
+use crate::time::Instant;
 
 /// The length field of a frame.
 const LENGTH_BYTES: usize = 4;

@@ -1,6 +1,7 @@
 //! The requests in flight on one connection, in the order in which they were sent.
 
-use std::{collections::VecDeque, time::Duration};
+use std::collections::VecDeque;
+use std::time::Duration;
 
 use milena_protocol::ApiKey;
 

@@ -20,7 +20,8 @@ mod rival;
 mod suspicion;
 mod versioned;
 
-pub use crate::{cluster::NodeId, engine::ConnectionId};
+pub use crate::cluster::NodeId;
+pub use crate::engine::ConnectionId;
 pub(crate) use attempts::Attempts;
 pub use cluster_connection_states::ConnectionState;
 pub(crate) use link_capacity::LinkCapacity;

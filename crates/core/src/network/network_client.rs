@@ -11,30 +11,32 @@ mod rivalry;
 mod selection;
 mod timeouts;
 
-use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
-use rand::{SeedableRng, rngs::SmallRng};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
 pub use selection::{LeastLoaded, NodeReadiness};
 
+use super::cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection};
+use super::connect_race::ConnectRace;
+use super::connection_metrics::ConnectionMetrics;
+use super::handshake::{BrokerIdentity, ChannelSecurity};
+use super::in_flight_requests::{InFlightRequest, Purpose};
 use super::{
     ClientRequest, ClientResponse, ConnectionId, ConnectionState, Lane, LinkCapacity, NodeApiVersions,
     NodeId, NodeLane, OtherCluster, RequestFailure, RequestOwner, RequestToken,
-    cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection},
-    connect_race::ConnectRace,
-    connection_metrics::ConnectionMetrics,
-    handshake::{BrokerIdentity, ChannelSecurity},
-    in_flight_requests::{InFlightRequest, Purpose},
 };
-use crate::{
-    authentication::AuthenticationFailure,
-    cluster::{Cluster, Node},
-    config::ClientConfig,
-    engine::Command,
-    metrics::ClientMetrics,
-    time::Instant,
-};
+use crate::authentication::AuthenticationFailure;
+use crate::cluster::{Cluster, Node};
+use crate::config::ClientConfig;
+use crate::engine::Command;
+use crate::metrics::ClientMetrics;
+use crate::time::Instant;
 
 /// A state change of a connection.
 #[derive(Clone, Debug)]

@@ -1,6 +1,7 @@
 //! [`OtherClusters`]: the addresses of a host that lead to another cluster than the client's (metadata_61).
 
-use std::{net::SocketAddr, sync::Arc};
+use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// Another cluster that a host has reported.
 #[derive(Clone, Copy, Debug)]

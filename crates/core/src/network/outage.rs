@@ -1,8 +1,10 @@
 //! How long a broker has been unreachable, and why. Used in error messages and warnings.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use crate::{authentication::AuthenticationFailure, time::Instant};
+use crate::authentication::AuthenticationFailure;
+use crate::time::Instant;
 
 /// The client warns if a broker has been unreachable for this time.
 const WARN_AFTER: Duration = Duration::from_secs(1);

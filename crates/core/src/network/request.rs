@@ -1,16 +1,16 @@
 //! Requests to brokers, and their responses.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::{
-    ApiKey, DecodeError, EncodeError, ErrorCode, Message, Request, VersionRange,
-    frame::{Frame, encode_request},
-    wire::Decoder,
-};
+use milena_protocol::frame::{Frame, encode_request};
+use milena_protocol::wire::Decoder;
+use milena_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, Message, Request, VersionRange};
 
 use super::NodeLane;
-use crate::{authentication::AuthenticationFailure, time::Instant};
+use crate::authentication::AuthenticationFailure;
+use crate::time::Instant;
 
 /// A request of any API. The client encodes it when it knows the version that the broker supports.
 pub trait OutboundRequest: Send + std::fmt::Debug {

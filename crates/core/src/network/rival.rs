@@ -9,7 +9,9 @@
 
 use std::time::Duration;
 
-use super::{ConnectionId, channel::Channel, handshake::Handshake};
+use super::ConnectionId;
+use super::channel::Channel;
+use super::handshake::Handshake;
 use crate::time::Instant;
 
 /// The client opens the rival after this multiple of the time after which it suspects the broker.

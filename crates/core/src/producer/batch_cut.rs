@@ -5,13 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milena_protocol::records::{BatchBuilder, RecordBatches, RecordsError, Seal};
 
-use super::{
-    buffer_pool::BufferPool,
-    completion::{Outcome, Piece},
-    partition_queue::OpenBatch,
-    placement::Placement,
-    size_limits::BatchLimit,
-};
+use super::buffer_pool::BufferPool;
+use super::completion::{Outcome, Piece};
+use super::partition_queue::OpenBatch;
+use super::placement::Placement;
+use super::size_limits::BatchLimit;
 
 impl OpenBatch {
     /// Returns the records in smaller batches. The first two keep the limit. Later ones double, as the limit is expected to.

@@ -4,23 +4,17 @@
 //! Each batch reserves its memory. It returns the memory when the last user of its bytes, which may be the socket, has released them
 //! (accumulator_28 and accumulator_29). The number of waiters is limited by the callers: each call of `send` adds at most one.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    fmt,
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    task::{Context, Poll, Waker},
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
 
-use super::{
-    queue_id::QueueId,
-    spare_buffers::{SURPLUS, SpareBuffers, charge_for},
-};
+use super::queue_id::QueueId;
+use super::spare_buffers::{SURPLUS, SpareBuffers, charge_for};
 
 /// The unused buffers may take 1/4 of buffer.memory, so that they do not keep much memory after a burst of large batches.
 const SPARE_SHARE: usize = 4;

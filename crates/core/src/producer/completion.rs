@@ -1,28 +1,21 @@
 //! The results of records. All records of a batch share one completion, so that a record needs no allocation of its own.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    pin::Pin,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicI32, AtomicU32, AtomicU64, Ordering},
-    },
-    task::{Context, Poll, Waker},
-};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Waker};
 
-use milena_protocol::{ErrorCode, records::NO_TIMESTAMP};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::NO_TIMESTAMP;
 use parking_lot::Mutex;
 
-use super::{
-    ProduceError,
-    unseen_failures::{Undelivered, UnseenFailures},
-};
-use crate::{
-    cluster::TopicPartition,
-    metrics::{ClientMetrics, SensorId},
-    record::RecordMetadata,
-};
+use super::ProduceError;
+use super::unseen_failures::{Undelivered, UnseenFailures};
+use crate::cluster::TopicPartition;
+use crate::metrics::{ClientMetrics, SensorId};
+use crate::record::RecordMetadata;
 
 /// The result of a batch.
 #[derive(Clone, Debug)]

@@ -4,12 +4,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use milena_protocol::records::{BatchBuilder, CompressedBatch, Compression, RecordsError};
 
-use super::{
-    buffer_pool::Reservation,
-    completion::Completer,
-    partition_queue::{OpenBatch, QueueId},
-};
-use crate::{cluster::NodeId, engine::Job, time::Instant};
+use super::buffer_pool::Reservation;
+use super::completion::Completer;
+use super::partition_queue::{OpenBatch, QueueId};
+use crate::cluster::NodeId;
+use crate::engine::Job;
+use crate::time::Instant;
 
 /// Batches that a thread compresses one after the other. They return together, because each return wakes the driver.
 #[derive(Debug)]
@@ -119,7 +119,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::producer::{buffer_pool::BufferPool, completion::IncompleteBatches};
+    use crate::producer::buffer_pool::BufferPool;
+    use crate::producer::completion::IncompleteBatches;
 
     #[test]
     fn compressed_batch_uses_no_more_than_its_reserved_memory() {

@@ -2,25 +2,22 @@
 
 use std::sync::Arc;
 
+use super::idempotence_manager::IdempotenceManager;
+use super::partitioner::PartitionPolicy;
+use super::producer_state::ProducerState;
+use super::transaction::{MarkerWatch, TransactionHandle, TransactionManager};
+use super::unseen_failures::UnseenFailuresLog;
 use super::{
-    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, Undelivered,
-    idempotence_manager::IdempotenceManager,
-    partitioner::PartitionPolicy,
-    producer_metrics,
-    producer_state::ProducerState,
-    transaction::{MarkerWatch, TransactionHandle, TransactionManager},
-    unseen_failures::UnseenFailuresLog,
+    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, Undelivered, producer_metrics,
 };
-use crate::{
-    client::{ClientEngine, ClientHandle},
-    cluster::TopicInfo,
-    config::ProducerConfig,
-    metadata::{MetadataHandle, MetadataTopics, RefreshReport},
-    metrics::MetricsRole,
-    record::Record,
-    signal::Signal,
-    time::Instant,
-};
+use crate::client::{ClientEngine, ClientHandle};
+use crate::cluster::TopicInfo;
+use crate::config::ProducerConfig;
+use crate::metadata::{MetadataHandle, MetadataTopics, RefreshReport};
+use crate::metrics::MetricsRole;
+use crate::record::Record;
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// The callers' side of a producer, shared with its driver.
 #[derive(Debug)]

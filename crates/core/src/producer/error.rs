@@ -1,11 +1,14 @@
 //! Errors of the producer: why a record was rejected, or not delivered.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
+use milena_protocol::ErrorCode;
 pub use milena_protocol::Fault;
-use milena_protocol::{ErrorCode, records::RecordsError};
+use milena_protocol::records::RecordsError;
 
-use crate::{authentication::AuthenticationFailure, engine::DRIVER_LOST};
+use crate::authentication::AuthenticationFailure;
+use crate::engine::DRIVER_LOST;
 
 /// The reason why `append` has rejected a record. The record was not queued.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,16 +1,18 @@
 //! Gets the producer id of an idempotent producer without transactions (KIP-98). Kafka: a part of `TransactionManager`.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{ErrorCode, messages::InitProducerIdRequest};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::InitProducerIdRequest;
 
-use super::{ProduceError, producer_batch::ProducerIdentity, producer_state::ProducerState};
-use crate::{
-    client::{Completion, RequestManager, Target, Turn, UnsentRequest},
-    metadata::MetadataChange,
-    network::{RequestFailure, RequestToken},
-    time::Instant,
-};
+use super::ProduceError;
+use super::producer_batch::ProducerIdentity;
+use super::producer_state::ProducerState;
+use crate::client::{Completion, RequestManager, Target, Turn, UnsentRequest};
+use crate::metadata::MetadataChange;
+use crate::network::{RequestFailure, RequestToken};
+use crate::time::Instant;
 
 /// If a broker does not respond within this time, the client asks another one too, so that a silent broker does not delay the first record
 /// (unhealthy_35). Unused producer ids do no harm.

@@ -1,28 +1,23 @@
 //! [`PartitionQueue`]: the records of one partition that were not sent yet. Callers append batches, and the
 //! driver takes them.
 
-use std::{
-    collections::VecDeque,
-    fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::BuiltInPartitioner;
+use super::buffer_pool::{BufferPool, Reservation};
+use super::completion::Completer;
+use super::placement::Placement;
 pub(crate) use super::queue_id::QueueId;
-use super::{
-    BuiltInPartitioner,
-    buffer_pool::{BufferPool, Reservation},
-    completion::Completer,
-    placement::Placement,
-    size_limits::{BatchLimit, Room},
-};
-use crate::{record::Record, time::Instant};
+use super::size_limits::{BatchLimit, Room};
+use crate::record::Record;
+use crate::time::Instant;
 
 /// How long the batches of a partition stay smaller after a MESSAGE_TOO_LARGE. Then full-size batches are tried again, at
 /// the cost of one refused request.
@@ -427,7 +422,8 @@ impl OpenBatch {
 
 #[cfg(test)]
 mod tests {
-    use rand::{RngExt, SeedableRng, rngs::SmallRng};
+    use rand::rngs::SmallRng;
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::producer::completion::IncompleteBatches;

@@ -1,16 +1,19 @@
 //! The sequence numbers of a partition, and the batches whose result is unknown.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{ErrorCode, Uuid, records::increment_sequence};
+use milena_protocol::records::increment_sequence;
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::{
-    ProduceError,
-    completion::Outcome,
-    producer_batch::{LeftBehind, ProducerBatch, ProducerIdentity, Sequence},
-    producer_state::ProducerState,
-};
-use crate::{metadata::Metadata, network::NodeId, time::Instant};
+use super::ProduceError;
+use super::completion::Outcome;
+use super::producer_batch::{LeftBehind, ProducerBatch, ProducerIdentity, Sequence};
+use super::producer_state::ProducerState;
+use crate::metadata::Metadata;
+use crate::network::NodeId;
+use crate::time::Instant;
 
 /// How many former topics of the same name the partition remembers.
 const FORMER_TOPICS_MAX: usize = 4;

@@ -1,20 +1,17 @@
 //! The Sender's state of a partition: its leader, and the batches that wait or are in flight.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use milena_protocol::Uuid;
 
-use super::{
-    completion::Outcome,
-    partition_queue::{PartitionQueue, QueueId},
-    partition_sequence::PartitionSequence,
-    producer_batch::ProducerBatch,
-    producer_state::ProducerState,
-};
-use crate::{
-    network::{NodeId, RequestToken},
-    time::Instant,
-};
+use super::completion::Outcome;
+use super::partition_queue::{PartitionQueue, QueueId};
+use super::partition_sequence::PartitionSequence;
+use super::producer_batch::ProducerBatch;
+use super::producer_state::ProducerState;
+use crate::network::{NodeId, RequestToken};
+use crate::time::Instant;
 
 /// The maximum number of batches in flight per partition with idempotence, because brokers remember the last five (idempotence_34).
 pub(crate) const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;

@@ -1,14 +1,13 @@
 //! Selects the partition of a record: by the hash of its key, or the current sticky partition (Kafka: `BuiltInPartitioner`, KIP-480,
 //! KIP-794).
 
-use std::sync::{
-    Weak,
-    atomic::{AtomicI32, AtomicU64, Ordering},
-};
+use std::sync::Weak;
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 
 use arc_swap::ArcSwapOption;
 
-use crate::{cluster::TopicInfo, metadata::MetadataHandle};
+use crate::cluster::TopicInfo;
+use crate::metadata::MetadataHandle;
 
 /// The murmur2 hash of Kafka's partitioner (`Utils.murmur2`), with the same results as in Java.
 pub fn murmur2(data: &[u8]) -> i32 {

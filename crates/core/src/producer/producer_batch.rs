@@ -5,19 +5,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::{
-    ErrorCode, Uuid,
-    records::{
-        BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordBatches, RecordsError, Seal, reseal,
-        split,
-    },
+use milena_protocol::records::{
+    BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordBatches, RecordsError, Seal, reseal, split,
 };
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::{
-    buffer_pool::{BufferPool, Reservation},
-    completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece},
-    partition_queue::{OpenBatch, QueueId},
-};
+use super::buffer_pool::{BufferPool, Reservation};
+use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece};
+use super::partition_queue::{OpenBatch, QueueId};
 use crate::time::Instant;
 
 /// Id and epoch of an idempotent producer (KIP-98).

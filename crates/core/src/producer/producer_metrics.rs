@@ -1,11 +1,10 @@
 //! The metrics of batches and of the buffer. Kafka: `Sender.SenderMetrics`.
 
-use super::{buffer_pool::BufferPool, producer_batch::ProducerBatch};
-use crate::{
-    metadata::MetadataHandle,
-    metrics::{SensorId, Sensors, Traffic},
-    time::Instant,
-};
+use super::buffer_pool::BufferPool;
+use super::producer_batch::ProducerBatch;
+use crate::metadata::MetadataHandle;
+use crate::metrics::{SensorId, Sensors, Traffic};
+use crate::time::Instant;
 
 /// Records the batches of a produce request, before their attempt is counted.
 pub(super) fn record_request<'a>(batches: impl Iterator<Item = &'a ProducerBatch>, sensors: &mut Sensors) {

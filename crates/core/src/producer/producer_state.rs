@@ -1,11 +1,10 @@
 //! State that the managers of a producer share: the producer id, the transaction, and a fatal error.
 
-use super::{
-    ProduceError,
-    producer_batch::ProducerIdentity,
-    transaction_progress::{TransactionProgress, TransactionSettings},
-};
-use crate::{config::ProducerConfig, time::Instant};
+use super::ProduceError;
+use super::producer_batch::ProducerIdentity;
+use super::transaction_progress::{TransactionProgress, TransactionSettings};
+use crate::config::ProducerConfig;
+use crate::time::Instant;
 
 /// The state of a producer's [`ClientEngine`](crate::client::ClientEngine).
 #[derive(Debug, Default)]

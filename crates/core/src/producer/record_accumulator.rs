@@ -6,39 +6,31 @@
 //! Lock order: all queues, a partition's queue, then the incomplete batches, then the buffer pool. Release all locks before
 //! waking a task.
 
-use std::{
-    fmt,
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use milena_protocol::records::BATCH_HEADER_LEN;
 use parking_lot::Mutex;
 
-use super::{
-    AppendError, BatchObserver, Delivery, ProduceError,
-    buffer_pool::{BufferPool, MemoryWait, Reservation},
-    completion::{AllComplete, IncompleteBatches, Outcome},
-    partition_queue::{Appended, OpenBatch, PartitionQueue, QueueId, QueueState},
-    partitioner::{BuiltInPartitioner, PartitionPolicy},
-    placement::Placement,
-    rescue::RescueSplit,
-    topic_queues::{AllQueues, TopicQueues},
-    unseen_failures::{Undelivered, UnseenFailures},
-};
-use crate::{
-    cluster::{TopicInfo, TopicPartition},
-    config::{KeyPartitioner, ProducerConfig},
-    metrics::ClientMetrics,
-    record::Record,
-    signal::Signal,
-    time::Instant,
-};
+use super::buffer_pool::{BufferPool, MemoryWait, Reservation};
+use super::completion::{AllComplete, IncompleteBatches, Outcome};
+use super::partition_queue::{Appended, OpenBatch, PartitionQueue, QueueId, QueueState};
+use super::partitioner::{BuiltInPartitioner, PartitionPolicy};
+use super::placement::Placement;
+use super::rescue::RescueSplit;
+use super::topic_queues::{AllQueues, TopicQueues};
+use super::unseen_failures::{Undelivered, UnseenFailures};
+use super::{AppendError, BatchObserver, Delivery, ProduceError};
+use crate::cluster::{TopicInfo, TopicPartition};
+use crate::config::{KeyPartitioner, ProducerConfig};
+use crate::metrics::ClientMetrics;
+use crate::record::Record;
+use crate::signal::Signal;
+use crate::time::Instant;
 
 /// The result of [`RecordAccumulator::append`].
 #[derive(Debug)]

@@ -5,12 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milena_protocol::records::{BatchBuilder, RecordBatches, RecordsError, Seal};
 
-use super::{
-    buffer_pool::BufferPool,
-    completion::{Outcome, Piece},
-    partition_queue::OpenBatch,
-    placement::Placement,
-};
+use super::buffer_pool::BufferPool;
+use super::completion::{Outcome, Piece};
+use super::partition_queue::OpenBatch;
+use super::placement::Placement;
 
 impl OpenBatch {
     /// Separates the records that may go to another partition from the others.

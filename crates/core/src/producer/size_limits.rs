@@ -6,7 +6,8 @@
 
 use milena_protocol::records::Compression;
 
-use crate::{config::ProducerConfig, network::LinkCapacity};
+use crate::config::ProducerConfig;
+use crate::network::LinkCapacity;
 
 /// Upper bounds for the bytes of a request that are not batches or names, in all versions.
 const REQUEST_OVERHEAD: usize = 32;

@@ -1,19 +1,16 @@
 //! The queues of all partitions that a producer has sent to, by topic.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, OnceLock},
-};
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
 
 use foldhash::fast::FixedState;
 
-use super::{
-    BuiltInPartitioner,
-    partition_queue::{PartitionQueue, QueueId},
-    partitioner::PartitionPolicy,
-    size_limits::SizeLimits,
-};
-use crate::{cluster::TopicInfo, config::ProducerConfig};
+use super::BuiltInPartitioner;
+use super::partition_queue::{PartitionQueue, QueueId};
+use super::partitioner::PartitionPolicy;
+use super::size_limits::SizeLimits;
+use crate::cluster::TopicInfo;
+use crate::config::ProducerConfig;
 
 /// All queues of one accumulator.
 #[derive(Debug)]

@@ -1,16 +1,12 @@
 //! What the Sender and the `TransactionManager` share about transactions.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use super::QueueId;
-use crate::{
-    cluster::{NodeId, TopicPartition},
-    time::Instant,
-};
+use crate::cluster::{NodeId, TopicPartition};
+use crate::time::Instant;
 
 /// The pause after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only writes the markers of the previous transaction.
 pub(crate) const CONCURRENT_BACKOFF: Duration = Duration::from_millis(20);

@@ -1,21 +1,15 @@
 //! [`UnseenFailures`]: failed records whose error no caller has read.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use super::ProduceError;
-use crate::{
-    client::{Completion, RequestManager, Turn},
-    time::Instant,
-};
+use crate::client::{Completion, RequestManager, Turn};
+use crate::time::Instant;
 
 /// The pause between two warnings about the same topic.
 const WARN_INTERVAL: Duration = Duration::from_secs(1);
@@ -148,10 +142,8 @@ impl Drop for UnseenFailuresLog {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::completion::{Delivery, IncompleteBatches, Outcome, Piece},
-        *,
-    };
+    use super::super::completion::{Delivery, IncompleteBatches, Outcome, Piece};
+    use super::*;
 
     fn unseen(incomplete: &IncompleteBatches) -> usize {
         incomplete.unseen().topics.lock().values().map(|failures| failures.records).sum()

@@ -1,22 +1,19 @@
 //! Admin calls whose items belong to different brokers.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use milena_core::{
-    admin::{
-        AdminApiHandler, DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler,
-        ListGroupsHandler, ListOffsetsHandler,
-    },
-    cluster::TopicPartition,
+use milena_core::admin::{
+    AdminApiHandler, DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler,
+    ListGroupsHandler, ListOffsetsHandler,
 };
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{
-        Coordinator, DescribeGroupsResponse, FindCoordinatorRequest, FindCoordinatorResponse,
-        ListGroupsResponse, ListOffsetsRequest, OffsetFetchRequest, OffsetFetchResponse,
-        OffsetFetchResponseGroup, describe_groups_response::DescribedGroup,
-    },
+use milena_core::cluster::TopicPartition;
+use milena_protocol::messages::describe_groups_response::DescribedGroup;
+use milena_protocol::messages::{
+    Coordinator, DescribeGroupsResponse, FindCoordinatorRequest, FindCoordinatorResponse, ListGroupsResponse,
+    ListOffsetsRequest, OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
 };
+use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::support::{Client, Peer, PeerRequest, Reach, Reply, config, ms, secs};
 

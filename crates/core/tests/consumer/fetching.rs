@@ -1,9 +1,7 @@
 //! Fetches: their errors, their limits, and unhealthy brokers.
 
-use milena_protocol::{
-    messages::fetch_response::{AbortedTransaction, LeaderIdAndEpoch},
-    records::EndTransactionMarker,
-};
+use milena_protocol::messages::fetch_response::{AbortedTransaction, LeaderIdAndEpoch};
+use milena_protocol::records::EndTransactionMarker;
 
 use super::*;
 

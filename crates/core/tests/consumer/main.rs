@@ -8,37 +8,36 @@ mod stale_metadata;
 #[path = "../support/mod.rs"]
 mod support;
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard},
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use milena_core::{
-    admin::AdminError,
-    cluster::TopicPartition,
-    consumer::{
-        ConsumerConfig, ConsumerEngine, ConsumerHandle, FetchOutcome, FetchedBatches, LATEST_TIMESTAMP,
-        LeaderRequestError, Offsets, PartitionError, PendingOffsets, StartAt,
-    },
-    engine::Engine,
-    network::RequestFailure,
-    time::{Instant, WallClock},
+use milena_core::admin::AdminError;
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::{
+    ConsumerConfig, ConsumerEngine, ConsumerHandle, FetchOutcome, FetchedBatches, LATEST_TIMESTAMP,
+    LeaderRequestError, Offsets, PartitionError, PendingOffsets, StartAt,
 };
-use milena_protocol::{
-    ApiKey, ErrorCode, Uuid,
-    messages::{
-        FetchRequest, FetchResponse, FetchableTopicResponse, ListOffsetsRequest, ListOffsetsResponse,
-        OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-        fetch_request::FetchPartition,
-        fetch_response::PartitionData,
-        list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
-        offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult},
-    },
-    records::{AnyRecordBatch, BatchBuilder, Seal},
+use milena_core::engine::Engine;
+use milena_core::network::RequestFailure;
+use milena_core::time::{Instant, WallClock};
+use milena_protocol::messages::fetch_request::FetchPartition;
+use milena_protocol::messages::fetch_response::PartitionData;
+use milena_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use milena_protocol::messages::offset_for_leader_epoch_response::{
+    EpochEndOffset, OffsetForLeaderTopicResult,
+};
+use milena_protocol::messages::{
+    FetchRequest, FetchResponse, FetchableTopicResponse, ListOffsetsRequest, ListOffsetsResponse,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+};
+use milena_protocol::records::{AnyRecordBatch, BatchBuilder, Seal};
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 use support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
 
 /// The records of one partition: one in each batch, and the epoch in which each was written. The record at offset n

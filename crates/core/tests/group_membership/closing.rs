@@ -1,6 +1,7 @@
 //! Closing a member.
 
-use milena_core::{consumer::group::GroupMembershipOperation as Operation, engine::Engine};
+use milena_core::consumer::group::GroupMembershipOperation as Operation;
+use milena_core::engine::Engine;
 
 use super::*;
 

@@ -1,13 +1,10 @@
 //! Commits and their errors.
 
-use milena_core::consumer::{
-    StartAt,
-    group::{CommitMode, CommitScope},
-};
-use milena_protocol::{
-    messages::{FetchResponse, FetchableTopicResponse, OffsetCommitResponse, fetch_response::PartitionData},
-    records::EndTransactionMarker,
-};
+use milena_core::consumer::StartAt;
+use milena_core::consumer::group::{CommitMode, CommitScope};
+use milena_protocol::messages::fetch_response::PartitionData;
+use milena_protocol::messages::{FetchResponse, FetchableTopicResponse, OffsetCommitResponse};
+use milena_protocol::records::EndTransactionMarker;
 
 use super::*;
 use crate::support::{Reply, assert_gaps};

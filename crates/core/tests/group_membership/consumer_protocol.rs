@@ -1,13 +1,9 @@
 //! Members with the protocol of KIP-848.
 
 use milena_core::cluster::TopicPartition;
-use milena_protocol::{
-    Uuid,
-    messages::{
-        OffsetFetchRequest,
-        consumer_group_heartbeat_response::{Assignment, TopicPartitions},
-    },
-};
+use milena_protocol::Uuid;
+use milena_protocol::messages::OffsetFetchRequest;
+use milena_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 
 use super::*;
 

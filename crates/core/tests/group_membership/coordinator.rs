@@ -2,33 +2,35 @@
 
 #![allow(unreachable_pub, reason = "the parts of a test binary")]
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_core::{cluster::TopicPartition, network::ConnectionId, time::Instant};
-use milena_protocol::{
-    ApiKey, ErrorCode, Message, Uuid,
-    messages::{
-        ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FetchRequest, FetchResponse,
-        FetchableTopicResponse, FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest,
-        HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-        ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest, OffsetCommitResponse,
-        OffsetFetchRequest, OffsetFetchResponse, SyncGroupRequest, SyncGroupResponse,
-        consumer_group_heartbeat_response::{Assignment, TopicPartitions},
-        fetch_response::PartitionData,
-        find_coordinator_response::Coordinator,
-        join_group_response::JoinGroupResponseMember,
-        list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
-        offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic},
-        offset_fetch_response::{
-            OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
-        },
-    },
-    records::{BatchBuilder, Seal},
+use milena_core::cluster::TopicPartition;
+use milena_core::network::ConnectionId;
+use milena_core::time::Instant;
+use milena_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use milena_protocol::messages::fetch_response::PartitionData;
+use milena_protocol::messages::find_coordinator_response::Coordinator;
+use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
+use milena_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
+use milena_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+use milena_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
+};
+use milena_protocol::messages::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FetchRequest, FetchResponse,
+    FetchableTopicResponse, FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest,
+    HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
+    ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
+    OffsetFetchResponse, SyncGroupRequest, SyncGroupResponse,
+};
+use milena_protocol::records::{BatchBuilder, Seal};
+use milena_protocol::{ApiKey, ErrorCode, Message, Uuid};
 
 use crate::support::{FakeCluster, PeerRequest, Reply, ms, secs};
 

@@ -14,15 +14,12 @@ mod world;
 
 use std::collections::BTreeMap;
 
-use milena_core::consumer::{
-    PartitionError,
-    group::{CommitError, RebalanceEvent},
-};
-use milena_protocol::{
-    ApiKey, ErrorCode,
-    messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest},
-};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use milena_core::consumer::PartitionError;
+use milena_core::consumer::group::{CommitError, RebalanceEvent};
+use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest};
+use milena_protocol::{ApiKey, ErrorCode};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 use support::{PeerRequest, ms, secs};
 use world::{World, outcome, partition};
 

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use milena_core::{
-    cluster::TopicPartition,
-    consumer::{StartAt, group::TopicSelection},
-};
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::StartAt;
+use milena_core::consumer::group::TopicSelection;
 use milena_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest};
 
 use super::*;

@@ -2,32 +2,24 @@
 
 #![allow(unreachable_pub, reason = "the parts of a test binary")]
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard},
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use milena_core::{
-    admin::Pending,
-    cluster::TopicPartition,
-    consumer::{
-        ConsumerEngine, PartitionError,
-        group::{
-            CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupHandle, MembershipError,
-            PendingCommit, PendingCommitted, RebalanceEvent, TopicSelection,
-        },
-    },
-    engine::Event,
-    time::WallClock,
+use milena_core::admin::Pending;
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::group::{
+    CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupHandle, MembershipError,
+    PendingCommit, PendingCommitted, RebalanceEvent, TopicSelection,
 };
+use milena_core::consumer::{ConsumerEngine, PartitionError};
+use milena_core::engine::Event;
+use milena_core::time::WallClock;
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
-use crate::{
-    coordinator::FakeGroup,
-    support::{FakeCluster, Harness, Peer, PeerRequest, START, config, ms, secs},
-};
+use crate::coordinator::FakeGroup;
+use crate::support::{FakeCluster, Harness, Peer, PeerRequest, START, config, ms, secs};
 
 /// The time step. All consumers run for this time, one after the other.
 const TICK: Duration = ms(50);

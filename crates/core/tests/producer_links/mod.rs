@@ -1,18 +1,20 @@
 //! Narrow links and small size limits: growing batches, suspicion and the second connection must do no harm there.
 
-use std::{cell::Cell, ops::Range, rc::Rc, time::Duration};
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
 
-use milena_core::{
-    config::{Acks, ProducerConfig},
-    producer::Delivery,
-};
-use milena_protocol::{ApiKey, records::Compression};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use milena_core::config::{Acks, ProducerConfig};
+use milena_core::producer::Delivery;
+use milena_protocol::ApiKey;
+use milena_protocol::records::Compression;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
-use crate::{
-    producer_support::{Fault, Test, config, transactions::TransactionTest},
-    support::{Reply, ms, secs},
-};
+use crate::producer_support::transactions::TransactionTest;
+use crate::producer_support::{Fault, Test, config};
+use crate::support::{Reply, ms, secs};
 
 const RECORD_BYTES: usize = 2_000;
 const BATCH_SIZE: usize = 16 << 10;

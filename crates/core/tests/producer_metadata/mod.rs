@@ -1,14 +1,16 @@
 //! The producer during outages, with stale brokers, and with addresses that change.
 
-use std::{cell::RefCell, net::SocketAddr, rc::Rc};
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::rc::Rc;
 
-use milena_core::{config::ProducerConfig, metadata::RefreshReason};
-use milena_protocol::{ApiKey, ErrorCode, messages::MetadataRequest};
+use milena_core::config::ProducerConfig;
+use milena_core::metadata::RefreshReason;
+use milena_protocol::messages::MetadataRequest;
+use milena_protocol::{ApiKey, ErrorCode};
 
-use crate::{
-    producer_support::{Fault, Test, config},
-    support::{FakeCluster, Peer, Reach, Reply, ms, secs},
-};
+use crate::producer_support::{Fault, Test, config};
+use crate::support::{FakeCluster, Peer, Reach, Reply, ms, secs};
 
 fn with_three_addresses() -> ProducerConfig {
     let mut config = config();

@@ -3,12 +3,11 @@
 mod telemetry;
 
 use milena_core::config::ProducerConfig;
-use milena_protocol::{ErrorCode, records::Compression};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::Compression;
 
-use crate::{
-    producer_support::{Fault, Test, config},
-    support::{ms, secs},
-};
+use crate::producer_support::{Fault, Test, config};
+use crate::support::{ms, secs};
 
 #[test]
 fn metrics_02_producer_counts_records_retries_and_errors() {

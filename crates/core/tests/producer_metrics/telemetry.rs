@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use milena_core::engine::Engine;
 use milena_metrics::{MetricLabels, Metrics, otlp};
-use milena_protocol::{
-    ApiKey, Uuid,
-    messages::{
-        GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest,
-        PushTelemetryResponse,
-    },
-    records::compression::decompress,
+use milena_protocol::messages::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest,
+    PushTelemetryResponse,
 };
+use milena_protocol::records::compression::decompress;
+use milena_protocol::{ApiKey, Uuid};
 
 use super::*;
 use crate::support::{PeerRequest, Reply, Warnings};

@@ -1,16 +1,14 @@
 //! The result of a record needs a broker's word about its batch, also if the broker has forgotten the producer.
 
-use milena_core::{
-    config::ProducerConfig,
-    metadata::RefreshReason,
-    producer::{Delivery, ProduceError},
-};
-use milena_protocol::{ErrorCode, records::Compression};
+use milena_core::config::ProducerConfig;
+use milena_core::metadata::RefreshReason;
+use milena_core::producer::{Delivery, ProduceError};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::Compression;
 
-use crate::{
-    producer_support::{Fault, INVALID_VALUE, Test, config, transactions::TransactionTest},
-    support::{ms, secs},
-};
+use crate::producer_support::transactions::TransactionTest;
+use crate::producer_support::{Fault, INVALID_VALUE, Test, config};
+use crate::support::{ms, secs};
 
 const REFUSAL: Fault = Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS);
 

@@ -1,28 +1,21 @@
 //! Simulates a caller that sends at full speed and a broker that needs time for each batch, to measure how many records a batch gets.
 
-use std::{
-    cell::Cell,
-    pin::Pin,
-    rc::Rc,
-    sync::Arc,
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::cell::Cell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use milena_core::{
-    cluster::TopicInfo,
-    config::ProducerConfig,
-    producer::{Append, MemoryWait, ProducerEngine, ProducerShared, Reservation},
-    record::Record,
-    time::Instant,
-    work,
-};
-use milena_protocol::{
-    ApiKey,
-    messages::{
-        InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse,
-        TopicProduceResponse,
-    },
+use milena_core::cluster::TopicInfo;
+use milena_core::config::ProducerConfig;
+use milena_core::producer::{Append, MemoryWait, ProducerEngine, ProducerShared, Reservation};
+use milena_core::record::Record;
+use milena_core::time::Instant;
+use milena_core::work;
+use milena_protocol::ApiKey;
+use milena_protocol::messages::{
+    InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
 
 use crate::support::{Harness, Peer, START, secs};

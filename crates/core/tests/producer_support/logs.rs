@@ -1,21 +1,18 @@
 //! Simulated logs that accept batches like Kafka's brokers. They check leaders, topic ids, sequence numbers and duplicates.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use milena_core::time::Instant;
-use milena_protocol::{
-    ApiKey, ErrorCode, Uuid,
-    messages::{
-        InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse,
-        TopicProduceResponse,
-        produce_response::{BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint},
-    },
-    records::{BatchHeader, RecordBatch, RecordBatches, increment_sequence},
+use milena_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint,
 };
+use milena_protocol::messages::{
+    InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+};
+use milena_protocol::records::{BatchHeader, RecordBatch, RecordBatches, increment_sequence};
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
 use crate::support::{FakeCluster, PeerRequest, Reply};
 

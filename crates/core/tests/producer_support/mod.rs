@@ -6,16 +6,17 @@ pub mod full_speed;
 mod logs;
 pub mod transactions;
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
 pub use logs::{Fault, INVALID_VALUE, Logs, Produced};
-use milena_core::{
-    cluster::TopicInfo,
-    config::ProducerConfig,
-    engine::Engine,
-    producer::{Append, AppendError, Delivery, ProduceError, ProducerEngine, ProducerShared},
-    record::{Record, RecordMetadata},
-};
+use milena_core::cluster::TopicInfo;
+use milena_core::config::ProducerConfig;
+use milena_core::engine::Engine;
+use milena_core::producer::{Append, AppendError, Delivery, ProduceError, ProducerEngine, ProducerShared};
+use milena_core::record::{Record, RecordMetadata};
 use milena_protocol::ApiKey;
 
 use crate::support::{Harness, Peer, START, ms, secs};

@@ -1,31 +1,28 @@
 //! A transactional producer with a scripted coordinator.
 
-use std::{
-    cell::RefCell,
-    collections::VecDeque,
-    ops::{Deref, DerefMut},
-    pin::pin,
-    rc::Rc,
-    sync::Arc,
-    task::{Context, Poll, Waker},
-};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::ops::{Deref, DerefMut};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
-use milena_core::{
-    cluster::TopicPartition,
-    config::ProducerConfig,
-    producer::{ConsumedOffset, TransactionError, TransactionHandle, TransactionOffsets},
+use milena_core::cluster::TopicPartition;
+use milena_core::config::ProducerConfig;
+use milena_core::producer::{ConsumedOffset, TransactionError, TransactionHandle, TransactionOffsets};
+use milena_protocol::ApiKey::{
+    self, AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, FindCoordinator, InitProducerId, TxnOffsetCommit,
 };
-use milena_protocol::{
-    ApiKey::{
-        self, AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, FindCoordinator, InitProducerId, TxnOffsetCommit,
-    },
-    ErrorCode, Uuid,
-    messages::{
-        AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, EndTxnResponse, InitProducerIdRequest,
-        InitProducerIdResponse, add_partitions_to_txn_response::*, describe_transactions_response::*,
-        find_coordinator_response::*, txn_offset_commit_response::*,
-    },
+use milena_protocol::messages::add_partitions_to_txn_response::*;
+use milena_protocol::messages::describe_transactions_response::*;
+use milena_protocol::messages::find_coordinator_response::*;
+use milena_protocol::messages::txn_offset_commit_response::*;
+use milena_protocol::messages::{
+    AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, EndTxnResponse, InitProducerIdRequest,
+    InitProducerIdResponse,
 };
+use milena_protocol::{ErrorCode, Uuid};
 
 use super::{Fault, Test, config};
 use crate::support::{PeerRequest, Reply, secs};

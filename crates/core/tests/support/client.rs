@@ -1,17 +1,19 @@
 //! Small clients without a producer: one with metadata only, one with plain connections.
 
-use std::{sync::Arc, task::Poll, time::Duration};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
-use milena_core::{
-    admin::{AdminEngine, AdminHandle},
-    cluster::Cluster,
-    config::ClientConfig,
-    engine::{Command, Engine, Event},
-    metadata::{Metadata, MetadataError, MetadataTopics, MetadataWait, UpdateOutcome},
-    network::{ClientRequest, ClientResponse, NetworkClient, NodeStateChange, RequestOwner, RequestToken},
-    signal::Signal,
-    time::Instant,
+use milena_core::admin::{AdminEngine, AdminHandle};
+use milena_core::cluster::Cluster;
+use milena_core::config::ClientConfig;
+use milena_core::engine::{Command, Engine, Event};
+use milena_core::metadata::{Metadata, MetadataError, MetadataTopics, MetadataWait, UpdateOutcome};
+use milena_core::network::{
+    ClientRequest, ClientResponse, NetworkClient, NodeStateChange, RequestOwner, RequestToken,
 };
+use milena_core::signal::Signal;
+use milena_core::time::Instant;
 use milena_protocol::Request;
 
 use super::{FakeCluster, Harness, Peer, START, secs};

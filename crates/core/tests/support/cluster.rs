@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use milena_protocol::{
-    ApiKey, ErrorCode, Uuid,
-    messages::{
-        ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, MetadataResponse,
-        MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic, SaslHandshakeResponse,
-        api_versions_response::FinalizedFeatureKey,
-    },
+use milena_protocol::messages::api_versions_response::FinalizedFeatureKey;
+use milena_protocol::messages::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, MetadataResponse,
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic, SaslHandshakeResponse,
 };
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
 use super::{Broker, PeerRequest, Reply};
 

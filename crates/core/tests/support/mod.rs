@@ -11,17 +11,17 @@ mod peer;
 mod uplink;
 mod warnings;
 
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 pub use client::{Bare, Client, METADATA_VERSION, Pure, config, named};
 pub use cluster::FakeCluster;
-use milena_core::{
-    authentication::{SaslBytes, SaslCommand, SaslStep, SaslToken},
-    engine::{Command, Engine, Event},
-    network::ConnectionId,
-    time::Instant,
-};
+use milena_core::authentication::{SaslBytes, SaslCommand, SaslStep, SaslToken};
+use milena_core::engine::{Command, Engine, Event};
+use milena_core::network::ConnectionId;
+use milena_core::time::Instant;
 pub use peer::{Broker, Peer, PeerRequest, Reach, Reply};
 pub use uplink::Uplink;
 use uplink::{TICK, TICK_MARK, UnsentFrame};

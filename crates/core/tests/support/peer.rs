@@ -1,14 +1,13 @@
 //! Simulated brokers: whether they can be reached, how they respond, and which requests they have received.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_core::{network::ConnectionId, time::Instant};
+use milena_core::network::ConnectionId;
+use milena_core::time::Instant;
 use milena_protocol::{
     ApiKey, Decoder, Message, Request, VersionRange, decode_request_head, encode_response,
 };

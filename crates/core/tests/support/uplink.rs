@@ -1,9 +1,11 @@
 //! The network from the client to the brokers, which all connections share.
 
-use std::{collections::VecDeque, time::Duration};
+use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_core::{engine::Event, network::ConnectionId};
+use milena_core::engine::Event;
+use milena_core::network::ConnectionId;
 
 /// The interval in which a slow link moves bytes.
 pub(super) const TICK: Duration = Duration::from_millis(20);

@@ -10,18 +10,16 @@ mod support;
 mod unhealthy;
 
 use milena_core::producer::{ProduceError, ProducerIdentity, TransactionError, TransactionHandle};
-use milena_protocol::{
-    ApiKey::{
-        self, AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, FindCoordinator, InitProducerId, Produce,
-        TxnOffsetCommit,
-    },
-    ErrorCode, Request,
-    messages::{AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, TxnOffsetCommitRequest},
+use milena_protocol::ApiKey::{
+    self, AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, FindCoordinator, InitProducerId, Produce,
+    TxnOffsetCommit,
 };
-use producer_support::{
-    Fault::{Lose, Refuse, Slow},
-    transactions::{CallResult, TransactionTest},
+use milena_protocol::messages::{
+    AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, TxnOffsetCommitRequest,
 };
+use milena_protocol::{ErrorCode, Request};
+use producer_support::Fault::{Lose, Refuse, Slow};
+use producer_support::transactions::{CallResult, TransactionTest};
 use support::{ms, secs};
 
 const TWO_PHASES: &[(&str, &str)] = &[("transaction.two.phase.commit.enable", "true")];

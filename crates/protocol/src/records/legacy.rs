@@ -10,9 +10,9 @@ use std::iter::FusedIterator;
 
 use bytes::{Buf, Bytes, TryGetError};
 
-use super::compression;
 use super::{
     Attributes, Compression, Headers, LOG_OVERHEAD, NO_TIMESTAMP, Record, RecordsError, TimestampType,
+    compression,
 };
 
 /// The size of the smallest message in bytes: checksum 4, magic 1, attributes 1, two lengths of 4.

@@ -3,10 +3,9 @@
 use bytes::Bytes;
 
 use super::builder::write_header;
-use super::varint;
 use super::{
     Attributes, BATCH_HEADER_LEN, BatchHeader, Compression, LOG_OVERHEAD, Record, RecordBatch, RecordsError,
-    TimestampType, compression,
+    TimestampType, compression, varint,
 };
 
 /// The result of [`RecordBatch::retain`].

@@ -3,7 +3,10 @@
 mod configs;
 mod topics;
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 pub use configs::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, OwnedResourceSpecifier, ResourceSpecifier,
@@ -13,14 +16,12 @@ use milena_core::admin::Versioned;
 use milena_protocol::messages::AlterConfigsRequest;
 pub use topics::{NewPartitions, NewTopic, PartitionAssignment, TopicReplication};
 
-use crate::{
-    ClientConfig, ClientContext, Offset, TopicPartitionList,
-    client::{Client, DefaultClientContext, EventQueue, lookups},
-    config::{FromClientConfig, FromClientConfigAndContext},
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    types::{RDKafkaRespErr, RDKafkaType},
-    util::Timeout,
-};
+use crate::client::{Client, DefaultClientContext, EventQueue, lookups};
+use crate::config::{FromClientConfig, FromClientConfigAndContext};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::types::{RDKafkaRespErr, RDKafkaType};
+use crate::util::Timeout;
+use crate::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
 /// The name of a topic, with its error if it has failed.
 pub type TopicResult = Result<String, (String, RDKafkaErrorCode)>;

@@ -1,19 +1,15 @@
 //! [`EventQueue`]: the callbacks that wait for the program's next poll.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::{Arc, OnceLock},
-};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::{Arc, OnceLock};
 
 use milena::engines::Process;
 use milena_core::metadata::MetadataHandle;
 use parking_lot::Mutex;
 
-use crate::{
-    TopicPartitionList,
-    error::{KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    notifier::Notifier,
-};
+use crate::TopicPartitionList;
+use crate::error::{KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::notifier::Notifier;
 
 /// The limit for a program that does not poll. The oldest event is dropped first.
 const EVENTS_MAX: usize = 10_000;

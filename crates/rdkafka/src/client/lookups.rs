@@ -7,12 +7,10 @@ use milena_core::admin::{Target, Versioned, metadata_request};
 use milena_protocol::messages::{DescribeGroupsRequest, MetadataResponse};
 
 use super::{Client, ClientContext};
-use crate::{
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    groups::{GroupInfo, GroupList},
-    metadata::Metadata,
-    util::Timeout,
-};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::groups::{GroupInfo, GroupList};
+use crate::metadata::Metadata;
+use crate::util::Timeout;
 
 impl<C: ClientContext> Client<C> {
     /// Returns the brokers, and one topic or all topics.

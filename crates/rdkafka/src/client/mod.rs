@@ -14,14 +14,10 @@ mod snapshot;
 mod tokens;
 mod traffic;
 
-use std::{
-    error::Error,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::error::Error;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 pub(crate) use events::{ClientEvent, EventQueue};
 #[cfg(not(feature = "tracing"))]
@@ -31,19 +27,18 @@ use milena_core::client::ClientHandle;
 use parking_lot::Mutex;
 pub use tokens::OAuthToken;
 use tokens::TokenRequests;
-use tokio::{runtime::Handle, task::JoinSet};
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 #[cfg(feature = "tracing")]
 use tracing as logger;
 use traffic::{TrafficTotals, debug_contexts};
 
-use crate::{
-    ClientConfig, Statistics, background,
-    config::{NativeClientConfig, RDKafkaLogLevel},
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    mocking::{MockBrokers, MockCluster},
-    notifier::block_on,
-    types::RDKafkaType,
-};
+use crate::config::{NativeClientConfig, RDKafkaLogLevel};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::mocking::{MockBrokers, MockCluster};
+use crate::notifier::block_on;
+use crate::types::RDKafkaType;
+use crate::{ClientConfig, Statistics, background};
 
 /// The callbacks that all clients have.
 pub trait ClientContext: Send + Sync {

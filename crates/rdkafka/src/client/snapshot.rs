@@ -3,12 +3,10 @@
 use milena::{MetadataView, MetadataWatch, Metrics, Node};
 
 use super::NativeClient;
-use crate::{
-    statistics::{Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition},
-    topic_partition_list::NO_OFFSET,
-    types::RDKafkaType,
-    util::current_time_millis,
-};
+use crate::statistics::{Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition};
+use crate::topic_partition_list::NO_OFFSET;
+use crate::types::RDKafkaType;
+use crate::util::current_time_millis;
 
 impl NativeClient {
     pub(crate) fn statistics(&self, metadata: &MetadataWatch, metrics: &Metrics) -> Statistics {

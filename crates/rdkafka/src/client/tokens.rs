@@ -2,12 +2,10 @@
 //!
 //! A context may borrow, so Milena cannot own it. Each poll and each call that waits answers the requests instead.
 
-use std::{
-    future::poll_fn,
-    pin::pin,
-    sync::Arc,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use milena::{BoxError, Token, TokenProvider};
 use parking_lot::Mutex;

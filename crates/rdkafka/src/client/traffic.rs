@@ -1,9 +1,11 @@
 //! [`TrafficTotals`]: the counters and histograms of the statistics.
 
-use std::{collections::BTreeMap, time::Instant};
+use std::collections::BTreeMap;
+use std::time::Instant;
 
 use hdrhistogram::Histogram;
-use milena_core::{cluster::NodeId, metrics::Traffic};
+use milena_core::cluster::NodeId;
+use milena_core::metrics::Traffic;
 use milena_protocol::ApiKey;
 
 use crate::statistics::{Broker, Topic, Window};

@@ -10,14 +10,13 @@ mod properties;
 mod security;
 mod settings;
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    fmt,
-};
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
 
 pub use properties::NativeClientConfig;
 
-use crate::{client::ClientContext, error::KafkaResult};
+use crate::client::ClientContext;
+use crate::error::KafkaResult;
 
 /// The levels of syslog.
 #[derive(Clone, Copy, Debug)]

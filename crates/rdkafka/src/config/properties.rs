@@ -9,18 +9,14 @@
 //! | `ignored` | it tunes a part of librdkafka that Milena does not have |
 //! | `refused REASON` | only the default is accepted |
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::LazyLock,
-    time::Duration,
-};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::LazyLock;
+use std::time::Duration;
 
 use super::printable;
-use crate::{
-    error::{KafkaError, KafkaResult},
-    types::RDKafkaConfRes::{RD_KAFKA_CONF_INVALID, RD_KAFKA_CONF_UNKNOWN},
-    util::UNLIMITED,
-};
+use crate::error::{KafkaError, KafkaResult};
+use crate::types::RDKafkaConfRes::{RD_KAFKA_CONF_INVALID, RD_KAFKA_CONF_UNKNOWN};
+use crate::util::UNLIMITED;
 
 static PROPERTIES: LazyLock<BTreeMap<&str, Property>> = LazyLock::new(|| {
     let rows = include_str!("properties.tsv").lines().skip(1).map(|line| {

@@ -1,6 +1,8 @@
 //! Converts the properties for TLS and SASL.
 
-use std::{fs, io, path::Path, time::Duration};
+use std::path::Path;
+use std::time::Duration;
+use std::{fs, io};
 
 use milena::{ClientConfig, Sasl, Tls, Token, TokenProvider};
 

@@ -1,33 +1,28 @@
 //! The consumer whose polls block.
 
-use std::{
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use milena::{GroupConsumer, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, RebalanceEvent};
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, task::JoinHandle};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 
-use super::{
-    CommitMode, Consumer, ConsumerContext, DefaultConsumerContext, commits::StartedCommit,
-    member::ConsumerCore, partition::ReadStop,
-};
-use crate::{
-    ClientConfig, Offset, TopicPartitionList,
-    background::{CLOSE_TIMEOUT, ExitDelay},
-    client::{Client, ClientEvent},
-    config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel},
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    message::BorrowedMessage,
-    notifier::Notifier,
-    types::{RDKafkaRespErr, RDKafkaType},
-    util::Timeout,
-};
+use super::commits::StartedCommit;
+use super::member::ConsumerCore;
+use super::partition::ReadStop;
+use super::{CommitMode, Consumer, ConsumerContext, DefaultConsumerContext};
+use crate::background::{CLOSE_TIMEOUT, ExitDelay};
+use crate::client::{Client, ClientEvent};
+use crate::config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::message::BorrowedMessage;
+use crate::notifier::Notifier;
+use crate::types::{RDKafkaRespErr, RDKafkaType};
+use crate::util::Timeout;
+use crate::{ClientConfig, Offset, TopicPartitionList};
 
 /// How long a drop blocks a thread of tokio. The close then continues in the background.
 const ASYNC_DROP_TIMEOUT: Duration = Duration::from_millis(5);

@@ -1,26 +1,22 @@
 //! [`Consumer`]: the calls of both consumers.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, atomic::Ordering},
-};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use milena::{GroupControl, GroupMetadata, OffsetSpec, TopicPartition, engines};
-use milena_core::{
-    consumer::RecordOrigin,
-    producer::{ConsumedOffset, TransactionOffsets},
-};
+use milena_core::consumer::RecordOrigin;
+use milena_core::producer::{ConsumedOffset, TransactionOffsets};
 
-use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext, member::ConsumerCore};
-use crate::{
-    Offset, TopicPartitionList,
-    client::Client,
-    error::{KafkaError, KafkaResult, RDKafkaErrorCode},
-    groups::GroupList,
-    message::BorrowedMessage,
-    metadata::Metadata,
-    util::Timeout,
-};
+use super::member::ConsumerCore;
+use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext};
+use crate::client::Client;
+use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use crate::groups::GroupList;
+use crate::message::BorrowedMessage;
+use crate::metadata::Metadata;
+use crate::util::Timeout;
+use crate::{Offset, TopicPartitionList};
 
 /// Whether a commit blocks until it has its result.
 #[derive(Clone, Copy, Debug)]

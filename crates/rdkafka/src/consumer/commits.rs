@@ -3,18 +3,15 @@
 use std::sync::Arc;
 
 use milena::{OffsetAndMetadata, TopicPartition, engines};
-use milena_core::consumer::{
-    RecordOrigin,
-    group::{OffsetsByPartition, RecordOffsets},
-};
+use milena_core::consumer::RecordOrigin;
+use milena_core::consumer::group::{OffsetsByPartition, RecordOffsets};
 use tokio::task::JoinHandle;
 
-use super::{member::ConsumerCore, queues::FetchQueues};
-use crate::{
-    Offset, TopicPartitionList,
-    client::ClientEvent,
-    error::{KafkaError, KafkaResult, RDKafkaErrorCode},
-};
+use super::member::ConsumerCore;
+use super::queues::FetchQueues;
+use crate::client::ClientEvent;
+use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use crate::{Offset, TopicPartitionList};
 
 /// The result of a commit. None if there was nothing to commit.
 pub(super) type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;

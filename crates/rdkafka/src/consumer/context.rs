@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use super::{BaseConsumer, Consumer as _};
-use crate::{
-    ClientContext, TopicPartitionList,
-    error::{KafkaError, KafkaResult, RDKafkaErrorCode},
-    types::RDKafkaRespErr,
-    util::Timeout,
-};
+use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use crate::types::RDKafkaRespErr;
+use crate::util::Timeout;
+use crate::{ClientContext, TopicPartitionList};
 
 /// A change of the member's partitions.
 #[derive(Clone, Debug)]

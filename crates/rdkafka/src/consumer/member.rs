@@ -1,33 +1,26 @@
 //! [`ConsumerCore`]: a consumer without its context. It has the subscription and the assignment, and runs the timers.
 
-use std::{
-    collections::BTreeSet,
-    future::poll_fn,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU32, Ordering},
-    },
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use milena::{ErrorCode, GroupConsumer, GroupControl, GroupMetadata, MetadataWatch, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
 use parking_lot::Mutex;
 use regex_lite::Regex;
-use tokio::{runtime::Handle, sync::watch};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
 
-use super::{
-    partition::{ConsumedPartition, ReadResult},
-    queues::FetchQueues,
-};
-use crate::{
-    Statistics, TopicPartitionList,
-    client::{ClientEvent, EventQueue, NativeClient},
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    notifier::Notifier,
-    statistics::ConsumerGroup,
-};
+use super::partition::{ConsumedPartition, ReadResult};
+use super::queues::FetchQueues;
+use crate::client::{ClientEvent, EventQueue, NativeClient};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::notifier::Notifier;
+use crate::statistics::ConsumerGroup;
+use crate::{Statistics, TopicPartitionList};
 
 /// While the queues are full, a partition that is not read for this time loses its records.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(250);

@@ -1,11 +1,15 @@
 //! [`ConsumedPartition`]: the unread records and the offsets of an assigned partition.
 
-use std::{collections::VecDeque, iter::Peekable};
+use std::collections::VecDeque;
+use std::iter::Peekable;
 
-use milena::{ConsumerRecord, OffsetAndMetadata, engines::FetchedRecords};
+use milena::engines::FetchedRecords;
+use milena::{ConsumerRecord, OffsetAndMetadata};
 use milena_core::consumer::{FetchedBatches, RecordOrigin, SparseResponses};
 
-use crate::{Offset, statistics::Partition, topic_partition_list::NO_OFFSET};
+use crate::Offset;
+use crate::statistics::Partition;
+use crate::topic_partition_list::NO_OFFSET;
 
 /// What a queue returns instead of a record.
 pub(super) enum ReadStop {

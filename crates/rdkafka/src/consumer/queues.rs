@@ -2,17 +2,17 @@
 //!
 //! Without partition queues, a poll takes one fetch at a time from Milena's consumer. With them, a task distributes the fetches.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-    task::{Context, Poll, Waker},
-};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use milena::{StartAt, TopicPartition, engines};
 use milena_core::consumer::{ConsumerHandle, PartitionError, ResponseCompactor, SparseResponses};
 
 use super::partition::{ConsumedPartition, ReadResult};
-use crate::{Offset, client::NativeClient, notifier::Notifier};
+use crate::Offset;
+use crate::client::NativeClient;
+use crate::notifier::Notifier;
 
 pub(super) struct FetchQueues {
     core: ConsumerHandle,

@@ -1,25 +1,22 @@
 //! The consumer for async programs.
 
-use std::{
-    future::poll_fn,
-    marker::PhantomData,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use milena::TopicPartition;
 
-use super::{BaseConsumer, Consumer, ConsumerContext, DefaultConsumerContext, base_consumer::PartitionQueue};
-use crate::{
-    ClientConfig,
-    config::{FromClientConfig, FromClientConfigAndContext},
-    error::KafkaResult,
-    message::BorrowedMessage,
-    notifier::Notifier,
-    util::DefaultRuntime,
-};
+use super::base_consumer::PartitionQueue;
+use super::{BaseConsumer, Consumer, ConsumerContext, DefaultConsumerContext};
+use crate::ClientConfig;
+use crate::config::{FromClientConfig, FromClientConfigAndContext};
+use crate::error::KafkaResult;
+use crate::message::BorrowedMessage;
+use crate::notifier::Notifier;
+use crate::util::DefaultRuntime;
 
 /// The records and errors of a queue. It never ends, and dropping it loses no record.
 pub struct MessageStream<'a, C: ConsumerContext> {

@@ -5,19 +5,18 @@
 mod conversions;
 mod headers;
 
-use std::{
-    fmt,
-    marker::PhantomData,
-    sync::{Arc, OnceLock},
-    time::SystemTime,
-};
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::{Arc, OnceLock};
+use std::time::SystemTime;
 
 pub use conversions::{FromBytes, ToBytes};
 pub use headers::{BorrowedHeaders, Header, Headers, HeadersIter, OwnedHeaders};
 use milena::{ConsumerRecord, OffsetAndMetadata, TimestampType, TopicPartition};
 use milena_core::consumer::RecordOrigin;
 
-use crate::{error::KafkaError, util::millis_to_epoch};
+use crate::error::KafkaError;
+use crate::util::millis_to_epoch;
 
 /// A delivered record, or a record with its error.
 pub type DeliveryResult<'a> = Result<BorrowedMessage<'a>, (KafkaError, BorrowedMessage<'a>)>;

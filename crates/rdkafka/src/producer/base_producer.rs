@@ -2,40 +2,34 @@
 
 #![allow(unsafe_code, reason = "`IntoOpaque` converts values into pointers")]
 
-use std::{
-    future::poll_fn,
-    marker::PhantomData,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread::{self, JoinHandle},
-    time::{Duration, Instant},
-};
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use milena::{Record, TopicInfo};
 use milena_core::producer::{TransactionError, TransactionHandle};
 use parking_lot::Mutex;
 
+use super::queue::{CustomPartitioner, ProduceQueue};
 pub use super::records::BaseRecord;
+use super::retained::DeliveryReport;
+use super::sent::REPORTS_MAX;
 use super::{
     DefaultProducerContext, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer, ProducerContext,
     PurgeConfig,
-    queue::{CustomPartitioner, ProduceQueue},
-    retained::DeliveryReport,
-    sent::REPORTS_MAX,
 };
+use crate::client::Client;
+use crate::config::{FromClientConfig, FromClientConfigAndContext};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
 pub use crate::message::DeliveryResult;
-use crate::{
-    ClientConfig, IntoOpaque,
-    client::Client,
-    config::{FromClientConfig, FromClientConfigAndContext},
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    message::ToBytes,
-    notifier::{Notifier, block_on},
-    types::RDKafkaType,
-    util::Timeout,
-};
+use crate::message::ToBytes;
+use crate::notifier::{Notifier, block_on};
+use crate::types::RDKafkaType;
+use crate::util::Timeout;
+use crate::{ClientConfig, IntoOpaque};
 
 /// How long a dropped [`ThreadedProducer`] waits for its records. rdkafka's thread takes 100 ms to end, and programs rely on that.
 /// It is below the least wait for metadata, so that a record without a broker is purged and does not time out.

@@ -1,13 +1,11 @@
 //! The producer that returns a future for each record.
 
-use std::{
-    error::Error,
-    future::poll_fn,
-    marker::PhantomData,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, Waker},
-};
+use std::error::Error;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use futures_channel::oneshot::Canceled;
 use parking_lot::Mutex;
@@ -17,14 +15,12 @@ use super::{
     BaseProducer, DeliveryResult, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer, ProducerContext,
     ThreadedProducer,
 };
-use crate::{
-    ClientConfig, ClientContext, Message as _, Statistics, Timestamp,
-    client::{Client, DefaultClientContext, OAuthToken},
-    config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel},
-    error::{KafkaError, KafkaResult, RDKafkaErrorCode},
-    message::{OwnedMessage, ToBytes},
-    util::{DefaultRuntime, Timeout},
-};
+use crate::client::{Client, DefaultClientContext, OAuthToken};
+use crate::config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel};
+use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use crate::message::{OwnedMessage, ToBytes};
+use crate::util::{DefaultRuntime, Timeout};
+use crate::{ClientConfig, ClientContext, Message as _, Statistics, Timestamp};
 
 const QUEUE_FULL: KafkaError = KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull);
 

@@ -19,13 +19,11 @@ use std::sync::Arc;
 pub use base_producer::{BaseProducer, BaseRecord, DeliveryResult, ThreadedProducer};
 pub use future_producer::{DeliveryFuture, FutureProducer, FutureRecord};
 
-use crate::{
-    ClientContext, IntoOpaque, TopicPartitionList,
-    client::Client,
-    consumer::ConsumerGroupMetadata,
-    error::{KafkaError, KafkaResult, RDKafkaErrorCode},
-    util::Timeout,
-};
+use crate::client::Client;
+use crate::consumer::ConsumerGroupMetadata;
+use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use crate::util::Timeout;
+use crate::{ClientContext, IntoOpaque, TopicPartitionList};
 
 /// The id for "no partition".
 pub const PARTITION_UA: i32 = -1;

@@ -2,14 +2,12 @@
 //!
 //! rdkafka's `send` never waits. So a record is held here while Milena's producer cannot take it, usually for lack of metadata.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    ffi::c_void,
-    future::poll_fn,
-    sync::Arc,
-    task::Waker,
-    time::{Duration, Instant},
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::ffi::c_void;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use milena::{Delivery, ErrorCode, ErrorKind, KeyPartitioner, Record, TopicInfo, TopicPartition, engines};
@@ -17,18 +15,14 @@ use milena_core::producer::{ProducerShared, TransactionFailure};
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
 
-use super::{
-    PurgeConfig,
-    retained::{DeliveryReport, RetainedRecord, memory_of, size_of_record},
-    sent::{SentPartitionId, SentRecords},
-};
-use crate::{
-    Statistics,
-    client::{EventQueue, NativeClient},
-    error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode},
-    message::{Headers as _, OwnedHeaders},
-    notifier::Notifier,
-};
+use super::PurgeConfig;
+use super::retained::{DeliveryReport, RetainedRecord, memory_of, size_of_record};
+use super::sent::{SentPartitionId, SentRecords};
+use crate::Statistics;
+use crate::client::{EventQueue, NativeClient};
+use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
+use crate::message::{Headers as _, OwnedHeaders};
+use crate::notifier::Notifier;
 
 /// How often held records are tried again and checked for their timeout, if no metadata arrives.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);

@@ -1,9 +1,7 @@
 //! The records that a program sends.
 
-use crate::{
-    IntoOpaque,
-    message::{OwnedHeaders, ToBytes},
-};
+use crate::IntoOpaque;
+use crate::message::{OwnedHeaders, ToBytes};
 
 /// A record with a value for its delivery callback.
 #[derive(Debug)]

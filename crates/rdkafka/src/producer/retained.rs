@@ -1,17 +1,14 @@
 //! [`RetainedRecord`]: the copy of a record that its delivery callback gets.
 
-use std::{
-    ffi::c_void,
-    sync::{Arc, atomic::AtomicPtr},
-};
+use std::ffi::c_void;
+use std::sync::Arc;
+use std::sync::atomic::AtomicPtr;
 
 use bytes::{Bytes, BytesMut};
 use milena::{ConsumerRecord, Record};
 
-use crate::{
-    error::{KafkaError, RDKafkaErrorCode},
-    message::{BorrowedMessage, DeliveryResult, OwnedHeaders},
-};
+use crate::error::{KafkaError, RDKafkaErrorCode};
+use crate::message::{BorrowedMessage, DeliveryResult, OwnedHeaders};
 
 /// The largest block that several records share.
 const BLOCK_MAX: usize = 32 << 10;

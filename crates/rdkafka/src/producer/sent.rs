@@ -2,23 +2,19 @@
 //!
 //! Only the first record of each partition is polled. So a record needs no task, and a slow partition does not delay the others.
 
-use std::{
-    collections::VecDeque,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, Waker},
-};
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use bytes::BytesMut;
 use milena::{Delivery, ErrorKind, TopicPartition};
 
 use super::retained::{DeliveryReport, RetainedRecord};
-use crate::{
-    Statistics,
-    client::EventQueue,
-    error::{RDKafkaErrorCode, code_of},
-    topic_partition_list::NO_OFFSET,
-};
+use crate::Statistics;
+use crate::client::EventQueue;
+use crate::error::{RDKafkaErrorCode, code_of};
+use crate::topic_partition_list::NO_OFFSET;
 
 /// The most reports that are taken under one lock.
 pub(super) const REPORTS_MAX: usize = 512;

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use rdkafka::{
-    Message, Offset,
-    consumer::{CommitMode, Consumer, StreamConsumer},
-    error::KafkaError,
-    types::{RDKafkaApiKey, RDKafkaRespErr},
-};
+use rdkafka::consumer::{CommitMode, Consumer, StreamConsumer};
+use rdkafka::error::KafkaError;
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+use rdkafka::{Message, Offset};
 
 use crate::support::*;
 

@@ -1,9 +1,11 @@
 //! The states that `MockCluster` can give to partitions and brokers.
 
-use milena::{Admin, blocking::wait};
+use milena::Admin;
+use milena::blocking::wait;
 use milena_core::admin::{Target, Versioned, metadata_request};
 use milena_protocol::messages::FindCoordinatorRequest;
-use rdkafka::{mocking::MockCoordinator, producer::Producer};
+use rdkafka::mocking::MockCoordinator;
+use rdkafka::producer::Producer;
 
 use crate::support::*;
 

@@ -1,19 +1,15 @@
 //! The producers and the mock cluster.
 
-use std::{
-    pin::pin,
-    task::{Context, Waker},
-};
+use std::pin::pin;
+use std::task::{Context, Waker};
 
 use milena::blocking::wait;
-use rdkafka::{
-    Message, Offset,
-    consumer::Consumer,
-    error::{KafkaError, RDKafkaErrorCode as Code},
-    message::{Header, Headers, OwnedHeaders},
-    producer::{BaseRecord, FutureProducer, FutureRecord, Producer, PurgeConfig},
-    types::{RDKafkaApiKey, RDKafkaRespErr},
-};
+use rdkafka::consumer::Consumer;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::message::{Header, Headers, OwnedHeaders};
+use rdkafka::producer::{BaseRecord, FutureProducer, FutureRecord, Producer, PurgeConfig};
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+use rdkafka::{Message, Offset};
 
 use crate::support::*;
 

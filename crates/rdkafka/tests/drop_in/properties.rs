@@ -1,13 +1,11 @@
 //! Properties, versions and admin calls.
 
 use milena::blocking::wait;
-use rdkafka::{
-    Offset,
-    admin::{AdminClient, AdminOptions, AlterConfig, NewTopic, ResourceSpecifier, TopicReplication},
-    consumer::BaseConsumer,
-    error::RDKafkaErrorCode,
-    producer::{BaseProducer, FutureRecord},
-};
+use rdkafka::Offset;
+use rdkafka::admin::{AdminClient, AdminOptions, AlterConfig, NewTopic, ResourceSpecifier, TopicReplication};
+use rdkafka::consumer::BaseConsumer;
+use rdkafka::error::RDKafkaErrorCode;
+use rdkafka::producer::{BaseProducer, FutureRecord};
 
 use crate::support::*;
 

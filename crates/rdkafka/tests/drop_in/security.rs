@@ -1,17 +1,18 @@
 //! TLS, logins, and the reasons of failed connections.
 
-use std::{error::Error, fs, sync::mpsc};
+use std::error::Error;
+use std::fs;
+use std::sync::mpsc;
 
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
-use milena_security::{login::BearerToken, server::CertificateAuthority};
-use rdkafka::{
-    ClientConfig, ClientContext, Offset,
-    admin::{AdminClient, AdminOptions, NewTopic, TopicReplication},
-    client::OAuthToken,
-    consumer::{BaseConsumer, Consumer, ConsumerContext, StreamConsumer},
-    producer::{BaseProducer, FutureProducer, FutureRecord, Producer},
-    util::current_time_millis,
-};
+use milena_security::login::BearerToken;
+use milena_security::server::CertificateAuthority;
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::client::OAuthToken;
+use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext, StreamConsumer};
+use rdkafka::producer::{BaseProducer, FutureProducer, FutureRecord, Producer};
+use rdkafka::util::current_time_millis;
+use rdkafka::{ClientConfig, ClientContext, Offset};
 
 use crate::support::*;
 

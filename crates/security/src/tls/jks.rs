@@ -2,7 +2,8 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha1::{Digest, Sha1};
-use x509_cert::der::{Decode, asn1::AnyRef};
+use x509_cert::der::Decode;
+use x509_cert::der::asn1::AnyRef;
 
 use super::pem::only_key;
 use crate::error::{Result, SecurityError, bail};

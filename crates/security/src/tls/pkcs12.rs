@@ -1,6 +1,7 @@
 //! Reads PKCS#12 stores (RFC 7292).
 
-use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, Pkcs12ImportPolicy, error::Error};
+use p12_keystore::error::Error;
+use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::pem::only_key;

@@ -6,10 +6,9 @@
 mod state;
 mod stream;
 
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;

@@ -90,7 +90,8 @@ macro_rules! from_state_batches {
         ranges
     }};
 }
-pub(crate) use {from_state_batches, to_state_batches};
+pub(crate) use from_state_batches;
+pub(crate) use to_state_batches;
 
 #[derive(Debug)]
 pub(crate) enum ShareStateRecord {

@@ -1,6 +1,7 @@
 //! The APIs of client telemetry.
 
-use milena_protocol::records::{Compression, compression::compress};
+use milena_protocol::records::Compression;
+use milena_protocol::records::compression::compress;
 
 use super::*;
 use crate::configs::TelemetryReceiver;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use milena_protocol::messages::fetch_request::{ForgottenTopic, ReplicaState};
+use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use milena_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse};

@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    BufferState, FetchBuffer,
-    buffered_partition::{BufferedPartition, Ownership, PartitionHealth, PartitionProgress, UnreadRecords},
+use super::buffered_partition::{
+    BufferedPartition, Ownership, PartitionHealth, PartitionProgress, UnreadRecords,
 };
-use crate::{
-    cluster::TopicPartition,
-    consumer::{FetchStart, StartAt, subscription_state::WantedFetch},
-};
+use super::{BufferState, FetchBuffer};
+use crate::cluster::TopicPartition;
+use crate::consumer::subscription_state::WantedFetch;
+use crate::consumer::{FetchStart, StartAt};
 
 impl FetchBuffer {
     /// Replaces the partitions. A partition that stays with the same start continues, unless it has failed.

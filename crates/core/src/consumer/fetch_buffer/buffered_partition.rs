@@ -1,12 +1,13 @@
 //! [`BufferedPartition`]: the unread records of a partition, and the application's progress in it.
 
-use std::{collections::VecDeque, task::Waker};
+use std::collections::VecDeque;
+use std::task::Waker;
 
 use milena_protocol::Uuid;
 
-use crate::{
-    cluster::NodeId,
-    consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError, StartAt},
+use crate::cluster::NodeId;
+use crate::consumer::{
+    ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError, StartAt,
 };
 
 /// Batches with the broker that they came from, or an error.

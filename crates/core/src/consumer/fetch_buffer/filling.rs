@@ -2,11 +2,10 @@
 
 use milena_protocol::Uuid;
 
-use super::{BufferState, FetchBuffer, buffered_partition::PartitionHealth};
-use crate::{
-    cluster::{NodeId, TopicPartition},
-    consumer::{FetchId, FetchPosition, FetchedBatches, PartitionError, SparseResponses},
-};
+use super::buffered_partition::PartitionHealth;
+use super::{BufferState, FetchBuffer};
+use crate::cluster::{NodeId, TopicPartition};
+use crate::consumer::{FetchId, FetchPosition, FetchedBatches, PartitionError, SparseResponses};
 
 /// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
 /// with little memory.

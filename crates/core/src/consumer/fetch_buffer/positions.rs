@@ -4,14 +4,10 @@ use std::collections::BTreeSet;
 
 use milena_protocol::Uuid;
 
-use super::{
-    BufferState, FetchBuffer,
-    buffered_partition::{BufferedPartition, PartitionProgress},
-};
-use crate::{
-    cluster::TopicPartition,
-    consumer::{FetchId, FetchPosition, RecordOrigin},
-};
+use super::buffered_partition::{BufferedPartition, PartitionProgress};
+use super::{BufferState, FetchBuffer};
+use crate::cluster::TopicPartition;
+use crate::consumer::{FetchId, FetchPosition, RecordOrigin};
 
 impl FetchBuffer {
     fn with_progress<T>(

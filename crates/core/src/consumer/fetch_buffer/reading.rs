@@ -1,22 +1,14 @@
 //! The application's side of the buffer: it takes records.
 
-use std::{
-    sync::atomic::Ordering,
-    task::{Context, Poll},
-};
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
 
-use super::{
-    BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED,
-    buffered_partition::{BufferedPartition, Ownership, PartitionHealth, UnreadRecords},
-};
-use crate::{
-    cluster::{NodeId, TopicPartition},
-    consumer::{
-        ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError,
-        batch_origin::StopPartition,
-    },
-    signal::Signal,
-};
+use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, UnreadRecords};
+use super::{BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED};
+use crate::cluster::{NodeId, TopicPartition};
+use crate::consumer::batch_origin::StopPartition;
+use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError};
+use crate::signal::Signal;
 
 /// What a reader finds in the buffer.
 enum NextRead {

@@ -2,16 +2,14 @@
 
 use std::task::{Context, Poll};
 
-use milena_protocol::{Uuid, messages::fetch_response::PartitionData};
+use milena_protocol::Uuid;
+use milena_protocol::messages::fetch_response::PartitionData;
 
 use super::*;
-use crate::{
-    consumer::{
-        BatchOrigin, FetchPosition, RecordOrigin, StartAt, fetched_batches::tests::batch_at,
-        shared_response::SharedResponse,
-    },
-    signal::Signal,
-};
+use crate::consumer::fetched_batches::tests::batch_at;
+use crate::consumer::shared_response::SharedResponse;
+use crate::consumer::{BatchOrigin, FetchPosition, RecordOrigin, StartAt};
+use crate::signal::Signal;
 
 fn partition(id: i32) -> TopicPartition {
     TopicPartition::new("t", id)

@@ -5,11 +5,10 @@
 
 use milena_protocol::Uuid;
 
-use super::{FetchBuffer, buffered_partition::BufferedPartition};
-use crate::{
-    cluster::TopicPartition,
-    consumer::{ConsumerConfig, FetchPosition, OffsetReset},
-};
+use super::FetchBuffer;
+use super::buffered_partition::BufferedPartition;
+use crate::cluster::TopicPartition;
+use crate::consumer::{ConsumerConfig, FetchPosition, OffsetReset};
 
 impl FetchBuffer {
     /// Notes the offset that the group has for a partition.

@@ -2,33 +2,30 @@
 //!
 //! Kafka: `ConsumerCoordinator`, `AbstractCoordinator`.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
-        SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
-    },
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{
+    HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
+    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
 
+use super::group_channel::GroupChannel;
+use super::group_leader::GroupLeader;
+use super::group_requests::{LeaveGroup, is_temporary, reason, to_millis};
+use super::heartbeats::Heartbeats;
+use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
 use super::{
-    Assignor, ConsumerTurn, GroupConfig, GroupMember, MembershipError, decode_assignment,
-    encode_subscription,
-    group_channel::GroupChannel,
-    group_leader::GroupLeader,
-    group_requests::{LeaveGroup, is_temporary, reason, to_millis},
-    heartbeats::Heartbeats,
-    member_lifecycle::{LifecycleStep, MemberLifecycle},
+    Assignor, ConsumerTurn, GroupConfig, GroupMember, MembershipError, decode_assignment, encode_subscription,
 };
-use crate::{
-    client::{Completion, RequestManager, UnsentRequest},
-    cluster::TopicPartition,
-    consumer::ConsumerState,
-    metadata::MetadataChange,
-    network::{Lane, OutboundRequest, RequestFailure, RequestToken},
-    time::Instant,
-};
+use crate::client::{Completion, RequestManager, UnsentRequest};
+use crate::cluster::TopicPartition;
+use crate::consumer::ConsumerState;
+use crate::metadata::MetadataChange;
+use crate::network::{Lane, OutboundRequest, RequestFailure, RequestToken};
+use crate::time::Instant;
 
 const PROTOCOL_TYPE: &str = "consumer";
 

@@ -1,30 +1,28 @@
 //! [`CommitManager`]: commits offsets. Kafka: `CommitRequestManager`.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{ErrorCode, Uuid, messages::OffsetCommitRequest};
+use milena_protocol::messages::OffsetCommitRequest;
+use milena_protocol::{ErrorCode, Uuid};
 
+use super::group_channel::GroupChannel;
+use super::group_requests::is_temporary;
+use super::offset_calls::{CommitCall, OffsetsToCommit, to_commit};
+use super::offset_requests::{TopicIds, commit_request, commit_results};
+use super::retry_schedule::RetrySchedule;
 use super::{
     CommitError, CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol, MembershipError,
-    group_channel::GroupChannel,
-    group_requests::is_temporary,
-    offset_calls::{CommitCall, OffsetsToCommit, to_commit},
-    offset_requests::{TopicIds, commit_request, commit_results},
-    retry_schedule::RetrySchedule,
 };
-use crate::{
-    admin::AdminError,
-    client::{Completion, RequestManager, UnsentRequest},
-    cluster::TopicPartition,
-    consumer::{ConsumerState, subscription_state::RETRY_MIN},
-    metadata::{Metadata, RefreshReason},
-    network::RequestToken,
-    time::Instant,
-};
+use crate::admin::AdminError;
+use crate::client::{Completion, RequestManager, UnsentRequest};
+use crate::cluster::TopicPartition;
+use crate::consumer::ConsumerState;
+use crate::consumer::subscription_state::RETRY_MIN;
+use crate::metadata::{Metadata, RefreshReason};
+use crate::network::RequestToken;
+use crate::time::Instant;
 
 /// An asynchronous commit fails if this many calls wait.
 const CALLS_MAX: usize = 10_000;

@@ -3,28 +3,24 @@
 //! The coordinator assigns the partitions. The member sends only heartbeats. Kafka: `ConsumerMembershipManager`,
 //! `ConsumerHeartbeatRequestManager`.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse},
-};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use milena_protocol::{ErrorCode, Uuid};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
-use super::{
-    ConsumerTurn, GroupConfig,
-    group_channel::GroupChannel,
-    group_requests::{is_temporary, to_millis},
-    member_lifecycle::{LifecycleStep, MemberLifecycle},
-    reconciliation::Reconciliation,
-};
-use crate::{
-    client::{Completion, RequestManager, UnsentRequest},
-    consumer::ConsumerState,
-    metadata::RefreshReason,
-    network::RequestToken,
-    time::Instant,
-};
+use super::group_channel::GroupChannel;
+use super::group_requests::{is_temporary, to_millis};
+use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
+use super::reconciliation::Reconciliation;
+use super::{ConsumerTurn, GroupConfig};
+use crate::client::{Completion, RequestManager, UnsentRequest};
+use crate::consumer::ConsumerState;
+use crate::metadata::RefreshReason;
+use crate::network::RequestToken;
+use crate::time::Instant;
 
 /// The epoch of a member that joins.
 const JOINING: i32 = 0;

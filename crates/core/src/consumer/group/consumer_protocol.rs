@@ -1,15 +1,14 @@
 //! The messages that members exchange through the coordinator, which does not interpret them (Kafka: `ConsumerProtocol`).
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::{
-    DecodeError, Decoder, EncodeError, Encoder, Message,
-    messages::{
-        ConsumerProtocolAssignment, ConsumerProtocolSubscription, consumer_protocol_assignment,
-        consumer_protocol_subscription,
-    },
+use milena_protocol::messages::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription, consumer_protocol_assignment,
+    consumer_protocol_subscription,
 };
+use milena_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message};
 
 use super::{Assignor, GroupMember};
 use crate::cluster::TopicPartition;

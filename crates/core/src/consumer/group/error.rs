@@ -1,11 +1,13 @@
 //! Errors of group members.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::{ApiKey, ErrorCode};
 
 use super::group_requests::is_temporary;
-use crate::{cluster::TopicPartition, network::RequestFailure};
+use crate::cluster::TopicPartition;
+use crate::network::RequestFailure;
 
 /// An error that a member has had in the background.
 #[derive(Clone, Debug, thiserror::Error)]

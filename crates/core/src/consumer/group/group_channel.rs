@@ -1,24 +1,18 @@
 //! [`GroupChannel`]: the state that the application and the driver of a member share.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-    task::Waker,
-};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::task::Waker;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{
-    GroupMetadata, MembershipError, TopicSelection,
-    offset_calls::{CommitCall, CommittedCall},
-    partition_readers::{PartitionReaders, ReaderRight},
-};
-use crate::{
-    admin::AdminError,
-    cluster::TopicPartition,
-    consumer::{FetchBuffer, FetchOutcome},
-    time::Instant,
-};
+use super::offset_calls::{CommitCall, CommittedCall};
+use super::partition_readers::{PartitionReaders, ReaderRight};
+use super::{GroupMetadata, MembershipError, TopicSelection};
+use crate::admin::AdminError;
+use crate::cluster::TopicPartition;
+use crate::consumer::{FetchBuffer, FetchOutcome};
+use crate::time::Instant;
 
 /// The maximum number of errors that wait for polls.
 const ERRORS_MAX: usize = 100;

@@ -3,15 +3,11 @@
 use std::time::Duration;
 
 use super::Assignor;
-use crate::{
-    client::{CoordinatorKey, CoordinatorType, Target},
-    config::{
-        ConfigError,
-        setting::settings,
-        value::{boolean, invalid, millis, some_text, text},
-    },
-    consumer::ConsumerConfig,
-};
+use crate::client::{CoordinatorKey, CoordinatorType, Target};
+use crate::config::ConfigError;
+use crate::config::setting::settings;
+use crate::config::value::{boolean, invalid, millis, some_text, text};
+use crate::consumer::ConsumerConfig;
 
 /// The rebalance protocol of a group (group.protocol).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,34 +1,30 @@
 //! [`GroupHandle`]: the application's side of a member.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
+use super::classic_membership::ClassicMembership;
+use super::commit_manager::CommitManager;
+use super::consumer_membership::ConsumerMembership;
+use super::group_channel::{ChannelState, GroupChannel, StreamPoll};
+use super::offset_calls::{CommitCall, CommittedCall, OffsetsToCommit, to_commit};
+use super::offset_fetch_manager::OffsetFetchManager;
+use super::partition_readers::{PartitionReaders, ReaderRight};
 use super::{
     CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata,
     GroupProtocol, MemberState, MembershipError, OffsetsByPartition, RebalanceEvent, RecordOffsets,
     TopicSelection,
-    classic_membership::ClassicMembership,
-    commit_manager::CommitManager,
-    consumer_membership::ConsumerMembership,
-    group_channel::{ChannelState, GroupChannel, StreamPoll},
-    offset_calls::{CommitCall, CommittedCall, OffsetsToCommit, to_commit},
-    offset_fetch_manager::OffsetFetchManager,
-    partition_readers::{PartitionReaders, ReaderRight},
 };
-use crate::{
-    admin::{AdminError, OffsetAndMetadata, Pending, Slot},
-    cluster::TopicPartition,
-    consumer::{
-        ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, RecordOrigin, StartAt,
-    },
-    producer::{ConsumedOffset, TransactionFailure, TransactionOffsets},
-    signal::Signal,
-    time::{Instant, WallClock},
+use crate::admin::{AdminError, OffsetAndMetadata, Pending, Slot};
+use crate::cluster::TopicPartition;
+use crate::consumer::{
+    ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, RecordOrigin, StartAt,
 };
+use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
+use crate::signal::Signal;
+use crate::time::{Instant, WallClock};
 
 /// A close keeps this part of its timeout for the last commit and for leaving the group.
 const CLOSE_RESERVE_SHARE: u32 = 3;

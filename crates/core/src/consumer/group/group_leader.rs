@@ -1,18 +1,16 @@
 //! [`GroupLeader`]: computes the assignment when this member is the group's leader.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::{
-    DecodeError, EncodeError,
-    messages::{JoinGroupResponse, SyncGroupRequestAssignment, join_group_response::JoinGroupResponseMember},
-};
+use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
+use milena_protocol::messages::{JoinGroupResponse, SyncGroupRequestAssignment};
+use milena_protocol::{DecodeError, EncodeError};
 
 use super::{AssignableTopics, Assignor, GroupMember, decode_subscription, encode_assignment};
-use crate::{metadata::Metadata, time::Instant};
+use crate::metadata::Metadata;
+use crate::time::Instant;
 
 /// The members of a generation, as its leader sees them.
 #[derive(Debug)]

@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
-use milena_protocol::{
-    ApiKey, EncodeError, Frame, Message, Request, VersionRange, encode_request,
-    messages::{LeaveGroupRequest, MemberIdentity},
-};
+use milena_protocol::messages::{LeaveGroupRequest, MemberIdentity};
+use milena_protocol::{ApiKey, EncodeError, Frame, Message, Request, VersionRange, encode_request};
 
 use super::GroupMetadata;
-use crate::{
-    consumer::offset_query::is_retriable_failure,
-    network::{OutboundRequest, RequestFailure},
-};
+use crate::consumer::offset_query::is_retriable_failure;
+use crate::network::{OutboundRequest, RequestFailure};
 
 /// From this version, LeaveGroup has a list of members.
 const LEAVE_WITH_MEMBERS: i16 = 3;

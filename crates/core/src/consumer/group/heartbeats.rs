@@ -5,11 +5,9 @@ use std::time::Duration;
 use milena_protocol::messages::HeartbeatRequest;
 
 use super::GroupMetadata;
-use crate::{
-    client::{ClientCore, Target, UnsentRequest},
-    network::RequestToken,
-    time::Instant,
-};
+use crate::client::{ClientCore, Target, UnsentRequest};
+use crate::network::RequestToken;
+use crate::time::Instant;
 
 /// The heartbeats of a member, one at a time. They continue while the application does not poll, and during a rebalance.
 #[derive(Debug)]

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use milena_protocol::{ErrorCode, Request};
 
-use super::{
-    ConsumerTurn, GroupConfig, GroupMembershipOperation, MembershipError, group_channel::GroupChannel,
-    member_session::MemberSession, owned_partitions::OwnedPartitions, rebalance_metrics::RebalanceMetrics,
-    retry_schedule::RetrySchedule, subscribed_topics::SubscribedTopics,
-};
-use crate::{
-    client::{Completion, Target, UnsentRequest},
-    network::{OutboundRequest, RequestFailure, RequestToken},
-    time::Instant,
-};
+use super::group_channel::GroupChannel;
+use super::member_session::MemberSession;
+use super::owned_partitions::OwnedPartitions;
+use super::rebalance_metrics::RebalanceMetrics;
+use super::retry_schedule::RetrySchedule;
+use super::subscribed_topics::SubscribedTopics;
+use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation, MembershipError};
+use crate::client::{Completion, Target, UnsentRequest};
+use crate::network::{OutboundRequest, RequestFailure, RequestToken};
+use crate::time::Instant;
 
 /// How often a waiting stream is woken within max.poll.interval.ms.
 const STREAM_WAKES: u32 = 4;

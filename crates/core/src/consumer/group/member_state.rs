@@ -1,10 +1,12 @@
 //! [`MemberState`]: the state that the managers of a member share.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 
-use crate::{cluster::TopicPartition, time::Instant};
+use crate::cluster::TopicPartition;
+use crate::time::Instant;
 
 /// The identity of a member, which commits must contain. Kafka: `ConsumerGroupMetadata`.
 #[derive(Clone, Debug, PartialEq, Eq)]

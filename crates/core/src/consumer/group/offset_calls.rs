@@ -5,12 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use milena_protocol::Uuid;
 
 use super::CommitError;
-use crate::{
-    admin::{OffsetAndMetadata, Slot},
-    cluster::TopicPartition,
-    consumer::{FetchId, FetchPosition, RecordOrigin},
-    time::Instant,
-};
+use crate::admin::{OffsetAndMetadata, Slot};
+use crate::cluster::TopicPartition;
+use crate::consumer::{FetchId, FetchPosition, RecordOrigin};
+use crate::time::Instant;
 
 impl OffsetAndMetadata {
     pub(super) fn position(&self) -> FetchPosition {

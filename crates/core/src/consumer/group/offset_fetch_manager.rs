@@ -1,28 +1,23 @@
 //! [`OffsetFetchManager`]: fetches committed offsets. Kafka: a part of `CommitRequestManager`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use milena_protocol::{ErrorCode, Uuid, messages::OffsetFetchRequest};
+use milena_protocol::messages::OffsetFetchRequest;
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::{
-    CommitError, ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition,
-    group_channel::GroupChannel,
-    offset_calls::CommittedCall,
-    offset_requests::{FetchOffsets, TopicIds, committed_offsets},
-    retry_schedule::RetrySchedule,
-};
-use crate::{
-    admin::{AdminError, OffsetAndMetadata},
-    client::{Completion, RequestManager, UnsentRequest},
-    cluster::TopicPartition,
-    consumer::{ConsumerState, FetchId, FetchState, LeaderRequestError, PartitionError},
-    metadata::RefreshReason,
-    network::RequestToken,
-    time::Instant,
-};
+use super::group_channel::GroupChannel;
+use super::offset_calls::CommittedCall;
+use super::offset_requests::{FetchOffsets, TopicIds, committed_offsets};
+use super::retry_schedule::RetrySchedule;
+use super::{CommitError, ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
+use crate::admin::{AdminError, OffsetAndMetadata};
+use crate::client::{Completion, RequestManager, UnsentRequest};
+use crate::cluster::TopicPartition;
+use crate::consumer::{ConsumerState, FetchId, FetchState, LeaderRequestError, PartitionError};
+use crate::metadata::RefreshReason;
+use crate::network::RequestToken;
+use crate::time::Instant;
 
 /// The request for the start positions of partitions. There is only one at a time.
 #[derive(Debug)]

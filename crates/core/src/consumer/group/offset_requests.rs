@@ -1,22 +1,26 @@
 //! OffsetCommit and OffsetFetch in all versions.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use milena_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use milena_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use milena_protocol::messages::{
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
+};
 use milena_protocol::{
     ApiKey, EncodeError, ErrorCode, Frame, Message, Request, Uuid, VersionRange, encode_request,
-    messages::{
-        OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
-        offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-        offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics},
-    },
 };
 
-use super::{GroupMetadata, GroupProtocol, offset_calls::OffsetsToCommit};
-use crate::{
-    admin::OffsetAndMetadata,
-    cluster::TopicPartition,
-    network::{OutboundRequest, Versioned},
-};
+use super::offset_calls::OffsetsToCommit;
+use super::{GroupMetadata, GroupProtocol};
+use crate::admin::OffsetAndMetadata;
+use crate::cluster::TopicPartition;
+use crate::network::{OutboundRequest, Versioned};
 
 /// From this version, OffsetFetch can wait for transactions (KIP-447).
 const FETCH_STABLE: i16 = 7;

@@ -1,9 +1,12 @@
 //! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent, group_channel::GroupChannel};
-use crate::{cluster::TopicPartition, time::Instant};
+use super::group_channel::GroupChannel;
+use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent};
+use crate::cluster::TopicPartition;
+use crate::time::Instant;
 
 /// The current step of a change. The time in a step is its deadline.
 #[derive(Clone, Copy, Debug)]

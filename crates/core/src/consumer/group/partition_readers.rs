@@ -1,11 +1,10 @@
 //! [`PartitionReaders`]: the readers of a consumer that reads each partition in its own task.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use crate::{cluster::TopicPartition, time::Instant};
+use crate::cluster::TopicPartition;
+use crate::time::Instant;
 
 /// The first pause before a dropped reader is replaced. The error that ended the reader may occur again at once.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);

@@ -3,7 +3,8 @@
 use tracing::Span;
 
 use super::ConsumerTurn;
-use crate::{metrics::SensorId, time::Instant};
+use crate::metrics::SensorId;
+use crate::time::Instant;
 
 /// The start and the span of the rebalance in progress.
 #[derive(Debug, Default)]

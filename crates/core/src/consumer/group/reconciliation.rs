@@ -1,23 +1,16 @@
 //! [`Reconciliation`]: turns the coordinator's assignments into changes of the member's partitions (KIP-848).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    Uuid,
-    messages::{
-        consumer_group_heartbeat_request::TopicPartitions, consumer_group_heartbeat_response::Assignment,
-    },
-};
+use milena_protocol::Uuid;
+use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
+use milena_protocol::messages::consumer_group_heartbeat_response::Assignment;
 
-use crate::{
-    cluster::TopicPartition,
-    metadata::{Metadata, RefreshReason},
-    time::Instant,
-};
+use crate::cluster::TopicPartition;
+use crate::metadata::{Metadata, RefreshReason};
+use crate::time::Instant;
 
 /// The pause before partitions whose `assigned` callback has failed are assigned again.
 const CALLBACK_BACKOFF: Duration = Duration::from_secs(1);

@@ -1,10 +1,12 @@
 //! [`RetrySchedule`]: when to repeat a request.
 
-use rand::{SeedableRng, rngs::SmallRng};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
-use crate::{
-    backoff::ExponentialBackoff, config::ClientConfig, consumer::subscription_state::RETRY_MIN, time::Instant,
-};
+use crate::backoff::ExponentialBackoff;
+use crate::config::ClientConfig;
+use crate::consumer::subscription_state::RETRY_MIN;
+use crate::time::Instant;
 
 /// The backoff after consecutive failures: from retry.backoff.ms to retry.backoff.max.ms.
 #[derive(Debug)]

@@ -1,15 +1,16 @@
 //! [`SubscribedTopics`]: the topics that the application subscribes to.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
-use super::{GroupConfig, GroupProtocol, MembershipError, TopicSelection, group_channel::GroupChannel};
-use crate::{
-    consumer::missing_topics::{MissingTopics, refused_topics},
-    metadata::{Metadata, MetadataTopics, RefreshReason},
-    time::Instant,
-};
+use super::group_channel::GroupChannel;
+use super::{GroupConfig, GroupProtocol, MembershipError, TopicSelection};
+use crate::consumer::missing_topics::{MissingTopics, refused_topics};
+use crate::metadata::{Metadata, MetadataTopics, RefreshReason};
+use crate::time::Instant;
 
 /// Follows the subscription and the metadata, and reports topics that cannot be read.
 #[derive(Debug)]

@@ -1,6 +1,8 @@
 //! [`TopicSelection`]: a subscription by names or by a pattern.
 
-use std::{collections::BTreeSet, fmt, sync::Arc};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
 
 /// Decides whether to read a topic, by its name.
 pub type TopicFilter = Arc<dyn Fn(&str) -> bool + Send + Sync>;

@@ -3,16 +3,12 @@
 //! A rebalance needs a poll, and the application polls only between transactions. So a member gives up a partition only after
 //! the transaction with its records has ended. If the member loses a partition earlier, the transaction is aborted.
 
-use std::{
-    sync::Arc,
-    task::{Context, Poll, Waker},
-};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use super::GroupHandle;
-use crate::{
-    consumer::{FetchOutcome, FetchedBatches},
-    producer::{TransactionError, TransactionFailure, TransactionHandle},
-};
+use crate::consumer::{FetchOutcome, FetchedBatches};
+use crate::producer::{TransactionError, TransactionFailure, TransactionHandle};
 
 /// Keeps the positions of a consumer consistent with the transactions of a producer.
 ///

@@ -1,11 +1,16 @@
 //! [`Acknowledgements`]: from the application's decision to the broker's answer.
 
-use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 
 use super::locked_record::{AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage};
-use crate::{cluster::TopicPartition, consumer::LeaderRequestError, network::RequestFailure, time::Instant};
+use crate::cluster::TopicPartition;
+use crate::consumer::LeaderRequestError;
+use crate::network::RequestFailure;
+use crate::time::Instant;
 
 /// The most ranges of unconfirmed offsets per partition. An application that never commits never takes them.
 const UNCONFIRMED_RANGES_MAX: usize = 1_000;

@@ -1,19 +1,16 @@
 //! [`AcquiredBatches`]: the locked offsets of a partition in a response. Kafka: `ShareCompletedFetch`.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::{
-    messages::AcquiredRecords,
-    records::{AnyRecordBatch, AnyRecordBatches, RecordsError},
-};
+use milena_protocol::messages::AcquiredRecords;
+use milena_protocol::records::{AnyRecordBatch, AnyRecordBatches, RecordsError};
 use parking_lot::Mutex;
 
-use super::{
-    acknowledgements::Acknowledgement,
-    error::ShareError,
-    locked_record::{AcknowledgeType, AcquiredRecord, LockPeriod, LockSource, RecordLock},
-};
+use super::acknowledgements::Acknowledgement;
+use super::error::ShareError;
+use super::locked_record::{AcknowledgeType, AcquiredRecord, LockPeriod, LockSource, RecordLock};
 use crate::consumer::{DECOMPRESSED_MAX, PartitionError, leader_epoch_of};
 
 /// Batches with the offsets in them that are locked for this member. The application's thread decodes them.

@@ -2,10 +2,9 @@
 
 use milena_protocol::ErrorCode;
 
-use crate::{
-    cluster::TopicPartition,
-    consumer::{LeaderRequestError, PartitionError, group::MembershipError},
-};
+use crate::cluster::TopicPartition;
+use crate::consumer::group::MembershipError;
+use crate::consumer::{LeaderRequestError, PartitionError};
 
 /// Why a poll of a share consumer fails. The consumer stays usable.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -1,14 +1,14 @@
 //! [`FetchDemand`]: decides whether a session fetches, and how long the broker may wait.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-use super::{
-    poll_pace::PollPace,
-    share_buffer::{ShareBuffer, SharePhase},
-    share_config::{AcquireMode, ShareConfig},
-    share_session::ShareSession,
-};
-use crate::{cluster::NodeId, time::Instant};
+use super::poll_pace::PollPace;
+use super::share_buffer::{ShareBuffer, SharePhase};
+use super::share_config::{AcquireMode, ShareConfig};
+use super::share_session::ShareSession;
+use crate::cluster::NodeId;
+use crate::time::Instant;
 
 /// The shortest wait of a fetch that delays other work.
 const WAIT_MIN: Duration = Duration::from_millis(2);

@@ -1,22 +1,16 @@
 //! [`LockedRecord`]: a record that a leader has locked for this member.
 
-use std::{
-    ops::Deref,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
-use milena_protocol::{
-    Uuid,
-    records::{Record, TimestampType},
-};
+use milena_protocol::Uuid;
+use milena_protocol::records::{Record, TimestampType};
 use parking_lot::Mutex;
 
-use crate::{
-    cluster::{NodeId, TopicPartition},
-    consumer::LeaderRequestError,
-    time::Instant,
-};
+use crate::cluster::{NodeId, TopicPartition};
+use crate::consumer::LeaderRequestError;
+use crate::time::Instant;
 
 /// A topic id and a partition, as the requests of share groups name them.
 pub(super) type PartitionKey = (Uuid, i32);

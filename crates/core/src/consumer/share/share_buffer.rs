@@ -1,22 +1,19 @@
 //! [`ShareBuffer`]: the state that the application and the driver share. Kafka: `ShareFetchBuffer`.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-    task::Waker,
-};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::task::Waker;
 
 use parking_lot::Mutex;
 
-use super::{
-    acknowledgements::Acknowledgements,
-    acquired_batches::AcquiredBatches,
-    error::ShareError,
-    locked_record::{AcknowledgeType, LockedRecord, PartitionKey, RecordStage},
-    poll_pace::PollPace,
-    share_config::ShareConfig,
-};
-use crate::{client::Turn, time::Instant};
+use super::acknowledgements::Acknowledgements;
+use super::acquired_batches::AcquiredBatches;
+use super::error::ShareError;
+use super::locked_record::{AcknowledgeType, LockedRecord, PartitionKey, RecordStage};
+use super::poll_pace::PollPace;
+use super::share_config::ShareConfig;
+use crate::client::Turn;
+use crate::time::Instant;
 
 /// The most errors that wait for a poll. Further ones are only logged.
 const ERRORS_MAX: usize = 16;

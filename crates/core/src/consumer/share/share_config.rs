@@ -2,14 +2,10 @@
 
 use std::time::Duration;
 
-use crate::{
-    config::{
-        ConfigError,
-        setting::settings,
-        value::{invalid, millis, text},
-    },
-    consumer::{ConsumerConfig, IsolationLevel},
-};
+use crate::config::ConfigError;
+use crate::config::setting::settings;
+use crate::config::value::{invalid, millis, text};
+use crate::consumer::{ConsumerConfig, IsolationLevel};
 
 /// What happens to records that the application has not acknowledged (share.acknowledgement.mode).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

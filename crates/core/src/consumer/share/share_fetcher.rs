@@ -1,40 +1,34 @@
 //! [`ShareFetcher`]: fetches records from the leaders, and sends their acknowledgements. Kafka: `ShareConsumeRequestManager`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::{
-    ErrorCode,
-    messages::{ShareAcknowledgeRequest, ShareFetchRequest, share_fetch_response::PartitionData},
-};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::share_fetch_response::PartitionData;
+use milena_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
-use super::{
-    acknowledgements::Acknowledgement,
-    acquired_batches::AcquiredBatches,
-    error::ShareError,
-    fetch_demand::FetchDemand,
-    locked_record::{LockPeriod, PartitionKey},
-    share_buffer::{ShareState, ShareTurn},
-    share_response::{ShareResponse, ends_locks, ends_session},
-    share_session::{SessionRequest, ShareSession},
-};
-use crate::{
-    client::{Completion, RequestManager},
-    cluster::{Node, NodeId, TopicPartition},
-    consumer::{
-        LeaderRequestError, PartitionError, group::RetrySchedule, offset_query::is_retriable_failure,
-        shared_response::COPIED_SLICE_MAX,
-    },
-    metadata::{LeaderHint, MetadataChange, RefreshReason},
-    metrics::SensorId,
-    network::{ConnectionState, Lane, NodeStateChange, RequestFailure, StateChange},
-    time::Instant,
-};
+use super::acknowledgements::Acknowledgement;
+use super::acquired_batches::AcquiredBatches;
+use super::error::ShareError;
+use super::fetch_demand::FetchDemand;
+use super::locked_record::{LockPeriod, PartitionKey};
+use super::share_buffer::{ShareState, ShareTurn};
+use super::share_response::{ShareResponse, ends_locks, ends_session};
+use super::share_session::{SessionRequest, ShareSession};
+use crate::client::{Completion, RequestManager};
+use crate::cluster::{Node, NodeId, TopicPartition};
+use crate::consumer::group::RetrySchedule;
+use crate::consumer::offset_query::is_retriable_failure;
+use crate::consumer::shared_response::COPIED_SLICE_MAX;
+use crate::consumer::{LeaderRequestError, PartitionError};
+use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
+use crate::metrics::SensorId;
+use crate::network::{ConnectionState, Lane, NodeStateChange, RequestFailure, StateChange};
+use crate::time::Instant;
 
 /// The lock timeout until a broker has named it: Kafka's group.share.min.record.lock.duration.ms.
 const ASSUMED_LOCK_TIMEOUT: Duration = Duration::from_secs(15);

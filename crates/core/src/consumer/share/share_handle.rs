@@ -1,31 +1,26 @@
 //! [`ShareHandle`]: the application's side of a share consumer.
 
-use std::{
-    collections::BTreeSet,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use milena_protocol::Uuid;
 use parking_lot::{Mutex, MutexGuard};
-use rand::{RngExt, SeedableRng, rngs::SmallRng};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
-use super::{
-    acknowledgements::AcknowledgementResults,
-    acquired_batches::AcquiredBatches,
-    error::ShareError,
-    locked_record::{AcknowledgeType, LockedRecord, RecordStage},
-    share_buffer::{ShareBuffer, SharePhase, ShareState, publish},
-    share_config::{AcknowledgementMode, ShareConfig},
-    share_fetcher::ShareFetcher,
-    share_membership::ShareMembership,
-};
-use crate::{
-    client::{ClientEngine, ClientHandle},
-    metadata::MetadataTopics,
-    metrics::{MetricsRole, SensorId},
-    time::Instant,
-};
+use super::acknowledgements::AcknowledgementResults;
+use super::acquired_batches::AcquiredBatches;
+use super::error::ShareError;
+use super::locked_record::{AcknowledgeType, LockedRecord, RecordStage};
+use super::share_buffer::{ShareBuffer, SharePhase, ShareState, publish};
+use super::share_config::{AcknowledgementMode, ShareConfig};
+use super::share_fetcher::ShareFetcher;
+use super::share_membership::ShareMembership;
+use crate::client::{ClientEngine, ClientHandle};
+use crate::metadata::MetadataTopics;
+use crate::metrics::{MetricsRole, SensorId};
+use crate::time::Instant;
 
 /// The engine of a share consumer.
 pub type ShareEngine = ClientEngine<ShareState>;

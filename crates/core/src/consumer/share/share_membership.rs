@@ -2,29 +2,23 @@
 //!
 //! Kafka: `ShareMembershipManager`, `ShareHeartbeatRequestManager`.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
-};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::{
-    error::ShareError,
-    locked_record::PartitionKey,
-    share_buffer::{SharePhase, ShareState, ShareTurn},
-    share_config::ShareConfig,
-};
-use crate::{
-    client::{Completion, RequestManager, Target, UnsentRequest},
-    consumer::{
-        group::{MembershipError, RetrySchedule, is_temporary},
-        missing_topics::{MissingTopics, refused_topics},
-    },
-    metrics::SensorId,
-    network::{RequestFailure, RequestToken},
-    time::Instant,
-};
+use super::error::ShareError;
+use super::locked_record::PartitionKey;
+use super::share_buffer::{SharePhase, ShareState, ShareTurn};
+use super::share_config::ShareConfig;
+use crate::client::{Completion, RequestManager, Target, UnsentRequest};
+use crate::consumer::group::{MembershipError, RetrySchedule, is_temporary};
+use crate::consumer::missing_topics::{MissingTopics, refused_topics};
+use crate::metrics::SensorId;
+use crate::network::{RequestFailure, RequestToken};
+use crate::time::Instant;
 
 /// The epoch of a member that joins.
 const JOINING: i32 = 0;

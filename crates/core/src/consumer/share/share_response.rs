@@ -1,14 +1,11 @@
 //! [`ShareResponse`]: one form for the responses to ShareFetch and ShareAcknowledge.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        ShareAcknowledgeResponse, ShareFetchResponse,
-        share_fetch_response::{LeaderIdAndEpoch, PartitionData},
-    },
-};
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::share_fetch_response::{LeaderIdAndEpoch, PartitionData};
+use milena_protocol::messages::{ShareAcknowledgeResponse, ShareFetchResponse};
 
 use super::locked_record::PartitionKey;
 use crate::cluster::{Node, NodeId};

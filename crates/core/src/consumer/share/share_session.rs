@@ -1,36 +1,26 @@
 //! [`ShareSession`]: the session with one broker, and its requests. Kafka: `ShareSessionHandler`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, OnceLock, Weak},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{
-        ShareAcknowledgeRequest, ShareFetchRequest, share_acknowledge_request as acknowledge,
-        share_fetch_request as fetch,
-    },
+use milena_protocol::messages::{
+    ShareAcknowledgeRequest, ShareFetchRequest, share_acknowledge_request as acknowledge,
+    share_fetch_request as fetch,
 };
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::{
-    acknowledgements::Acknowledgement,
-    locked_record::{LockSource, PartitionKey},
-    share_buffer::ShareTurn,
-    share_config::AcquireMode,
-};
-use crate::{
-    cluster::{Cluster, NodeId, TopicPartition},
-    config::ClientConfig,
-    consumer::{
-        LeaderRequestError,
-        group::{RetrySchedule, to_millis},
-    },
-    metrics::SensorId,
-    network::{ClientRequest, Lane, NodeLane, RequestFailure, RequestToken, Versioned},
-    time::Instant,
-};
+use super::acknowledgements::Acknowledgement;
+use super::locked_record::{LockSource, PartitionKey};
+use super::share_buffer::ShareTurn;
+use super::share_config::AcquireMode;
+use crate::cluster::{Cluster, NodeId, TopicPartition};
+use crate::config::ClientConfig;
+use crate::consumer::LeaderRequestError;
+use crate::consumer::group::{RetrySchedule, to_millis};
+use crate::metrics::SensorId;
+use crate::network::{ClientRequest, Lane, NodeLane, RequestFailure, RequestToken, Versioned};
+use crate::time::Instant;
 
 /// The epoch that opens a session.
 const OPENING: i32 = 0;

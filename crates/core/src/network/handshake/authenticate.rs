@@ -2,19 +2,16 @@
 //!
 //! Kafka: `SaslClientAuthenticator`.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::{
-    ApiKey, EncodeError, ErrorCode, encode_request,
-    messages::{SaslAuthenticateRequest, SaslHandshakeRequest},
-};
+use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use milena_protocol::{ApiKey, EncodeError, ErrorCode, encode_request};
 
 use super::{HandshakeAction, HandshakeError, HandshakeStep, Next};
-use crate::{
-    authentication::{SaslBytes, SaslCommand, SaslStep},
-    network::{NodeApiVersions, Response, SharedRequest},
-};
+use crate::authentication::{SaslBytes, SaslCommand, SaslStep};
+use crate::network::{NodeApiVersions, Response, SharedRequest};
 
 /// From this version on SaslAuthenticate ends with one byte for its tagged fields.
 const FIRST_FLEXIBLE_VERSION: i16 = 2;

@@ -4,7 +4,8 @@
 
 use std::sync::Arc;
 
-use milena_protocol::{ApiKey, VersionRange, messages::MetadataRequest};
+use milena_protocol::messages::MetadataRequest;
+use milena_protocol::{ApiKey, VersionRange};
 
 use super::{BrokerIdentity, HandshakeAction, HandshakeError, HandshakeStep, Next, throttle_of};
 use crate::network::{NodeApiVersions, Response, SharedRequest};

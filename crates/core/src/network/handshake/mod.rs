@@ -11,19 +11,18 @@ mod authenticate;
 mod check_cluster;
 mod negotiate_versions;
 
-use std::{collections::VecDeque, fmt::Debug, sync::Arc, time::Duration};
+use std::collections::VecDeque;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::{DecodeError, EncodeError, ErrorCode};
 
-use self::{
-    authenticate::{Authenticate, DetectSasl},
-    check_cluster::CheckCluster,
-    negotiate_versions::NegotiateVersions,
-};
-pub(super) use self::{
-    authenticate::{ChannelSecurity, frame_token},
-    negotiate_versions::newest_version,
-};
+use self::authenticate::{Authenticate, DetectSasl};
+pub(super) use self::authenticate::{ChannelSecurity, frame_token};
+use self::check_cluster::CheckCluster;
+use self::negotiate_versions::NegotiateVersions;
+pub(super) use self::negotiate_versions::newest_version;
 use super::{NodeApiVersions, NodeId, Response, SharedRequest};
 use crate::authentication::{SaslCommand, SaslStep, SaslToken};
 

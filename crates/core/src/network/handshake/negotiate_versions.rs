@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use milena_protocol::{
-    ApiKey, ErrorCode, Message, VersionRange,
-    messages::{ApiVersionsRequest, ApiVersionsResponse},
-};
+use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use milena_protocol::{ApiKey, ErrorCode, Message, VersionRange};
 
 use super::{BrokerIdentity, HandshakeAction, HandshakeError, HandshakeStep, Next, throttle_of};
 use crate::network::{NodeApiVersions, Response, SharedRequest};

@@ -6,11 +6,11 @@ use super::{
     ClientResponse, ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, NetworkClient, NodeLane,
     NodeStateChange, Purpose, RequestFailure, StateChange,
 };
-use crate::{
-    engine::Command,
-    network::{Response, in_flight_requests::InFlightRequests, outage::FailedAttempt},
-    time::Instant,
-};
+use crate::engine::Command;
+use crate::network::Response;
+use crate::network::in_flight_requests::InFlightRequests;
+use crate::network::outage::FailedAttempt;
+use crate::time::Instant;
 
 impl NetworkClient {
     /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (connections_19).

@@ -8,14 +8,10 @@ use milena_protocol::{DecodeError, Decoder, decode_response_header};
 use super::{
     ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, NetworkClient, NodeId, NodeLane, Purpose,
 };
-use crate::{
-    engine::Event,
-    network::{
-        Response,
-        handshake::{HandshakeError, HandshakeInput},
-    },
-    time::Instant,
-};
+use crate::engine::Event;
+use crate::network::Response;
+use crate::network::handshake::{HandshakeError, HandshakeInput};
+use crate::time::Instant;
 
 /// The limit for the array elements of a response in a handshake. The longest real array has the brokers of the cluster.
 const HANDSHAKE_ELEMENTS_MAX: usize = 1 << 16;

@@ -10,15 +10,11 @@ use super::{
     ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, NetworkClient, NodeLane,
     NodeStateChange, Purpose, StateChange,
 };
-use crate::{
-    authentication::{AuthenticationFailure, SaslBytes, SaslCommand},
-    engine::Command,
-    network::{
-        OutboundRequest,
-        handshake::{HandshakeAction, HandshakeError, HandshakeInput, frame_token},
-    },
-    time::Instant,
-};
+use crate::authentication::{AuthenticationFailure, SaslBytes, SaslCommand};
+use crate::engine::Command;
+use crate::network::OutboundRequest;
+use crate::network::handshake::{HandshakeAction, HandshakeError, HandshakeInput, frame_token};
+use crate::time::Instant;
 
 /// A shorter session gets a new connection, because Kafka refuses two logins on one connection within a second.
 const RENEWABLE_LIFETIME_MIN: Duration = Duration::from_secs(2);

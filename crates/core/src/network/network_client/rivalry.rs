@@ -3,14 +3,10 @@
 use std::sync::Arc;
 
 use super::{ConnectionId, NetworkClient, NodeLane, next_correlation};
-use crate::{
-    engine::Command,
-    network::{
-        in_flight_requests::{InFlightRequest, Repeatable},
-        rival::Rival,
-    },
-    time::Instant,
-};
+use crate::engine::Command;
+use crate::network::in_flight_requests::{InFlightRequest, Repeatable};
+use crate::network::rival::Rival;
+use crate::time::Instant;
 
 impl NetworkClient {
     /// Opens the rival connection of a silent connection, or repeats the requests on it, whichever is due.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{ConnectionState, NetworkClient, NodeId};
-use crate::{network::cluster_connection_states::NodeConnection, time::Instant};
+use crate::network::cluster_connection_states::NodeConnection;
+use crate::time::Instant;
 
 /// If no broker is connected, the client connects to the next one in parallel after this time. The time doubles for each further one. 5 ms
 /// are longer than a handshake within a data centre, and too short to notice if the first broker is dead (unhealthy_39). With slower

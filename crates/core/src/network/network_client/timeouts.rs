@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use super::{ConnectionState, DisconnectCause, Lane, NetworkClient, NodeLane, StateChange};
-use crate::{
-    network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection},
-    time::Instant,
-};
+use crate::network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection};
+use crate::time::Instant;
 
 impl NetworkClient {
     /// Handles the timeouts that are due. The client calls it in each turn, after the events.

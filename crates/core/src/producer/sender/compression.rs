@@ -5,14 +5,14 @@ use std::sync::Arc;
 use milena_protocol::records::Compression;
 
 use super::{ProducerTurn, Sender};
-use crate::{
-    cluster::NodeId,
-    producer::{
-        CompressionJob, ProduceError, completion::Outcome, compression_job::BatchCompression,
-        error::encoding_fault, producer_batch::ProducerBatch, size_limits::Room,
-    },
-    work,
-};
+use crate::cluster::NodeId;
+use crate::producer::completion::Outcome;
+use crate::producer::compression_job::BatchCompression;
+use crate::producer::error::encoding_fault;
+use crate::producer::producer_batch::ProducerBatch;
+use crate::producer::size_limits::Room;
+use crate::producer::{CompressionJob, ProduceError};
+use crate::work;
 
 /// The size of a group in bytes. A new job starts when it is reached.
 const COMPRESSION_GROUP_BYTES: usize = 128 << 10;

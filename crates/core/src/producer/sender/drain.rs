@@ -1,32 +1,27 @@
 //! Takes ready batches and sends them (Kafka: `RecordAccumulator.drainBatchesForOneNode`, `Sender.sendProduceRequest`).
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
-use milena_protocol::{
-    Message, VersionRange,
-    messages::{PartitionProduceData, ProduceRequest, TopicProduceData},
-    records::Compression,
-};
+use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use milena_protocol::records::Compression;
+use milena_protocol::{Message, VersionRange};
 
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic};
-use crate::{
-    config::Acks,
-    network::{ClientRequest, NodeId},
-    producer::{
-        ProduceError, ProducerState,
-        completion::Outcome,
-        error::encoding_fault,
-        partition_queue::QueueId,
-        partition_state::{InFlightBatch, PartitionState},
-        producer_batch::ProducerBatch,
-        producer_metrics::{record_request, traffic_of},
-        size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead},
-    },
-    time::Instant,
-    work,
-};
+use crate::config::Acks;
+use crate::network::{ClientRequest, NodeId};
+use crate::producer::completion::Outcome;
+use crate::producer::error::encoding_fault;
+use crate::producer::partition_queue::QueueId;
+use crate::producer::partition_state::{InFlightBatch, PartitionState};
+use crate::producer::producer_batch::ProducerBatch;
+use crate::producer::producer_metrics::{record_request, traffic_of};
+use crate::producer::size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead};
+use crate::producer::{ProduceError, ProducerState};
+use crate::time::Instant;
+use crate::work;
 
 /// The last version that identifies topics by name. Used while a topic's id is unknown (KIP-516).
 const LAST_VERSION_WITH_NAMES: i16 = 12;

@@ -1,24 +1,21 @@
 //! Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (accumulator_27).
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
 use super::{ProducerTurn, Sender};
-use crate::{
-    authentication::AuthenticationFailure,
-    metadata::Metadata,
-    network::{NetworkClient, NodeId},
-    producer::{
-        ProduceError,
-        completion::{Completer, Outcome},
-        idempotence_manager::NOT_AUTHORIZED,
-        partition_queue::PartitionQueue,
-        partition_state::{InFlightBatch, PartitionState},
-    },
-    time::Instant,
-    work,
-};
+use crate::authentication::AuthenticationFailure;
+use crate::metadata::Metadata;
+use crate::network::{NetworkClient, NodeId};
+use crate::producer::ProduceError;
+use crate::producer::completion::{Completer, Outcome};
+use crate::producer::idempotence_manager::NOT_AUTHORIZED;
+use crate::producer::partition_queue::PartitionQueue;
+use crate::producer::partition_state::{InFlightBatch, PartitionState};
+use crate::time::Instant;
+use crate::work;
 
 impl Sender {
     /// Fails expired batches and calculates when the next one expires.

@@ -19,13 +19,12 @@
 //! Without idempotence both brokers may write the batch, so this requires `milena.take.back.duplicates`.
 
 use super::Sender;
-use crate::{
-    config::Acks,
-    network::{ConnectionState, NetworkClient, NodeId},
-    producer::{partition_state::PartitionState, producer_state::ProducerState},
-    time::Instant,
-    work,
-};
+use crate::config::Acks;
+use crate::network::{ConnectionState, NetworkClient, NodeId};
+use crate::producer::partition_state::PartitionState;
+use crate::producer::producer_state::ProducerState;
+use crate::time::Instant;
+use crate::work;
 
 impl Sender {
     /// Takes back the batches in flight to former leaders: for each partition all of them or none.

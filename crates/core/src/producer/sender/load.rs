@@ -1,18 +1,16 @@
 //! Calculates the queue length of each partition for the partitioner (KIP-794, `RecordAccumulator.updatePartitionLoadStats`).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{Sender, routes::NodeQueue};
-use crate::{
-    network::{NetworkClient, NodeId},
-    producer::{BuiltInPartitioner, PartitionLoad, producer_batch::ProducerBatch},
-    time::Instant,
-    work,
-};
+use super::Sender;
+use super::routes::NodeQueue;
+use crate::network::{NetworkClient, NodeId};
+use crate::producer::producer_batch::ProducerBatch;
+use crate::producer::{BuiltInPartitioner, PartitionLoad};
+use crate::time::Instant;
+use crate::work;
 
 /// The minimum time between two measurements, because each one takes the lock of every active partition.
 const INTERVAL: Duration = Duration::from_millis(10);

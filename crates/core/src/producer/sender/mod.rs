@@ -17,33 +17,29 @@ mod suspected_memory;
 mod transactional;
 mod unused_topics;
 
-use std::{
-    any::Any,
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::any::Any;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
 
-use milena_protocol::{Uuid, records::Compression};
-use rand::{SeedableRng, rngs::SmallRng};
+use milena_protocol::Uuid;
+use milena_protocol::records::Compression;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
-use super::{
-    AppendError, ProduceError, RecordAccumulator,
-    completion::Outcome,
-    partition_queue::{PartitionQueue, QueueId},
-    partition_state::Partitions,
-    producer_state::ProducerState,
-    size_limits::SizeLimits,
-};
-use crate::{
-    backoff::ExponentialBackoff,
-    client::{Completion, RequestManager, Turn},
-    config::{Acks, ProducerConfig},
-    engine::Job,
-    network::{NodeId, NodeStateChange, RequestToken},
-    time::Instant,
-    work,
-};
+use super::completion::Outcome;
+use super::partition_queue::{PartitionQueue, QueueId};
+use super::partition_state::Partitions;
+use super::producer_state::ProducerState;
+use super::size_limits::SizeLimits;
+use super::{AppendError, ProduceError, RecordAccumulator};
+use crate::backoff::ExponentialBackoff;
+use crate::client::{Completion, RequestManager, Turn};
+use crate::config::{Acks, ProducerConfig};
+use crate::engine::Job;
+use crate::network::{NodeId, NodeStateChange, RequestToken};
+use crate::time::Instant;
+use crate::work;
 
 /// The client's parts that the Sender uses in a turn.
 type ProducerTurn<'a> = Turn<'a, ProducerState>;

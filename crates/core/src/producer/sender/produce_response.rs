@@ -1,39 +1,33 @@
 //! Handles produce responses (Kafka: `Sender.handleProduceResponse`, `completeBatch`).
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
 
 use foldhash::fast::FixedState;
-use milena_protocol::{
-    ErrorCode, Uuid,
-    messages::{PartitionProduceResponse, ProduceRequest, produce_response::NodeEndpoint},
-};
-use rand::{SeedableRng, rngs::SmallRng};
+use milena_protocol::messages::produce_response::NodeEndpoint;
+use milena_protocol::messages::{PartitionProduceResponse, ProduceRequest};
+use milena_protocol::{ErrorCode, Uuid};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic};
-use crate::{
-    cluster::Node,
-    config::Acks,
-    metadata::{LeaderHint, Metadata, RefreshReason},
-    metrics::{SensorId, Traffic},
-    network::{NodeId, RequestFailure, RequestToken, Response},
-    producer::{
-        ProduceError,
-        completion::Outcome,
-        error::encoding_fault,
-        idempotence_manager::not_authorized,
-        partition_queue::QueueId,
-        partition_state::InFlightBatch,
-        producer_batch::ProducerBatch,
-        producer_state::ProducerState,
-        transaction_progress::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES},
-    },
-    time::Instant,
-    work,
-};
+use crate::cluster::Node;
+use crate::config::Acks;
+use crate::metadata::{LeaderHint, Metadata, RefreshReason};
+use crate::metrics::{SensorId, Traffic};
+use crate::network::{NodeId, RequestFailure, RequestToken, Response};
+use crate::producer::ProduceError;
+use crate::producer::completion::Outcome;
+use crate::producer::error::encoding_fault;
+use crate::producer::idempotence_manager::not_authorized;
+use crate::producer::partition_queue::QueueId;
+use crate::producer::partition_state::InFlightBatch;
+use crate::producer::producer_batch::ProducerBatch;
+use crate::producer::producer_state::ProducerState;
+use crate::producer::transaction_progress::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES};
+use crate::time::Instant;
+use crate::work;
 
 /// From this version on the client must respect throttle_time_ms itself (KIP-219).
 const FIRST_VERSION_TO_THROTTLE: i16 = 6;

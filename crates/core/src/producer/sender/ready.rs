@@ -3,12 +3,10 @@
 use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::{Sender, Settings};
-use crate::{
-    network::{NetworkClient, NodeId},
-    producer::partition_state::{Blocked, PartitionState},
-    time::Instant,
-    work,
-};
+use crate::network::{NetworkClient, NodeId};
+use crate::producer::partition_state::{Blocked, PartitionState};
+use crate::time::Instant;
+use crate::work;
 
 /// The size at which a batch is sent before linger.ms has passed: batch.size for an idle node, and twice as much for each request in
 /// flight.

@@ -1,16 +1,16 @@
 //! The leaders of the active partitions, and the batches for each node.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::{ProducerTurn, Sender};
-use crate::{
-    cluster::Cluster,
-    metadata::RefreshReason,
-    network::NodeId,
-    producer::{partition_queue::QueueId, producer_state::ProducerState},
-    time::Instant,
-    work,
-};
+use crate::cluster::Cluster;
+use crate::metadata::RefreshReason;
+use crate::network::NodeId;
+use crate::producer::partition_queue::QueueId;
+use crate::producer::producer_state::ProducerState;
+use crate::time::Instant;
+use crate::work;
 
 /// The active partitions, grouped by leader.
 #[derive(Debug, Default)]

@@ -1,13 +1,13 @@
 //! Limits the memory of records for brokers that do not respond, and moves such records to other partitions if possible.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::Sender;
-use crate::{
-    network::NetworkClient,
-    producer::{partition_queue::QueueId, partition_state::PartitionState},
-    work,
-};
+use crate::network::NetworkClient;
+use crate::producer::partition_queue::QueueId;
+use crate::producer::partition_state::PartitionState;
+use crate::work;
 
 /// The active partitions whose records cannot be sent.
 #[derive(Debug, Default)]

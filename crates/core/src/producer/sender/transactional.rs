@@ -5,15 +5,13 @@ use std::sync::Arc;
 use milena_protocol::ErrorCode;
 
 use super::{ProducerTurn, Sender};
-use crate::{
-    cluster::TopicPartition,
-    producer::{
-        ProduceError, ProducerState, QueueId, completion::Outcome, partition_sequence::PartitionSequence,
-        transaction_progress::RecordHandling,
-    },
-    time::Instant,
-    work,
-};
+use crate::cluster::TopicPartition;
+use crate::producer::completion::Outcome;
+use crate::producer::partition_sequence::PartitionSequence;
+use crate::producer::transaction_progress::RecordHandling;
+use crate::producer::{ProduceError, ProducerState, QueueId};
+use crate::time::Instant;
+use crate::work;
 
 impl Sender {
     /// Applies the state of the transaction to the active partitions. Returns whether batches may be sent.

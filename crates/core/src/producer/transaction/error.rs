@@ -1,10 +1,13 @@
 //! Why a transaction, or a call for it, has failed.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
-use crate::{authentication::AuthenticationFailure, cluster::TopicPartition, producer::ProduceError};
+use crate::authentication::AuthenticationFailure;
+use crate::cluster::TopicPartition;
+use crate::producer::ProduceError;
 
 /// The error of a call of a transactional producer. The variant says how the application continues.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,22 +1,17 @@
 //! [`TransactionHandle`]: the application's side of a producer's transactions.
 
-use std::{
-    future::poll_fn,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    task::Poll,
-};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 
 use atomic_waker::AtomicWaker;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{
-    TransactionError, TransactionFailure, TransactionOffsets,
-    state::{TransactionCall, TransactionCalls, TransactionPhase},
-};
-use crate::{producer::ProducerIdentity, signal::Signal};
+use super::state::{TransactionCall, TransactionCalls, TransactionPhase};
+use super::{TransactionError, TransactionFailure, TransactionOffsets};
+use crate::producer::ProducerIdentity;
+use crate::signal::Signal;
 
 /// Begins and ends the transactions of a producer. The application makes one call at a time, and appends no record during a call that
 /// ends the transaction.

@@ -1,28 +1,26 @@
 //! [`TransactionManager`]: sends the requests of a transactional producer to its coordinators, one at a time.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::ErrorCode;
-use rand::{SeedableRng, rngs::SmallRng};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
-use super::{
-    TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets,
-    error::is_always_fatal,
-    features::TransactionFeatures,
-    requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported},
-    state::{TransactionCalls, TransactionPhase as Phase},
+use super::error::is_always_fatal;
+use super::features::TransactionFeatures;
+use super::requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported};
+use super::state::{TransactionCalls, TransactionPhase as Phase};
+use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
+use crate::backoff::ExponentialBackoff;
+use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
+use crate::config::ProducerConfig;
+use crate::network::{Lane, NodeStateChange, RequestFailure, RequestToken, StateChange};
+use crate::producer::transaction_progress::{
+    CONCURRENT_BACKOFF, CONCURRENT_RETRIES, RecordHandling, TransactionProgress,
 };
-use crate::{
-    backoff::ExponentialBackoff,
-    client::{Completion, RequestManager, Turn, UnsentRequest},
-    config::ProducerConfig,
-    network::{Lane, NodeStateChange, RequestFailure, RequestToken, StateChange},
-    producer::{
-        ProduceError, ProducerIdentity, ProducerState, RecordAccumulator,
-        transaction_progress::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES, RecordHandling, TransactionProgress},
-    },
-    time::Instant,
-};
+use crate::producer::{ProduceError, ProducerIdentity, ProducerState, RecordAccumulator};
+use crate::time::Instant;
 
 type ProducerTurn<'a> = Turn<'a, ProducerState>;
 

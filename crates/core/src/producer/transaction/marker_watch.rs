@@ -3,16 +3,17 @@
 //! The coordinator answers EndTxn before it writes the markers. If a batch arrives in between, Kafka's leader cannot add its partition,
 //! and sleeps for add.partitions.to.txn.retry.backoff.ms (20 ms). The markers usually take much less, so asking is faster.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use milena_protocol::messages::DescribeTransactionsRequest;
 
-use crate::{
-    client::{Completion, CoordinatorKey, CoordinatorType, RequestManager, Target, Turn, UnsentRequest},
-    network::Lane,
-    producer::{ProducerState, RecordAccumulator},
-    time::Instant,
+use crate::client::{
+    Completion, CoordinatorKey, CoordinatorType, RequestManager, Target, Turn, UnsentRequest,
 };
+use crate::network::Lane;
+use crate::producer::{ProducerState, RecordAccumulator};
+use crate::time::Instant;
 
 const ASK_INTERVAL: Duration = Duration::from_millis(1);
 

@@ -1,6 +1,7 @@
 //! [`TransactionOffsets`]: the offsets that a transaction commits for a consumer group (KIP-447).
 
-use std::{fmt, sync::Arc};
+use std::fmt;
+use std::sync::Arc;
 
 use milena_protocol::Uuid;
 

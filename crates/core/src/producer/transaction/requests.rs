@@ -2,27 +2,24 @@
 
 use std::sync::Arc;
 
-use milena_protocol::{
-    ErrorCode,
-    messages::{
-        AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest,
-        InitProducerIdRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
-        add_partitions_to_txn_request::AddPartitionsToTxnTopic,
-        txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
-    },
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use milena_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use milena_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest,
+    InitProducerIdRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 
-use super::{
-    ConsumedOffset, TransactionFailure, TransactionOffsets,
-    error::{is_always_fatal, is_stale_membership},
-};
-use crate::{
-    client::{ClientCore, Completion, CoordinatorKey, CoordinatorType, Target},
-    cluster::TopicPartition,
-    network::{RequestFailure, SharedRequest, Versioned},
-    producer::{ProducerIdentity, QueueId, transaction_progress::TransactionSettings},
-    time::Instant,
-};
+use super::error::{is_always_fatal, is_stale_membership};
+use super::{ConsumedOffset, TransactionFailure, TransactionOffsets};
+use crate::client::{ClientCore, Completion, CoordinatorKey, CoordinatorType, Target};
+use crate::cluster::TopicPartition;
+use crate::network::{RequestFailure, SharedRequest, Versioned};
+use crate::producer::transaction_progress::TransactionSettings;
+use crate::producer::{ProducerIdentity, QueueId};
+use crate::time::Instant;
 
 /// From this version, InitProducerId can raise the epoch of a running producer (KIP-360).
 const INIT_WITH_EPOCH: i16 = 3;

@@ -1,9 +1,11 @@
 //! The states of a transactional producer, and the calls that each state accepts.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::{TransactionError, TransactionFailure, TransactionOffsets};
-use crate::{producer::ProducerIdentity, time::Instant};
+use crate::producer::ProducerIdentity;
+use crate::time::Instant;
 
 /// Kafka: `TransactionManager.State`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -121,7 +123,8 @@ impl TransactionCalls {
 
     /// Starts a call, or continues the same call after a timeout.
     pub(super) fn start(&mut self, call: TransactionCall) -> Result<(), TransactionError> {
-        use {TransactionCall as Call, TransactionPhase as Phase};
+        use TransactionCall as Call;
+        use TransactionPhase as Phase;
         if self.unfinished_call() == Some(call) && call != Call::SendOffsets {
             self.resume();
             return Ok(());

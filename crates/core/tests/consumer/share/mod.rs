@@ -5,42 +5,29 @@ mod fetching;
 mod membership;
 mod sessions;
 
-use std::{
-    cell::{RefCell, RefMut},
-    collections::{BTreeMap, VecDeque},
-    ops::{Range, RangeInclusive},
-    rc::Rc,
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::cell::{RefCell, RefMut};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::{Range, RangeInclusive};
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use milena_core::{
-    consumer::{
-        LeaderRequestError,
-        share::{
-            AcknowledgeType::{self, Accept, Gap, Reject, Release, Renew},
-            LockedRecord, ShareConfig, ShareEngine, ShareError, ShareHandle,
-        },
-    },
-    engine::Engine,
+use milena_core::consumer::LeaderRequestError;
+use milena_core::consumer::share::AcknowledgeType::{self, Accept, Gap, Reject, Release, Renew};
+use milena_core::consumer::share::{LockedRecord, ShareConfig, ShareEngine, ShareError, ShareHandle};
+use milena_core::engine::Engine;
+use milena_protocol::messages::find_coordinator_response::Coordinator;
+use milena_protocol::messages::share_fetch_response::PartitionData;
+use milena_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
+use milena_protocol::messages::{
+    AcquiredRecords, FindCoordinatorResponse, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+    ShareAcknowledgeTopicResponse, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, share_acknowledge_response,
 };
-use milena_protocol::{
-    ApiKey, ErrorCode, Request, Uuid,
-    messages::{
-        AcquiredRecords, FindCoordinatorResponse, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
-        ShareAcknowledgeTopicResponse, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
-        ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
-        find_coordinator_response::Coordinator,
-        share_acknowledge_response,
-        share_fetch_response::PartitionData,
-        share_group_heartbeat_response::{Assignment, TopicPartitions},
-    },
-};
+use milena_protocol::{ApiKey, ErrorCode, Request, Uuid};
 
-use crate::{
-    batch,
-    support::{Harness, Peer, PeerRequest, Reply, START, config, ms, secs},
-};
+use crate::batch;
+use crate::support::{Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
 
 const EXPLICIT: (&str, &str) = ("share.acknowledgement.mode", "explicit");
 

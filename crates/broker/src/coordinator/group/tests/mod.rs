@@ -25,9 +25,8 @@ use super::classic::{
 };
 use super::context::{GroupContext, GroupShard};
 use super::description::GroupDescription;
-use super::offsets as committed;
 use super::state::GroupOffsets;
-use super::{listing, membership};
+use super::{listing, membership, offsets as committed};
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
 use crate::configs::{GroupConfig, GroupConfigs};
 use crate::coordinator::runtime::harness::ShardHarness;

@@ -23,11 +23,9 @@ mod round_robin;
 mod sticky;
 mod sticky_general;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
 
 use crate::cluster::{Cluster, TopicPartition};
 

@@ -1,6 +1,7 @@
 //! [`PartitionMovements`]: the partitions that have moved while an assignment is balanced.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::java_order::JavaPartitionSet;
 use crate::cluster::TopicPartition;

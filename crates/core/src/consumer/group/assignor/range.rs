@@ -1,9 +1,7 @@
 //! The range assignor.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::{AssignableTopics, GroupMember, ReplicaRacks, members_in_order, racks_matter};
 use crate::cluster::TopicPartition;

@@ -1,6 +1,7 @@
 //! The roundrobin assignor.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::{AssignableTopics, GroupMember, members_in_order};
 use crate::cluster::TopicPartition;

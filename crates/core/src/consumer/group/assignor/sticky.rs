@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{
-    AssignableTopics, GroupMember, claims::Claims, java_order::iteration_order, rack_match::RackMatch,
-    sticky_general,
-};
+use super::claims::Claims;
+use super::java_order::iteration_order;
+use super::rack_match::RackMatch;
+use super::{AssignableTopics, GroupMember, sticky_general};
 use crate::cluster::TopicPartition;
 
 /// A balanced assignment.

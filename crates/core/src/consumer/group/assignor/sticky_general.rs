@@ -1,14 +1,13 @@
 //! The sticky assignors for members with different topics. The result is as balanced as the subscriptions allow.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use super::{
-    AssignableTopics, GroupMember, claims::Claims, java_order::iteration_order,
-    partition_movements::PartitionMovements, rack_match::RackMatch,
-};
+use super::claims::Claims;
+use super::java_order::iteration_order;
+use super::partition_movements::PartitionMovements;
+use super::rack_match::RackMatch;
+use super::{AssignableTopics, GroupMember};
 use crate::cluster::TopicPartition;
 
 /// Lets members keep their partitions, and assigns the others to the members with the fewest partitions. Then moves single partitions from
