@@ -10,13 +10,15 @@ use super::completion::{Outcome, Piece};
 use super::partition_queue::OpenBatch;
 use super::placement::Placement;
 use super::size_limits::BatchLimit;
+use crate::invariant::bug;
 
 impl OpenBatch {
     /// Returns the records in smaller batches. The first two keep the limit. Later ones double, as the limit is expected to.
-    ///
-    /// Returns the unchanged batch if it cannot be decoded. That would be a bug.
     pub(super) fn cut(self, limit: BatchLimit, pool: &Arc<BufferPool>) -> Vec<Self> {
-        let Ok(parts) = self.cut_records(limit) else { return vec![self] };
+        let Ok(parts) = self.cut_records(limit) else {
+            bug!("cannot decode an open batch to cut it");
+            return vec![self];
+        };
         let (mut batches, mut pieces, mut first) = (Vec::new(), Vec::new(), 0);
         for (mut builder, placement) in parts {
             builder.shrink_to(builder.len());

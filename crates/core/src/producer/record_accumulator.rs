@@ -27,6 +27,7 @@ use super::unseen_failures::{Undelivered, UnseenFailures};
 use super::{AppendError, BatchObserver, Delivery, ProduceError};
 use crate::cluster::{TopicInfo, TopicPartition};
 use crate::config::{KeyPartitioner, ProducerConfig};
+use crate::invariant::bug;
 use crate::metrics::ClientMetrics;
 use crate::record::Record;
 use crate::signal::Signal;
@@ -347,7 +348,7 @@ impl RecordAccumulator {
                 };
                 changed = self.open_batch(queue, &mut state, memory, now) || open;
                 let Some(appended) = queue.append(&mut state, record, timestamp, needed, sticky) else {
-                    // Not reached: a new batch accepts its first record whatever its size.
+                    bug!("a new batch of {queue:?} has refused its first record");
                     return Err(AppendError::Closed);
                 };
                 appended

@@ -9,6 +9,7 @@ use super::buffer_pool::BufferPool;
 use super::completion::{Outcome, Piece};
 use super::partition_queue::OpenBatch;
 use super::placement::Placement;
+use crate::invariant::bug;
 
 impl OpenBatch {
     /// Separates the records that may go to another partition from the others.
@@ -19,7 +20,10 @@ impl OpenBatch {
         if self.placement.all_movable() {
             return Ok(RescueSplit { stay: None, go: self });
         }
-        let Ok(([stay, go], runs)) = self.split_records() else { return Err(Box::new(self)) };
+        let Ok(([stay, go], runs)) = self.split_records() else {
+            bug!("cannot decode an open batch to move its records");
+            return Err(Box::new(self));
+        };
         let Self { mut memory, completer, created_at, .. } = self;
         let go = Self {
             memory: pool.force(go.len(), memory.account()),

@@ -1,0 +1,39 @@
+//! [`bug!`]: marks a case that cannot occur, so that a reader can tell it from a normal one, and tests notice it.
+
+use std::fmt::Arguments;
+use std::panic::Location;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Reports a broken invariant, with a message like that of `format!`.
+///
+/// With debug assertions it panics, so tests and the simulation fail. Otherwise it logs an error, once for each place, and returns: the
+/// caller must go on safely. Bytes from a peer are never an invariant. They get an error.
+macro_rules! bug {
+    ($($message:tt)+) => {{
+        static IS_LOGGED: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
+        $crate::invariant::report(&IS_LOGGED, format_args!($($message)+));
+    }};
+}
+pub(crate) use bug;
+
+/// The body of [`bug!`].
+#[cold]
+#[track_caller]
+pub(crate) fn report(is_logged: &AtomicBool, message: Arguments<'_>) {
+    if cfg!(debug_assertions) {
+        panic!("bug in the client: {message}");
+    }
+    if !is_logged.swap(true, Ordering::Relaxed) {
+        let place = Location::caller();
+        tracing::error!("bug in the client at {place}, please report it: {message}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic = "bug in the client: queue 7 is missing")]
+    fn bug_panics_only_with_debug_assertions() {
+        bug!("queue {} is missing", 7);
+    }
+}
