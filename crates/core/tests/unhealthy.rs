@@ -409,7 +409,7 @@ fn unhealthy_37_suspected_broker_cannot_use_all_memory() {
     let pool = Arc::clone(test.shared.accumulator().pool());
     assert!(pool.free() >= pool.total() / 2 - (2 << 10), "{} of {}", pool.free(), pool.total());
     assert!(kept.len() > 20, "half of the memory is used");
-    assert_eq!(wait.held_up_by().as_deref(), Some("broker 3 (b3:9092) does not answer"));
+    assert_eq!(wait.suspicion().as_deref(), Some("broker 3 (b3:9092) does not answer"));
     assert!(!pool.has_waiters(), "it waits alone");
     // Records for the other brokers are not affected, and may use the rest.
     for _ in 0..500 {

@@ -34,7 +34,7 @@ impl From<AppendError> for Error {
                 return details.partition(&topic, partition).into();
             }
             AppendError::BufferFull { .. } => (ErrorKind::BufferFull, Fault::Environment),
-            AppendError::HeldUp { .. } => (ErrorKind::BufferFull, Fault::Peer),
+            AppendError::SuspectedMemoryFull { .. } => (ErrorKind::BufferFull, Fault::Peer),
             AppendError::Closed => (ErrorKind::Closed, Fault::Caller),
             AppendError::Fatal(cause) => {
                 let Details { kind, fault, code, .. } = of_produce(cause);

@@ -414,12 +414,12 @@ impl GroupConsumer {
         let (now, release_timeout) = (self.control.clock.now(), GroupHandle::release_timeout(timeout));
         let client = self.control.handle.consumer().client().clone();
         let left = client.until(now + release_timeout, self.unsubscribe()).await;
-        let obstacle = self.control.handle.leave_obstacle();
+        let wait_reason = self.control.handle.leave_wait_reason();
         self.control.handle.close(now + timeout);
         self.driver.ended().await;
         left.unwrap_or_else(|| {
             let text = format!(
-                "close has timed out after {} ms waiting for {obstacle}",
+                "close has timed out after {} ms waiting for {wait_reason}",
                 release_timeout.as_millis()
             );
             Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))

@@ -409,8 +409,8 @@ impl Producer {
     fn buffer_full(&self, wait: &MemoryWait) -> AppendError {
         self.meter().count(SensorId::BufferExhausted);
         let (pool, needed, waited) = (self.shared.accumulator().pool(), wait.needed(), self.max_block);
-        match wait.held_up_by() {
-            Some(reason) => AppendError::HeldUp { reason, needed, share: pool.share(), waited },
+        match wait.suspicion() {
+            Some(reason) => AppendError::SuspectedMemoryFull { reason, needed, share: pool.share(), waited },
             None => AppendError::BufferFull { needed, total: pool.total(), waited },
         }
     }

@@ -9,7 +9,7 @@ use milena_protocol::{ApiKey, ErrorCode, Request};
 
 use super::coordinators::{Coordinators, FindCoordinator, found_in, nodes_in};
 use super::throttle::throttle_time;
-use super::unsent_requests::{UnsentRequests, obstacle_of};
+use super::unsent_requests::{UnsentRequests, wait_reason_of};
 use super::{ClientHandle, Completion, Target, UnsentRequest};
 use crate::cluster::NodeId;
 use crate::config::ClientConfig;
@@ -146,8 +146,8 @@ impl ClientCore {
     }
 
     /// The reason why a submitted request has no response yet, if it is known.
-    pub(crate) fn obstacle(&self, token: RequestToken, now: Instant) -> Option<Arc<str>> {
-        obstacle_of(self.unsent.get(token)?, &self.metadata, &self.network, &self.coordinators, now)
+    pub(crate) fn wait_reason(&self, token: RequestToken, now: Instant) -> Option<Arc<str>> {
+        wait_reason_of(self.unsent.get(token)?, &self.metadata, &self.network, &self.coordinators, now)
     }
 
     /// Asks whether a suspected broker is still in the cluster. Returns when to ask again.

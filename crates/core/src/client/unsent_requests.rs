@@ -280,7 +280,7 @@ impl UnsentRequests {
         coordinators: &Coordinators,
         now: Instant,
     ) {
-        let cause = obstacle_of(&submitted, metadata, network, coordinators, now);
+        let cause = wait_reason_of(&submitted, metadata, network, coordinators, now);
         let failure = RequestFailure::DeadlinePassed {
             target: submitted.target.to_string().into(),
             waited: now - submitted.submitted_at,
@@ -331,7 +331,7 @@ impl UnsentRequests {
 }
 
 /// The reason why a request has no response yet, if it is known.
-pub(super) fn obstacle_of(
+pub(super) fn wait_reason_of(
     submitted: &SubmittedRequest,
     metadata: &Metadata,
     network: &NetworkClient,

@@ -251,12 +251,12 @@ impl OffsetQuery {
     /// The error for partitions without a result after `waited`.
     pub(super) fn time_out(&self, waited: Duration, client: &ClientCore, now: Instant) -> RequestFailure {
         let first = self.partitions.keys().next();
-        let obstacle = || {
+        let wait_reason = || {
             let partition = first?;
             let leader = client.metadata.cluster().leader(&partition.topic, partition.partition)?;
             client.network.unavailability(leader.id, now)
         };
-        let cause = client.metadata.other_cluster().or_else(|| self.last_error.clone()).or_else(obstacle);
+        let cause = client.metadata.other_cluster().or_else(|| self.last_error.clone()).or_else(wait_reason);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
         let mut target = first.map_or_else(String::new, |partition| leader_of(partition).to_string());
         target

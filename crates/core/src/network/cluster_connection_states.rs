@@ -9,13 +9,13 @@ use std::time::Duration;
 use milena_protocol::{ApiKey, VersionRange};
 use rand::rngs::SmallRng;
 
+use super::backup_connection::{BackupConnection, OPEN_AFTER, REPEAT_AFTER, slowest_transfer};
 use super::channel::Channel;
 use super::connect_race::{ADDRESSES_MAX, ConnectRace};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
 use super::in_flight_requests::InFlightRequest;
 use super::other_clusters::OtherClusters;
 use super::outage::{FailedAttempt, Outage, elapsed};
-use super::rival::{OPEN_AFTER, REPEAT_AFTER, Rival, slowest_transfer};
 use super::suspicion::ResponseTimes;
 use super::{ConnectionId, Lane, LinkCapacity, NodeId, NodeLane};
 use crate::authentication::AuthenticationFailure;
@@ -99,7 +99,7 @@ pub(super) struct NodeConnection {
     /// The open connection.
     pub(super) channel: Option<Channel>,
     /// A second connection, while the first one is silent.
-    pub(super) rival: Option<Rival>,
+    pub(super) backup: Option<BackupConnection>,
     pub(super) outage: Outage,
     pub(super) throttled_until: Instant,
     /// When the connection was last used.
@@ -148,7 +148,7 @@ impl NodeConnection {
             is_resolving: false,
             race: ConnectRace::default(),
             channel: None,
-            rival: None,
+            backup: None,
             outage: Outage::default(),
             throttled_until: Instant::ORIGIN,
             last_used: Instant::ORIGIN,
@@ -183,12 +183,12 @@ impl NodeConnection {
         self.state == ConnectionState::Disconnected && now >= self.retry_at && !self.retiring
     }
 
-    /// Whether the connection accepts requests. It does not if it is silent and has a rival: new requests would only wait, and may not be
-    /// repeatable.
+    /// Whether the connection accepts requests. It does not if it is silent and has a backup connection: new requests would only wait, and
+    /// may not be repeatable.
     pub(super) fn is_ready(&self, now: Instant) -> bool {
         self.state == ConnectionState::Ready
             && now >= self.throttled_until
-            && self.rival.is_none()
+            && self.backup.is_none()
             && self.channel.as_ref().is_some_and(|channel| now < channel.renew_at)
     }
 
@@ -236,10 +236,10 @@ impl NodeConnection {
         deadline.unwrap_or(Instant::FAR_FUTURE)
     }
 
-    /// The open connection with this id: the main one or its rival.
+    /// The open connection with this id: the main one or its backup connection.
     pub(super) fn channel_mut(&mut self, connection: ConnectionId) -> Option<&mut Channel> {
-        let rival = self.rival.as_mut().and_then(Rival::channel_mut);
-        self.channel.iter_mut().chain(rival).find(|channel| channel.id == connection)
+        let backup = self.backup.as_mut().and_then(BackupConnection::channel_mut);
+        self.channel.iter_mut().chain(backup).find(|channel| channel.id == connection)
     }
 
     /// The reason why the node is unavailable, with its address. `None` if it responds, or no connection is needed.
@@ -288,12 +288,12 @@ impl NodeConnection {
         self.response_times.bound(floor).max(self.link.expected_transfer_time())
     }
 
-    /// When to open a rival connection, or to repeat the requests on it, if this connection stays silent.
-    pub(super) fn rival_at(&self, floor: Duration) -> Option<Instant> {
+    /// When to open a backup connection, or to repeat the requests on it, if this connection stays silent.
+    pub(super) fn backup_at(&self, floor: Duration) -> Option<Instant> {
         let silent_since = self.silent_since()?;
         let (bound, in_flight) = (self.silence_bound(floor), &self.channel.as_ref()?.in_flight);
-        match &self.rival {
-            Some(rival) => Some(rival.next_at(silent_since + bound * REPEAT_AFTER)),
+        match &self.backup {
+            Some(backup) => Some(backup.next_at(silent_since + bound * REPEAT_AFTER)),
             None if self.last_address.is_some() && in_flight.are_repeatable() => {
                 let transfer = slowest_transfer(in_flight.iter().map(|request| request.bytes).sum());
                 Some(silent_since + transfer.max(bound * OPEN_AFTER))

@@ -3,6 +3,7 @@
 //! [`NetworkClient`] is the entry point. It knows nodes and requests, but no metadata.
 
 mod attempts;
+mod backup_connection;
 mod channel;
 mod cluster_connection_states;
 mod connect_race;
@@ -16,7 +17,6 @@ mod node_lane;
 mod other_clusters;
 mod outage;
 mod request;
-mod rival;
 mod suspicion;
 mod versioned;
 

@@ -24,11 +24,11 @@ const AHEAD_PART: usize = 8;
 
 /// The memory of a producer's batches.
 ///
-/// Each partition queue has an account. The accounts of partitions whose leader does not respond may together use only a share of the
-/// memory, so that the other partitions always have some (unhealthy_37).
+/// Each partition queue has an account. An account is suspected if its partition has a suspected leader, or none. These accounts may
+/// together use only a share of the memory, so that the other partitions always have some (unhealthy_37).
 pub struct BufferPool {
     total: usize,
-    /// The maximum for all held-up accounts together, in bytes.
+    /// The maximum for all suspected accounts together, in bytes.
     share: usize,
     /// The number of waiters. Outside of the lock, because the Sender reads it at each turn.
     waiting: AtomicUsize,
@@ -40,14 +40,14 @@ struct PoolState {
     free: i64,
     /// Waiters in the order of their arrival. Only the first one can get memory.
     waiters: VecDeque<Arc<Waiter>>,
-    /// Waiters of held-up accounts while the share is used up. They do not block other waiters.
+    /// Waiters of suspected accounts while the share is used up. They do not block other waiters.
     parked: VecDeque<Arc<Waiter>>,
     /// The accounts, indexed by the id of the partition queue.
     accounts: Vec<Account>,
     /// The number of accounts that use memory.
     accounts_in_use: usize,
-    /// The bytes that held-up accounts use.
-    held_up_bytes: usize,
+    /// The bytes that suspected accounts use.
+    suspiciontes: usize,
     spare: SpareBuffers,
     closed: bool,
 }
@@ -56,7 +56,7 @@ struct PoolState {
 struct Account {
     bytes: usize,
     /// The reason why the partition's records cannot be sent, if there is one.
-    held_up_by: Option<Arc<str>>,
+    suspicion: Option<Arc<str>>,
 }
 
 struct Waiter {
@@ -71,7 +71,7 @@ enum WaiterState {
     Waiting(Option<Waker>),
     /// The bytes are reserved for the waiter.
     Granted,
-    /// The account is now held up. The caller should try another partition.
+    /// The account is now suspected. The caller should try another partition.
     Again,
     Closed,
     /// The result was taken, or the future was dropped.
@@ -87,14 +87,14 @@ impl BufferPool {
             parked: VecDeque::new(),
             accounts: Vec::new(),
             accounts_in_use: 0,
-            held_up_bytes: 0,
+            suspiciontes: 0,
             spare: SpareBuffers::default(),
             closed: false,
         };
         Self { total, share, waiting: AtomicUsize::new(0), state: Mutex::new(state) }
     }
 
-    /// The maximum for all held-up accounts together, in bytes.
+    /// The maximum for all suspected accounts together, in bytes.
     pub fn share(&self) -> usize {
         self.share
     }
@@ -124,7 +124,7 @@ impl BufferPool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of held-up accounts.
+    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of suspected accounts.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize, account: QueueId) -> Option<Reservation> {
         self.take(bytes, account).then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
@@ -159,8 +159,8 @@ impl BufferPool {
         Reservation { pool: Arc::clone(self), bytes, account }
     }
 
-    /// Waits for `bytes`, which must not exceed [`total`](Self::total), after all earlier waiters. Waiters of held-up accounts have a queue
-    /// of their own. If the account becomes held up during the wait and the record is `movable`, the result is a reservation of 0 bytes:
+    /// Waits for `bytes`, which must not exceed [`total`](Self::total), after all earlier waiters. Waiters of suspected accounts have a queue
+    /// of their own. If the account becomes suspected during the wait and the record is `movable`, the result is a reservation of 0 bytes:
     /// the caller should try another partition.
     pub fn wait(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
         let waiting = Mutex::new(WaiterState::Waiting(None));
@@ -177,26 +177,26 @@ impl BufferPool {
         MemoryWait { pool: Arc::clone(self), waiter }
     }
 
-    /// Sets which accounts are held up, each with the reason. No other account is held up.
-    pub(crate) fn set_held_up(&self, held_up: &BTreeMap<QueueId, Arc<str>>) {
+    /// Sets which accounts are suspected, each with the reason. No other account is.
+    pub(crate) fn set_suspected(&self, suspected: &BTreeMap<QueueId, Arc<str>>) {
         let mut state = self.state.lock();
-        for account in held_up.keys() {
+        for account in suspected.keys() {
             state.account(*account);
         }
-        let mut held_up_bytes = 0;
+        let mut suspiciontes = 0;
         for (id, account) in (0..).zip(&mut state.accounts) {
-            account.held_up_by = held_up.get(&QueueId(id)).map(Arc::clone);
-            if account.held_up_by.is_some() {
-                held_up_bytes += account.bytes;
+            account.suspicion = suspected.get(&QueueId(id)).map(Arc::clone);
+            if account.suspicion.is_some() {
+                suspiciontes += account.bytes;
             }
         }
-        state.held_up_bytes = held_up_bytes;
+        state.suspiciontes = suspiciontes;
         self.grant_to_waiters(state);
     }
 
-    /// The reason why an account is held up, if it is.
-    pub(crate) fn held_up_by(&self, account: QueueId) -> Option<Arc<str>> {
-        self.state.lock().accounts.get(account.index())?.held_up_by.clone()
+    /// The reason why an account is suspected, if it is.
+    pub(crate) fn suspicion(&self, account: QueueId) -> Option<Arc<str>> {
+        self.state.lock().accounts.get(account.index())?.suspicion.clone()
     }
 
     /// A buffer for a batch with this reservation. It is never larger, because the reservation must match the memory in use.
@@ -276,13 +276,13 @@ impl PoolState {
         &mut self.accounts[place]
     }
 
-    fn is_held_up(&self, account: QueueId) -> bool {
-        self.accounts.get(account.index()).is_some_and(|account| account.held_up_by.is_some())
+    fn is_suspected(&self, account: QueueId) -> bool {
+        self.accounts.get(account.index()).is_some_and(|account| account.suspicion.is_some())
     }
 
     /// The number of bytes to reserve for a batch that will need `expected` and has `held` already.
     fn room_ahead(&self, expected: usize, held: usize, account: QueueId, total: usize) -> usize {
-        if self.is_held_up(account) {
+        if self.is_suspected(account) {
             return 0;
         }
         let most = total / AHEAD_PART / self.accounts_in_use.max(1);
@@ -293,9 +293,10 @@ impl PoolState {
         charge
     }
 
-    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of held-up accounts.
+    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of suspected accounts.
     fn take(&mut self, bytes: usize, account: QueueId, share: usize) -> bool {
-        let nobody_before = self.waiters.is_empty() && (self.parked.is_empty() || !self.is_held_up(account));
+        let nobody_before =
+            self.waiters.is_empty() && (self.parked.is_empty() || !self.is_suspected(account));
         let taken = nobody_before && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
         if taken {
             self.charge(bytes, account);
@@ -303,9 +304,9 @@ impl PoolState {
         taken
     }
 
-    /// Whether the share of the held-up accounts allows these bytes. If they use nothing, a record always fits, whatever its size.
+    /// Whether the share of the suspected accounts allows these bytes. If they use nothing, a record always fits, whatever its size.
     fn may_hold(&self, bytes: usize, account: QueueId, share: usize) -> bool {
-        !self.is_held_up(account) || self.held_up_bytes == 0 || self.held_up_bytes + bytes <= share
+        !self.is_suspected(account) || self.suspiciontes == 0 || self.suspiciontes + bytes <= share
     }
 
     fn charge(&mut self, bytes: usize, account: QueueId) {
@@ -314,8 +315,8 @@ impl PoolState {
         let begins = *held == 0 && bytes > 0;
         *held += bytes;
         self.accounts_in_use += usize::from(begins);
-        if self.is_held_up(account) {
-            self.held_up_bytes += bytes;
+        if self.is_suspected(account) {
+            self.suspiciontes += bytes;
         }
     }
 
@@ -325,30 +326,30 @@ impl PoolState {
         let ends = *held > 0 && *held <= bytes;
         *held = held.saturating_sub(bytes);
         self.accounts_in_use -= usize::from(ends);
-        if self.is_held_up(account) {
-            self.held_up_bytes = self.held_up_bytes.saturating_sub(bytes);
+        if self.is_suspected(account) {
+            self.suspiciontes = self.suspiciontes.saturating_sub(bytes);
         }
     }
 
-    /// Moves the waiters whose accounts are no longer held up to the normal queue.
+    /// Moves the waiters whose accounts are no longer suspected to the normal queue.
     fn unpark_freed(&mut self) {
-        if self.parked.iter().all(|waiter| self.is_held_up(waiter.account)) {
+        if self.parked.iter().all(|waiter| self.is_suspected(waiter.account)) {
             return;
         }
         // This is rare: only when a broker responds again.
         let parked = std::mem::take(&mut self.parked);
-        let (held_up, free): (VecDeque<_>, VecDeque<_>) =
-            parked.into_iter().partition(|waiter| self.is_held_up(waiter.account));
-        self.parked = held_up;
+        let (suspected, free): (VecDeque<_>, VecDeque<_>) =
+            parked.into_iter().partition(|waiter| self.is_suspected(waiter.account));
+        self.parked = suspected;
         self.waiters.extend(free);
     }
 
-    /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of a held-up account for which there is
+    /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of a suspected account for which there is
     /// memory.
     fn next_waiter(&mut self, share: usize) -> Option<&Waiter> {
         if self.waiters.is_empty()
             && let Some(first) = self.parked.pop_front_if(|first| {
-                let may_hold = self.held_up_bytes == 0 || self.held_up_bytes + first.needed <= share;
+                let may_hold = self.suspiciontes == 0 || self.suspiciontes + first.needed <= share;
                 may_hold && self.free >= as_i64(first.needed)
             })
         {
@@ -508,9 +509,9 @@ impl MemoryWait {
         self.waiter.needed
     }
 
-    /// The reason why the partition's records cannot be sent, if it waits for the share of held-up accounts.
-    pub fn held_up_by(&self) -> Option<Arc<str>> {
-        self.pool.held_up_by(self.waiter.account)
+    /// The reason why the partition's records cannot be sent, if it waits for the share of suspected accounts.
+    pub fn suspicion(&self) -> Option<Arc<str>> {
+        self.pool.suspicion(self.waiter.account)
     }
 }
 
@@ -571,9 +572,9 @@ mod tests {
     use super::*;
 
     /// A pool of 1,000 bytes. The leader of partition 0 does not respond, so partition 0 may use only 400.
-    fn held_up() -> Arc<BufferPool> {
+    fn suspected() -> Arc<BufferPool> {
         let pool = Arc::new(BufferPool::new(1_000, 400));
-        pool.set_held_up(&[(QueueId(0), "broker 1 does not answer".into())].into());
+        pool.set_suspected(&[(QueueId(0), "broker 1 does not answer".into())].into());
         pool
     }
 
@@ -583,7 +584,7 @@ mod tests {
 
     #[test]
     fn accumulator_28_released_memory_wakes_all_waiters_it_fits() {
-        let pool = held_up();
+        let pool = suspected();
         let large = pool.try_reserve(400, QueueId(0)).expect("the share");
         let mut waits: Vec<_> = (0..5).map(|_| pool.wait(100, QueueId(0), false)).collect();
         assert!(waits.iter_mut().all(|wait| poll(wait).is_pending()), "the share is used up");
@@ -616,7 +617,7 @@ mod tests {
     #[test]
     fn batch_for_a_silent_broker_reserves_no_expected_size() {
         let pool = Arc::new(BufferPool::new(40 << 10, 40 << 10));
-        pool.set_held_up(&[(QueueId(7), "broker 1".into())].into());
+        pool.set_suspected(&[(QueueId(7), "broker 1".into())].into());
         let memory = pool.try_reserve_batch(100, 30_000, QueueId(7)).expect("free");
         assert_eq!(memory.bytes(), 1 << 10);
     }

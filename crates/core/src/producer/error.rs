@@ -57,7 +57,7 @@ pub enum AppendError {
         "{reason}, and the memory for records to such brokers is full ({share} bytes, \
          `milena.suspect.memory.percent` of `buffer.memory`); the record waited {waited:?} for {needed} bytes"
     )]
-    HeldUp {
+    SuspectedMemoryFull {
         /// Which broker does not respond.
         reason: Arc<str>,
         /// The requested bytes.

@@ -141,7 +141,7 @@ impl GroupHandle {
     }
 
     /// Describes what a member that has not left its group yet waits for.
-    pub fn leave_obstacle(&self) -> &'static str {
+    pub fn leave_wait_reason(&self) -> &'static str {
         if self.channel.has_events() {
             "the rebalance listener"
         } else if self.channel.lock().readers.as_ref().is_some_and(PartitionReaders::has_readers) {

@@ -69,7 +69,7 @@ impl Acknowledgement {
     }
 
     /// Why it must not be sent. One ended lock would make all acknowledgements of its partition in the request fail.
-    pub(super) fn obstacle(&self, now: Instant) -> Option<LeaderRequestError> {
+    pub(super) fn wait_reason(&self, now: Instant) -> Option<LeaderRequestError> {
         let expiry = LeaderRequestError::Refused(ErrorCode::INVALID_RECORD_STATE);
         self.source.loss.get().cloned().or((now >= self.deadline).then_some(expiry))
     }

@@ -98,7 +98,7 @@ impl ShareFetcher {
                 .push(one);
         }
         for session in self.sessions.values_mut() {
-            hopeless.extend(session.queue.extract_if(.., |one| one.obstacle(turn.now).is_some()));
+            hopeless.extend(session.queue.extract_if(.., |one| one.wait_reason(turn.now).is_some()));
             // A commit must not wait for a silent broker that is no longer the leader.
             if let Some(request) = session.in_flight.as_mut().filter(|request| turn.now >= request.overdue_at)
             {
@@ -107,7 +107,7 @@ impl ShareFetcher {
             }
         }
         let ends = hopeless.into_iter().map(|one| {
-            let error = one.obstacle(turn.now).unwrap_or(RequestFailure::Closed.into());
+            let error = one.wait_reason(turn.now).unwrap_or(RequestFailure::Closed.into());
             (one, Err(error))
         });
         complete(ends.collect(), turn);

@@ -39,7 +39,7 @@ impl NetworkClient {
             state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
         state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
         let retiring = state.retiring;
-        let (channel, rival) = (state.channel.take(), state.rival.take());
+        let (channel, backup) = (state.channel.take(), state.backup.take());
         let in_flight = channel.iter().flat_map(|channel| channel.in_flight.iter());
         let largest = in_flight.filter(|request| request.measures_link()).map(|request| request.bytes).max();
         match (cause, largest) {
@@ -50,7 +50,7 @@ impl NetworkClient {
             _ => {}
         }
         let open = channel.iter().map(|channel| channel.id);
-        let open = open.chain(rival.and_then(|rival| rival.connection())).chain(state.race.end());
+        let open = open.chain(backup.and_then(|backup| backup.connection())).chain(state.race.end());
         for connection in open.collect::<Vec<_>>() {
             self.metrics.note_end(connection, reason);
             self.drop_connection(connection);
@@ -79,7 +79,7 @@ impl NetworkClient {
         }
     }
 
-    /// Closes the node's connection. If `connection` is the rival connection, closes only that one.
+    /// Closes the node's connection. If `connection` is the backup connection, closes only that one.
     pub(super) fn end_channel(
         &mut self,
         node: NodeLane,
@@ -88,10 +88,10 @@ impl NetworkClient {
         reason: &str,
         now: Instant,
     ) {
-        let rival = self.nodes.get_mut(node).and_then(|state| state.rival.as_mut());
-        match rival.filter(|rival| rival.connection() == Some(connection)) {
-            Some(rival) => {
-                rival.lost(now);
+        let backup = self.nodes.get_mut(node).and_then(|state| state.backup.as_mut());
+        match backup.filter(|backup| backup.connection() == Some(connection)) {
+            Some(backup) => {
+                backup.lost(now);
                 self.drop_connection(connection);
             }
             None => self.disconnect(node, cause, reason, now),

@@ -100,9 +100,10 @@ impl NetworkClient {
         let (Some(state), Some(first)) = (self.nodes.get_mut(node), addresses.first()) else { return };
         if state.state == ConnectionState::Connecting && state.race.update(addresses) {
             self.begin_attempt(node, now);
-        } else if state.rival.is_some() && state.last_address.is_some_and(|last| !addresses.contains(&last)) {
+        } else if state.backup.is_some() && state.last_address.is_some_and(|last| !addresses.contains(&last))
+        {
             state.last_address = Some(*first);
-            self.open_rival(node, now);
+            self.open_backup(node, now);
         }
     }
 
@@ -123,8 +124,8 @@ impl NetworkClient {
         let timeout = self.handshake_timeout();
         let Some(state) = self.nodes.get_mut(node) else { return };
         let handshake = state.new_handshake(&self.security);
-        if let Some(rival) = state.rival.as_mut().filter(|rival| rival.is_opening(connection)) {
-            rival.opened(connection, handshake, now + timeout);
+        if let Some(backup) = state.backup.as_mut().filter(|backup| backup.is_opening(connection)) {
+            backup.opened(connection, handshake, now + timeout);
         } else if state.state == ConnectionState::Connecting {
             let others = state.won(connection, handshake);
             state.opened(timeout, now);
@@ -145,7 +146,7 @@ impl NetworkClient {
             if self.in_flight(node) == 0 {
                 // With acks=0 no response will end the suspicion.
                 self.clear_suspicion(node);
-                self.drop_rival(node);
+                self.drop_backup(node);
             }
         }
     }
@@ -157,7 +158,7 @@ impl NetworkClient {
         };
         state.record_progress(now);
         self.clear_suspicion(node);
-        self.drop_rival(node);
+        self.drop_backup(node);
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
@@ -179,7 +180,7 @@ impl NetworkClient {
         let Some(request) = channel.in_flight.take_answered() else { return };
         let response = response_to(&request, body, self.max_response_size);
         if !request.is_handshake() && !self.is_main(node, connection) {
-            self.rival_won(node, now);
+            self.backup_won(node, now);
         }
         self.note_answer(node, connection, &request, now);
         if request.is_handshake() {
@@ -191,7 +192,7 @@ impl NetworkClient {
         }
     }
 
-    /// Whether this is the node's main connection, not its rival.
+    /// Whether this is the node's main connection, not its backup connection.
     pub(super) fn is_main(&self, node: NodeLane, connection: ConnectionId) -> bool {
         let channel = self.nodes.get(node).and_then(|state| state.channel.as_ref());
         channel.is_some_and(|channel| channel.id == connection)
@@ -214,7 +215,7 @@ impl NetworkClient {
         if !request.is_handshake() {
             state.last_used = now;
             self.clear_suspicion(node);
-            self.drop_rival(node);
+            self.drop_backup(node);
         }
     }
 

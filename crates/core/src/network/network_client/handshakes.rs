@@ -87,7 +87,7 @@ impl NetworkClient {
         Ok(())
     }
 
-    /// Handles the end of a handshake. A rival connection stays unused until it has to replace the silent one.
+    /// Handles the end of a handshake. A backup connection stays unused until it has to replace the silent one.
     fn handshake_done(&mut self, node: NodeLane, connection: ConnectionId, now: Instant) {
         let is_main = self.is_main(node, connection);
         let Some(state) = self.nodes.get_mut(node) else { return };

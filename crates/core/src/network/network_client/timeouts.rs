@@ -1,4 +1,4 @@
-//! Everything that happens at a certain time: timeouts, suspicion, warnings, rival connections, closing idle connections.
+//! Everything that happens at a certain time: timeouts, suspicion, warnings, backup connections, closing idle connections.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ impl NetworkClient {
         };
         let floor = self.suspicion_floor;
         let by_silence =
-            [floor.and_then(|floor| state.suspect_at(floor)), floor.and_then(|floor| state.rival_at(floor))];
+            [floor.and_then(|floor| state.suspect_at(floor)), floor.and_then(|floor| state.backup_at(floor))];
         let by_state = [
             state.setup_deadline,
             state.race.next_at(),

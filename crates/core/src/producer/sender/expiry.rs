@@ -27,9 +27,9 @@ impl Sender {
         for id in self.active.clone() {
             let Some(partition) = self.partitions.get_mut(id) else { continue };
             let leader = partition.leader;
-            let obstacle = || obstacle_of(leader, &client.metadata, &client.network, now);
+            let wait_reason = || wait_reason_of(leader, &client.metadata, &client.network, now);
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
-                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(obstacle))
+                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
             };
             let oldest = expire_partition(partition, error, timeout, now);
             // An active queue does not report new batches. Assume that one was created now.
@@ -106,7 +106,7 @@ fn expire_in_flight(
 }
 
 /// The reason why nothing can be sent to the partition's leader, if it is known.
-fn obstacle_of(
+fn wait_reason_of(
     leader: Option<NodeId>,
     metadata: &Metadata,
     network: &NetworkClient,

@@ -29,7 +29,7 @@ use crate::work;
 impl Sender {
     /// Takes back the batches in flight to former leaders: for each partition all of them or none.
     pub(super) fn take_back_moved(&mut self, state: &mut ProducerState) {
-        if !self.settings.takes_back || state.settings.accepts_late_batches {
+        if !self.settings.resends_to_new_leader || state.settings.accepts_late_batches {
             return;
         }
         let (mut partitions, mut batches) = (0, 0);

@@ -66,7 +66,7 @@ struct Settings {
     in_order: bool,
     adaptive: bool,
     /// Whether batches in flight to a former leader may be sent to the new one.
-    takes_back: bool,
+    resends_to_new_leader: bool,
     availability_timeout: Duration,
 }
 
@@ -109,7 +109,7 @@ pub struct Sender {
     /// The queues that have become active since the last turn.
     arrivals: Vec<Arc<PartitionQueue>>,
     routes: routes::Routes,
-    held_up: suspected_memory::HeldUp,
+    suspected_memory: suspected_memory::SuspectedMemory,
     load: load::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
@@ -153,7 +153,7 @@ impl Sender {
                 compression_level: config.compression_level(),
                 in_order: client.max_in_flight == 1,
                 adaptive: config.partitioner_adaptive,
-                takes_back: config.idempotence || config.take_back_duplicates,
+                resends_to_new_leader: config.idempotence || config.take_back_duplicates,
                 availability_timeout: config.partitioner_availability_timeout,
             },
             accumulator,
@@ -163,7 +163,7 @@ impl Sender {
             active: Vec::new(),
             arrivals: Vec::new(),
             routes: routes::Routes::default(),
-            held_up: suspected_memory::HeldUp::default(),
+            suspected_memory: suspected_memory::SuspectedMemory::default(),
             load: load::PartitionerLoad::default(),
             in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
@@ -275,7 +275,7 @@ impl RequestManager<ProducerState> for Sender {
         }
         self.route(turn);
         self.update_load(&turn.client.network, now);
-        if self.hold_up(&turn.client.network) {
+        if self.limit_suspected_memory(&turn.client.network) {
             self.take_arrivals(now);
             self.route(turn);
         }

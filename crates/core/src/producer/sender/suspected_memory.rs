@@ -11,7 +11,7 @@ use crate::work;
 
 /// The active partitions whose records cannot be sent.
 #[derive(Debug, Default)]
-pub(super) struct HeldUp {
+pub(super) struct SuspectedMemory {
     /// The reason for each partition.
     partitions: BTreeMap<QueueId, Arc<str>>,
     /// The inputs of `partitions`: the version of the routes, and the number of changes of suspicions.
@@ -21,19 +21,21 @@ pub(super) struct HeldUp {
 impl Sender {
     /// Limits the memory for suspected brokers. Moves records without a key that were never sent to partitions of other brokers. Returns
     /// whether any records were moved.
-    pub(super) fn hold_up(&mut self, network: &NetworkClient) -> bool {
-        if !network.any_suspected() && self.routes.leaderless.is_empty() && self.held_up.partitions.is_empty()
+    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient) -> bool {
+        if !network.any_suspected()
+            && self.routes.leaderless.is_empty()
+            && self.suspected_memory.partitions.is_empty()
         {
             return false;
         }
         let as_of = (self.routes.version, network.suspicion_changes());
-        if self.held_up.as_of != as_of {
-            self.held_up = HeldUp { partitions: self.find_held_up(network), as_of };
-            self.accumulator.pool().set_held_up(&self.held_up.partitions);
+        if self.suspected_memory.as_of != as_of {
+            self.suspected_memory = SuspectedMemory { partitions: self.find_suspected(network), as_of };
+            self.accumulator.pool().set_suspected(&self.suspected_memory.partitions);
         }
         let Some(cluster) = self.routes.cluster.clone() else { return false };
         let mut rescued = false;
-        for id in self.held_up.partitions.keys() {
+        for id in self.suspected_memory.partitions.keys() {
             let Some(partition) = self.partitions.get(*id) else { continue };
             if let Some(topic) = cluster.topic(&partition.queue.topic) {
                 // If no broker responds, leave all records in place. Moving them would only create small batches.
@@ -46,7 +48,7 @@ impl Sender {
     }
 
     /// The partitions whose records cannot be sent, each with the reason.
-    fn find_held_up(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
+    fn find_suspected(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
         let why = |partition: &PartitionState| match partition.leader {
             Some(leader) if network.is_suspected(leader) => {
                 Some(format!("broker {leader} ({}) does not answer", network.address(leader)))

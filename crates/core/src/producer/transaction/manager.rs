@@ -93,7 +93,7 @@ impl TransactionManager {
         }
         if turn.now >= turn.state.transaction_deadline() {
             let timeout = turn.state.settings.timeout;
-            let cause = self.obstacle(turn).map(|cause| format!(": {cause}")).unwrap_or_default();
+            let cause = self.wait_reason(turn).map(|cause| format!(": {cause}")).unwrap_or_default();
             let text = format!("it has timed out after `transaction.timeout.ms` ({timeout:?}){cause}");
             self.fail_transaction(TransactionFailure::temporary(text), turn);
         }
@@ -352,10 +352,10 @@ impl TransactionManager {
     }
 
     /// Describes the coordinator that the manager waits for.
-    fn obstacle(&self, turn: &ProducerTurn<'_>) -> Option<Arc<str>> {
+    fn wait_reason(&self, turn: &ProducerTurn<'_>) -> Option<Arc<str>> {
         let last_error = self.failed.last_error.clone();
         let Some((token, request)) = &self.request else { return last_error };
-        let cause = turn.client.obstacle(*token, turn.now).or(last_error);
+        let cause = turn.client.wait_reason(*token, turn.now).or(last_error);
         let target = request.target(&turn.state.settings);
         Some(format!("waiting for {target}: {}", cause.as_deref().unwrap_or("it is not available")).into())
     }
@@ -370,7 +370,7 @@ impl TransactionManager {
         if turn.now >= deadline {
             let records =
                 || format!("{} records are not acknowledged", self.accumulator.incomplete_records()).into();
-            let cause = self.obstacle(turn).unwrap_or_else(records);
+            let cause = self.wait_reason(turn).unwrap_or_else(records);
             self.interrupt_call(|call| TransactionError::TimedOut { call, timeout, cause });
         }
         deadline

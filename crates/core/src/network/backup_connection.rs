@@ -1,4 +1,4 @@
-//! The rival: a second connection to a broker that does not respond on the first one.
+//! [`BackupConnection`]: a second connection to a broker that does not respond on the first one.
 //!
 //! A firewall or load balancer may forget a connection and then drop its packets without a reset. The broker is healthy, but the next
 //! request would wait for request.timeout.ms. So the client opens a second connection to the same broker and sends the requests there too.
@@ -14,14 +14,14 @@ use super::channel::Channel;
 use super::handshake::Handshake;
 use crate::time::Instant;
 
-/// The client opens the rival after this multiple of the time after which it suspects the broker.
+/// The client opens the backup connection after this multiple of the time after which it suspects the broker.
 pub(super) const OPEN_AFTER: u32 = 2;
-/// The client repeats the requests on the rival after this multiple of that time. Not earlier: an acks=all produce request may wait for a
-/// slow follower on a healthy connection, and repeating it costs both sides.
+/// The client repeats the requests on the backup connection after this multiple of that time. Not earlier: an acks=all produce request may
+/// wait for a slow follower on a healthy connection, and repeating it costs both sides.
 pub(super) const REPEAT_AFTER: u32 = 6;
 
-/// The client opens the rival only when a link of this speed would have carried all requests in flight. A slow link looks like a dead
-/// one, and a second copy would take half of it. Kafka's producer needs about this speed too (unhealthy_63).
+/// The client opens the backup connection only when a link of this speed would have carried all requests in flight. A slow link looks like
+/// a dead one, and a second copy would take half of it. Kafka's producer needs about this speed too (unhealthy_63).
 const SLOWEST_BYTES_PER_SECOND: u64 = 4 << 10;
 
 /// Returns how long these bytes may be on a slow link.
@@ -32,9 +32,9 @@ pub(super) fn slowest_transfer(bytes: usize) -> Duration {
 /// The client replaces a socket that does not connect within this time, because TCP repeats a lost SYN at growing intervals.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The state of the rival connection.
+/// The state of the backup connection.
 #[derive(Debug)]
-enum RivalState {
+enum BackupState {
     /// The socket is connecting.
     Opening(ConnectionId),
     /// The socket is connected. The handshake is running or done.
@@ -45,80 +45,80 @@ enum RivalState {
     Lost,
 }
 
-/// A rival connection.
+/// A backup connection.
 #[derive(Debug)]
-pub(super) struct Rival {
-    state: RivalState,
+pub(super) struct BackupConnection {
+    state: BackupState,
     /// When to try another socket, if the handshake is not done by then.
     retry_at: Instant,
 }
 
-impl Rival {
+impl BackupConnection {
     pub(super) fn new(opening: ConnectionId, now: Instant) -> Self {
-        Self { state: RivalState::Opening(opening), retry_at: now + OPEN_INTERVAL }
+        Self { state: BackupState::Opening(opening), retry_at: now + OPEN_INTERVAL }
     }
 
     pub(super) fn is_opening(&self, connection: ConnectionId) -> bool {
-        matches!(self.state, RivalState::Opening(opening) if opening == connection)
+        matches!(self.state, BackupState::Opening(opening) if opening == connection)
     }
 
     /// Handles the connected socket. The handshake must be done at `deadline`.
     pub(super) fn opened(&mut self, connection: ConnectionId, handshake: Handshake, deadline: Instant) {
-        self.state = RivalState::Open(Channel::new(connection, handshake));
+        self.state = BackupState::Open(Channel::new(connection, handshake));
         self.retry_at = deadline;
     }
 
     /// Handles a failed connection. The next attempt starts after a pause.
     pub(super) fn lost(&mut self, now: Instant) {
-        self.state = RivalState::Lost;
+        self.state = BackupState::Lost;
         self.retry_at = now + OPEN_INTERVAL;
     }
 
     /// The connection, if the handshake is done and the requests were not sent on it yet.
     pub(super) fn ready_channel(&mut self) -> Option<&mut Channel> {
         match &mut self.state {
-            RivalState::Open(channel) if channel.handshake.is_done() => Some(channel),
+            BackupState::Open(channel) if channel.handshake.is_done() => Some(channel),
             _ => None,
         }
     }
 
     /// Marks that the requests of the first connection were sent here too.
     pub(super) fn begin_race(&mut self) {
-        self.state = match std::mem::replace(&mut self.state, RivalState::Lost) {
-            RivalState::Open(channel) => RivalState::Racing(channel),
+        self.state = match std::mem::replace(&mut self.state, BackupState::Lost) {
+            BackupState::Open(channel) => BackupState::Racing(channel),
             other => other,
         };
     }
 
-    /// When the rival needs attention again. `repeat_at` is when to repeat the requests of the first connection.
+    /// When the backup connection needs attention again. `repeat_at` is when to repeat the requests of the first connection.
     pub(super) fn next_at(&self, repeat_at: Instant) -> Instant {
         match &self.state {
-            RivalState::Open(channel) if channel.handshake.is_done() => repeat_at,
-            RivalState::Racing(_) => Instant::FAR_FUTURE,
+            BackupState::Open(channel) if channel.handshake.is_done() => repeat_at,
+            BackupState::Racing(_) => Instant::FAR_FUTURE,
             _ => self.retry_at,
         }
     }
 
     pub(super) fn channel_mut(&mut self) -> Option<&mut Channel> {
         match &mut self.state {
-            RivalState::Open(channel) | RivalState::Racing(channel) => Some(channel),
-            RivalState::Opening(_) | RivalState::Lost => None,
+            BackupState::Open(channel) | BackupState::Racing(channel) => Some(channel),
+            BackupState::Opening(_) | BackupState::Lost => None,
         }
     }
 
     /// The connection's id, for closing it.
     pub(super) fn connection(&self) -> Option<ConnectionId> {
         match &self.state {
-            RivalState::Opening(connection) => Some(*connection),
-            RivalState::Open(channel) | RivalState::Racing(channel) => Some(channel.id),
-            RivalState::Lost => None,
+            BackupState::Opening(connection) => Some(*connection),
+            BackupState::Open(channel) | BackupState::Racing(channel) => Some(channel.id),
+            BackupState::Lost => None,
         }
     }
 
     pub(super) fn into_channel(self) -> Option<Channel> {
         match self.state {
-            RivalState::Open(channel) | RivalState::Racing(channel) => Some(channel),
-            RivalState::Opening(_) | RivalState::Lost => None,
+            BackupState::Open(channel) | BackupState::Racing(channel) => Some(channel),
+            BackupState::Opening(_) | BackupState::Lost => None,
         }
     }
 }
