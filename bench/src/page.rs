@@ -11,7 +11,7 @@ use crate::{plot, targets};
 
 const INTRODUCTION: &str = "# Benchmarks
 
-`cargo run --release --bin all` in `bench/` writes this page. [Performance](performance.md) has the profiles, and the reasons for missed targets.
+`cargo run --release --bin all` in `bench/` writes this page. [Performance](dev/performance.md) has the profiles, and the reasons for missed targets.
 
 The clients run in turns against Apache Kafka 4.4.0, and share the machine's cores with it. The peers are franz-go 1.22, Java's client 4.4.0,
 librdkafka through rdkafka 0.39, and krafka 0.28. `drop-in` is librdkafka's program on [Milena's rdkafka package](from-rdkafka.md#keep-your-code).

@@ -1,4 +1,4 @@
-//! `cargo xtask behaviours`: checks that tests exist for the behaviours in docs/behaviours.md.
+//! `cargo xtask behaviours`: checks that tests exist for the behaviours in docs/dev/behaviours.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::source;
 
-const DOCUMENT: &str = "docs/behaviours.md";
+const DOCUMENT: &str = "docs/dev/behaviours.md";
 
 /// Prints the behaviours and their tests.
 ///
@@ -269,7 +269,7 @@ mod tests {
         );
         assert_eq!(
             report.faults,
-            ["  metadata_07_x (a.rs:1) has the id metadata_07, which is not in docs/behaviours.md"]
+            ["  metadata_07_x (a.rs:1) has the id metadata_07, which is not in docs/dev/behaviours.md"]
         );
     }
 

@@ -16,7 +16,7 @@ enum Command {
     Api,
     /// Writes crates/protocol/src/messages/generated from Kafka's message schemas.
     Codegen(codegen::Args),
-    /// Prints the behaviours in docs/behaviours.md with their tests. Fails if a behaviour has no test.
+    /// Prints the behaviours in docs/dev/behaviours.md with their tests. Fails if a behaviour has no test.
     Behaviours,
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, dependencies between crates and
     /// modules, C code in the default build.

@@ -1,4 +1,4 @@
-//! Tests of connections: docs/behaviours.md, connections_15 to connections_21.
+//! Tests of connections: docs/dev/behaviours.md, connections_15 to connections_21.
 
 mod support;
 

@@ -1,4 +1,4 @@
-//! Problems that users have reported about other Kafka clients (docs/behaviours.md, field reports): metadata and connections.
+//! Problems that users have reported about other Kafka clients (docs/dev/behaviours.md, field reports): metadata and connections.
 
 mod support;
 

@@ -1,4 +1,4 @@
-//! Tests of metadata: docs/behaviours.md, metadata_01 to metadata_14.
+//! Tests of metadata: docs/dev/behaviours.md, metadata_01 to metadata_14.
 
 mod support;
 

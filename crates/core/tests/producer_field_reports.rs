@@ -1,4 +1,4 @@
-//! Problems that users have reported about other Kafka clients (docs/behaviours.md, field reports): the producer.
+//! Problems that users have reported about other Kafka clients (docs/dev/behaviours.md, field reports): the producer.
 
 mod producer_metadata;
 mod producer_support;

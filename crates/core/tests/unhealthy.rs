@@ -1,4 +1,4 @@
-//! Tests of dead and slow brokers, and their partitions' records (docs/behaviours.md, unhealthy_35 to unhealthy_40, connections_42).
+//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours.md, unhealthy_35 to unhealthy_40, connections_42).
 
 mod producer_support;
 mod support;

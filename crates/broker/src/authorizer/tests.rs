@@ -164,7 +164,7 @@ fn security_51_error_names_principal_operation_and_resource() {
 }
 
 #[test]
-#[ignore = "a benchmark: docs/performance.md has the command"]
+#[ignore = "a benchmark: docs/dev/performance.md has the command"]
 #[allow(clippy::print_stdout, reason = "the table is the result")]
 fn authorize_benchmark() {
     const CHECKS: usize = 1_000_000;
