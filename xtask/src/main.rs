@@ -20,7 +20,7 @@ enum Command {
     Behaviours,
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, dependencies between crates and
     /// modules, C code in the default build.
-    Tidy(tidy::Args),
+    Tidy,
 }
 
 fn main() -> std::process::ExitCode {
@@ -28,7 +28,7 @@ fn main() -> std::process::ExitCode {
         Command::Api => public_api::run(),
         Command::Codegen(args) => codegen::run(&args),
         Command::Behaviours => behaviours::run(),
-        Command::Tidy(args) => tidy::run(&args),
+        Command::Tidy => tidy::run(),
     };
     match outcome {
         Ok(()) => std::process::ExitCode::SUCCESS,

@@ -92,15 +92,15 @@ fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
 }
 
 /// Whether the file is generated. The size limit does not apply to generated files.
-pub(super) fn is_generated(name: &str, text: &str) -> bool {
+fn is_generated(name: &str, text: &str) -> bool {
     name.contains("/generated/") || text.lines().take(5).any(|line| line.contains("@generated"))
 }
 
-pub(super) fn is_test_file(name: &str) -> bool {
+fn is_test_file(name: &str) -> bool {
     name.contains("/tests/") || name.ends_with("tests.rs") || name.starts_with("interop/")
 }
 
-pub(super) fn contains_word(line: &str, word: &str) -> bool {
+fn contains_word(line: &str, word: &str) -> bool {
     let part_of_word = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(at, _)| {
         !line[..at].ends_with(part_of_word) && !line[at + word.len()..].starts_with(part_of_word)
