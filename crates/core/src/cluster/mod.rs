@@ -4,7 +4,6 @@
 
 mod topic;
 mod topic_map;
-mod topic_partition;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -13,9 +12,8 @@ use std::sync::{Arc, OnceLock};
 use milena_protocol::{HostPort, Uuid};
 
 pub(crate) use topic::touch;
-pub use topic::{PartitionInfo, TopicInfo};
+pub use topic::{PartitionInfo, TopicInfo, TopicPartition};
 use topic_map::TopicMap;
-pub use topic_partition::TopicPartition;
 
 use crate::work;
 

@@ -7,9 +7,8 @@ use std::sync::atomic::AtomicU64;
 use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::doubt::{Doubt, ResponseSource};
-use super::former_topic_ids::FormerTopicIds;
-use super::{MetadataChange, RefreshReason, WantedTopics};
+use super::doubt::{Doubts, ResponseSource};
+use super::{RefreshReason, WantedTopics};
 use crate::cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo};
 use crate::network::NodeId;
 
@@ -27,16 +26,6 @@ const UNKNOWN_TOPIC_ANSWERS_MAX: u32 = 2;
 /// The maximum number of partitions that one response may add by leaving gaps in the partition ids. Kafka numbers partitions without gaps,
 /// so a gap is an error of the broker, and must not make the client allocate much memory.
 const GAP_PARTITIONS_MAX: usize = 10_000;
-
-/// Counters of suspicious responses, kept from one metadata response to the next.
-#[derive(Debug, Default)]
-pub(super) struct Doubts {
-    /// The consecutive responses with an older leader epoch, by topic and partition.
-    older_epochs: BTreeMap<(Arc<str>, i32), Doubt>,
-    /// The consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
-    unknown_topics: BTreeMap<Arc<str>, Doubt>,
-    pub(super) former_ids: FormerTopicIds,
-}
 
 /// The result of a merge.
 #[derive(Debug)]
@@ -379,4 +368,30 @@ pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
         }
     }
     stranded
+}
+
+/// The changes since the last call of `take_change`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MetadataChange {
+    /// Topics that were added or removed, or have a new id, partition, leader or replica.
+    pub topics: BTreeSet<Arc<str>>,
+    /// Whether brokers were added or removed, or have a new address.
+    pub nodes_changed: bool,
+}
+
+impl MetadataChange {
+    pub(super) fn is_empty(&self) -> bool {
+        self.topics.is_empty() && !self.nodes_changed
+    }
+
+    pub(super) fn add_topic(&mut self, topic: &str) {
+        if !self.topics.contains(topic) {
+            self.topics.insert(topic.into());
+        }
+    }
+
+    pub(super) fn add(&mut self, mut later: Self) {
+        self.topics.append(&mut later.topics);
+        self.nodes_changed |= later.nodes_changed;
+    }
 }

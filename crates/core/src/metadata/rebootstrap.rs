@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::merge::{Doubts, drop_unknown_leaders};
+use super::doubt::Doubts;
+use super::merge::drop_unknown_leaders;
 use super::{Metadata, MetadataChange};
 use crate::cluster::{Cluster, Node};
 use crate::config::ClientConfig;

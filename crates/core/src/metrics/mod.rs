@@ -1,20 +1,13 @@
 //! The metrics of a client. They are recorded for each batch, request and poll, never for a record.
 //!
-//! | file | content |
-//! |---|---|
-//! | `catalog.rs` | the names of all metrics, and the sensor that each one reads |
-//! | `sensor.rs` | totals, and statistics of the recent values |
-//! | `traffic.rs` | single measurements, for an observer |
-//! | `client_metrics.rs` | [`ClientMetrics`]: the sensors of a client, and their snapshot |
+//! Start with [`ClientMetrics`]. The driver records values in its sensors, and a snapshot reads them under the names in `catalog.rs`.
 //!
 //! Kafka: `Metrics`, `Sensor`.
 
 mod catalog;
 mod client_metrics;
 mod sensor;
-mod traffic;
 
 pub(crate) use catalog::MetricsRole;
-pub use client_metrics::{ClientMetrics, Sensors};
+pub use client_metrics::{ClientMetrics, Sensors, Traffic, TrafficObserver};
 pub use sensor::{SensorId, SensorWriter};
-pub use traffic::{Traffic, TrafficObserver};

@@ -1,10 +1,12 @@
-//! An open connection with its requests and the result of its handshake (Kafka: `KafkaChannel`).
+//! An open connection with its requests in flight and the result of its handshake (Kafka: `KafkaChannel`, `InFlightRequests`).
 
-use milena_protocol::Frame;
+use std::collections::VecDeque;
+use std::time::Duration;
 
-use super::ConnectionId;
+use milena_protocol::{ApiKey, Frame};
+
 use super::handshake::Handshake;
-use super::in_flight_requests::{InFlightRequest, InFlightRequests};
+use super::{ConnectionId, OutboundRequest, RequestToken};
 use crate::engine::Command;
 use crate::time::Instant;
 
@@ -28,5 +30,120 @@ impl Channel {
         let (notify, is_handshake) = (!request.expects_response, request.is_handshake());
         self.in_flight.push(request);
         Command::Transmit { connection: self.id, frame, notify, is_handshake }
+    }
+}
+
+pub(super) type Repeatable = Box<dyn OutboundRequest>;
+
+/// A request that was sent and has no response yet.
+#[derive(Debug)]
+pub(super) struct InFlightRequest {
+    pub(super) purpose: Purpose,
+    pub(super) correlation_id: i32,
+    pub(super) api: ApiKey,
+    pub(super) version: i16,
+    pub(super) sent_at: Instant,
+    /// The size of the frame. 0 in the handshake.
+    pub(super) bytes: usize,
+    pub(super) timeout: Duration,
+    /// How long the broker may intentionally delay the response (such as fetch.max.wait.ms).
+    pub(super) may_wait: Duration,
+    /// Whether the broker sends a response. Without one, the request is complete when it is written (acks=0).
+    pub(super) expects_response: bool,
+    /// The request, for sending it again on another connection. `None` if it must not be repeated.
+    pub(super) repeatable: Option<Repeatable>,
+    /// Whether it was also sent on another connection.
+    pub(super) is_repeated: bool,
+}
+
+impl InFlightRequest {
+    pub(super) fn is_handshake(&self) -> bool {
+        !matches!(self.purpose, Purpose::Client(_))
+    }
+
+    /// Whether the request has batches, and its response will show that the link has carried them.
+    pub(super) fn measures_link(&self) -> bool {
+        self.api == ApiKey::Produce && self.expects_response
+    }
+
+    pub(super) fn deadline(&self) -> Instant {
+        self.sent_at + self.timeout
+    }
+}
+
+/// The sender of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The handshake.
+    Handshake,
+    /// The handshake, with a SASL token that is not in a request. The reply has no header.
+    BareToken,
+    /// A part of the client, which gets the response with this token.
+    Client(RequestToken),
+}
+
+/// The requests in flight, at most max.in.flight.requests.per.connection.
+///
+/// Responses arrive in the order of the requests that expect one. Write notifications arrive in the order of the other requests. So a
+/// produce request with acks=0 is complete when it is written, even if an earlier request still waits for its response.
+#[derive(Debug, Default)]
+pub(super) struct InFlightRequests {
+    queue: VecDeque<InFlightRequest>,
+}
+
+impl InFlightRequests {
+    pub(super) fn len(&self) -> usize {
+        self.queue.len()
+    }
+
+    pub(super) fn push(&mut self, request: InFlightRequest) {
+        self.queue.push_back(request);
+    }
+
+    pub(super) fn oldest(&self) -> Option<&InFlightRequest> {
+        self.queue.front()
+    }
+
+    pub(super) fn pop_oldest(&mut self) -> Option<InFlightRequest> {
+        self.queue.pop_front()
+    }
+
+    /// The earliest deadline of these requests. No timeout starts before `moved_at`.
+    pub(super) fn next_deadline(&self, moved_at: Instant) -> Option<Instant> {
+        self.queue.iter().map(|request| request.sent_at.max(moved_at) + request.timeout).min()
+    }
+
+    /// The request that the next response belongs to.
+    pub(super) fn next_to_answer(&self) -> Option<&InFlightRequest> {
+        self.queue.iter().find(|request| request.expects_response)
+    }
+
+    /// Removes the request that the next response belongs to.
+    pub(super) fn take_answered(&mut self) -> Option<InFlightRequest> {
+        self.take_first(|request| request.expects_response)
+    }
+
+    /// Removes the request that the next write notification belongs to.
+    pub(super) fn take_written(&mut self) -> Option<InFlightRequest> {
+        self.take_first(|request| !request.expects_response)
+    }
+
+    /// All requests, oldest first.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &InFlightRequest> {
+        self.queue.iter()
+    }
+
+    /// Marks all requests as also sent on another connection.
+    pub(super) fn mark_repeated(&mut self) {
+        self.queue.iter_mut().for_each(|request| request.is_repeated = true);
+    }
+
+    /// Whether all requests may be sent again on another connection.
+    pub(super) fn are_repeatable(&self) -> bool {
+        self.queue.iter().all(|request| request.repeatable.is_some())
+    }
+
+    fn take_first(&mut self, is_it: impl Fn(&InFlightRequest) -> bool) -> Option<InFlightRequest> {
+        self.queue.remove(self.queue.iter().position(is_it)?)
     }
 }

@@ -10,13 +10,10 @@ use milena_protocol::{ApiKey, VersionRange};
 use rand::rngs::SmallRng;
 
 use super::backup_connection::{BackupConnection, OPEN_AFTER, REPEAT_AFTER, slowest_transfer};
-use super::channel::Channel;
-use super::connect_race::{ADDRESSES_MAX, ConnectRace};
+use super::channel::{Channel, InFlightRequest};
+use super::connect_race::{ADDRESSES_MAX, ConnectRace, OtherClusters};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
-use super::in_flight_requests::InFlightRequest;
-use super::other_clusters::OtherClusters;
-use super::outage::{FailedAttempt, Outage, elapsed};
-use super::suspicion::ResponseTimes;
+use super::suspicion::{FailedAttempt, Outage, ResponseTimes, elapsed};
 use super::{ConnectionId, Lane, LinkCapacity, NodeId, NodeLane};
 use crate::authentication::AuthenticationFailure;
 use crate::backoff::ExponentialBackoff;

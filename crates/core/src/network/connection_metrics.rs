@@ -6,7 +6,7 @@ use std::sync::Arc;
 use milena_protocol::ApiKey;
 use tracing::Span;
 
-use super::in_flight_requests::InFlightRequest;
+use super::channel::InFlightRequest;
 use crate::authentication::SaslCommand;
 use crate::cluster::NodeId;
 use crate::engine::{Command, ConnectionId, Event};

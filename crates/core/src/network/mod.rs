@@ -2,37 +2,31 @@
 //!
 //! [`NetworkClient`] is the entry point. It knows nodes and requests, but no metadata.
 
-mod attempts;
 mod backup_connection;
 mod channel;
 mod cluster_connection_states;
 mod connect_race;
 mod connection_metrics;
 mod handshake;
-mod in_flight_requests;
 mod link_capacity;
 mod network_client;
 mod node_api_versions;
 mod node_lane;
-mod other_clusters;
-mod outage;
 mod request;
 mod suspicion;
-mod versioned;
 
 pub use crate::cluster::NodeId;
 pub use crate::engine::ConnectionId;
-pub(crate) use attempts::Attempts;
 pub use cluster_connection_states::ConnectionState;
+pub(crate) use connect_race::OtherCluster;
 pub(crate) use link_capacity::LinkCapacity;
+pub(crate) use network_client::Attempts;
 pub use network_client::{
     DisconnectCause, LeastLoaded, NetworkClient, NodeReadiness, NodeStateChange, StateChange,
 };
 pub use node_api_versions::NodeApiVersions;
 pub use node_lane::{Lane, NodeLane};
-pub(crate) use other_clusters::OtherCluster;
 pub use request::{
     ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken, Response,
-    SharedRequest,
+    SharedRequest, Versioned,
 };
-pub use versioned::Versioned;

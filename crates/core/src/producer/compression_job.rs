@@ -4,9 +4,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use milena_protocol::records::{BatchBuilder, CompressedBatch, Compression, RecordsError};
 
-use super::buffer_pool::Reservation;
+use super::buffer_pool::{QueueId, Reservation};
 use super::completion::Completer;
-use super::partition_queue::{OpenBatch, QueueId};
+use super::open_batch::OpenBatch;
 use crate::cluster::NodeId;
 use crate::engine::Job;
 use crate::time::Instant;

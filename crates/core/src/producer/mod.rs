@@ -4,34 +4,28 @@
 //! returns a [`Delivery`]. On the driver's thread, the [`Sender`] takes batches that are ready, assigns sequence
 //! numbers, sends and retries them, and sets the result of each [`Delivery`].
 
-mod batch_cut;
 mod buffer_pool;
 mod completion;
 mod compression_job;
 mod engine;
 mod error;
 mod idempotence_manager;
-mod key_partitioner;
+mod open_batch;
 mod partition_queue;
 mod partition_sequence;
 mod partition_state;
 mod partitioner;
-mod placement;
 mod producer_batch;
 mod producer_metrics;
 mod producer_state;
-mod queue_id;
 mod record_accumulator;
-mod rescue;
 mod sender;
 mod size_limits;
-mod spare_buffers;
 mod topic_queues;
 mod transaction;
-mod transaction_progress;
 mod unseen_failures;
 
-pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, Reservation};
+pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, QueueId, Reservation};
 pub use completion::{BatchCompletion, BatchObserver, CompletedBatch, Delivery};
 pub use compression_job::CompressionJob;
 pub use engine::{ProducerEngine, ProducerShared};
@@ -39,7 +33,6 @@ pub use error::{AppendError, Fault, ProduceError};
 pub use partitioner::{BuiltInPartitioner, PartitionLoad, murmur2, partition_for_key};
 pub use producer_batch::ProducerIdentity;
 pub use producer_state::ProducerState;
-pub use queue_id::QueueId;
 pub use record_accumulator::{Append, Flush, RecordAccumulator};
 pub use sender::Sender;
 pub use transaction::{

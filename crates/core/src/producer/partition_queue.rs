@@ -7,14 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder};
+use milena_protocol::records::BATCH_HEADER_LEN;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::BuiltInPartitioner;
-use super::buffer_pool::{BufferPool, Reservation};
-use super::completion::Completer;
-use super::placement::Placement;
-pub(crate) use super::queue_id::QueueId;
+use super::buffer_pool::{BufferPool, QueueId};
+use super::open_batch::OpenBatch;
 use super::size_limits::{BatchLimit, Room};
 use crate::record::Record;
 use crate::time::Instant;
@@ -22,16 +20,6 @@ use crate::time::Instant;
 /// How long the batches of a partition stay smaller after a MESSAGE_TOO_LARGE. Then full-size batches are tried again, at
 /// the cost of one refused request.
 const LOWERED_FOR: Duration = Duration::from_mins(5);
-
-/// A batch that was not sent yet. It may still accept records.
-#[derive(Debug)]
-pub(crate) struct OpenBatch {
-    pub(crate) builder: BatchBuilder,
-    pub(crate) memory: Reservation,
-    pub(crate) completer: Completer,
-    pub(crate) created_at: Instant,
-    pub(crate) placement: Placement,
-}
 
 /// One partition's queue.
 ///
@@ -388,36 +376,6 @@ pub(crate) struct QueueSizes {
     pub(crate) all: usize,
     /// Whether the first batch accepts no more records.
     pub(crate) closed: bool,
-}
-
-impl OpenBatch {
-    /// Creates an empty batch. Its buffer has the size of the reserved memory.
-    pub(crate) fn new(memory: Reservation, pool: &BufferPool, completer: Completer, now: Instant) -> Self {
-        let mut builder = BatchBuilder::new(pool.buffer(memory.bytes()));
-        builder.reserve_to(memory.bytes());
-        Self { builder, memory, completer, created_at: now, placement: Placement::default() }
-    }
-
-    /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves the same amount of memory.
-    /// Returns false if there is not enough memory.
-    fn grow(&mut self, needed: usize, max_batch: usize) -> bool {
-        let bytes = (self.memory.bytes() * 2).min(max_batch).max(needed);
-        let Some(buffer) = self.memory.grow_batch_to(bytes) else { return false };
-        if buffer.capacity() == 0 {
-            self.builder.reserve_to(self.memory.bytes());
-        } else {
-            self.memory.recycle(self.builder.move_to(buffer));
-        }
-        true
-    }
-
-    /// Returns unused memory to the pool if the batch fills at most a quarter of its buffer.
-    fn give_back_unused(&mut self) {
-        if self.builder.len() * 4 <= self.memory.bytes() {
-            self.memory.shrink_batch_to(self.builder.len());
-            self.builder.shrink_to(self.memory.bytes());
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use milena_protocol::Uuid;
 
+use super::buffer_pool::QueueId;
 use super::completion::Outcome;
-use super::partition_queue::{PartitionQueue, QueueId};
+use super::partition_queue::PartitionQueue;
 use super::partition_sequence::PartitionSequence;
 use super::producer_batch::ProducerBatch;
 use super::producer_state::ProducerState;

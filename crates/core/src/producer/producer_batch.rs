@@ -10,9 +10,9 @@ use milena_protocol::records::{
 };
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::buffer_pool::{BufferPool, Reservation};
+use super::buffer_pool::{BufferPool, QueueId, Reservation};
 use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece};
-use super::partition_queue::{OpenBatch, QueueId};
+use super::open_batch::OpenBatch;
 use crate::time::Instant;
 
 /// Id and epoch of an idempotent producer (KIP-98).

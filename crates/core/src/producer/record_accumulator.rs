@@ -16,12 +16,11 @@ use std::time::Duration;
 use milena_protocol::records::BATCH_HEADER_LEN;
 use parking_lot::Mutex;
 
-use super::buffer_pool::{BufferPool, MemoryWait, Reservation};
+use super::buffer_pool::{BufferPool, MemoryWait, QueueId, Reservation};
 use super::completion::{AllComplete, IncompleteBatches, Outcome};
-use super::partition_queue::{Appended, OpenBatch, PartitionQueue, QueueId, QueueState};
+use super::open_batch::{OpenBatch, Placement, RescueSplit};
+use super::partition_queue::{Appended, PartitionQueue, QueueState};
 use super::partitioner::{BuiltInPartitioner, PartitionPolicy};
-use super::placement::Placement;
-use super::rescue::RescueSplit;
 use super::topic_queues::{AllQueues, TopicQueues};
 use super::unseen_failures::{Undelivered, UnseenFailures};
 use super::{AppendError, BatchObserver, Delivery, ProduceError};

@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 use foldhash::fast::FixedState;
 
 use super::BuiltInPartitioner;
-use super::partition_queue::{PartitionQueue, QueueId};
+use super::buffer_pool::QueueId;
+use super::partition_queue::PartitionQueue;
 use super::partitioner::PartitionPolicy;
 use super::size_limits::SizeLimits;
 use crate::cluster::TopicInfo;

@@ -8,21 +8,18 @@
 //! | [`CheckCluster`] | checks the cluster id of brokers before 4.4 |
 
 mod authenticate;
-mod check_cluster;
-mod negotiate_versions;
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::{DecodeError, EncodeError, ErrorCode};
+use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, MetadataRequest};
+use milena_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, Message, VersionRange};
+
+pub(super) use self::authenticate::{ChannelSecurity, frame_token};
 
 use self::authenticate::{Authenticate, DetectSasl};
-pub(super) use self::authenticate::{ChannelSecurity, frame_token};
-use self::check_cluster::CheckCluster;
-use self::negotiate_versions::NegotiateVersions;
-pub(super) use self::negotiate_versions::newest_version;
 use super::{NodeApiVersions, NodeId, Response, SharedRequest};
 use crate::authentication::{SaslCommand, SaslStep, SaslToken};
 
@@ -213,4 +210,123 @@ impl Handshake {
 /// Converts throttle_time_ms from a response.
 fn throttle_of(millis: i32) -> Duration {
     Duration::from_millis(u64::try_from(millis).unwrap_or(0))
+}
+
+/// The name of this client in the brokers' metrics.
+const SOFTWARE_NAME: &str = "milena";
+
+/// The newest version of ApiVersions that this client supports.
+pub(super) fn newest_version() -> i16 {
+    ApiKey::ApiVersions.stable_versions().max
+}
+
+/// Sends ApiVersions, and repeats it in a lower version if the broker does not support the first one.
+#[derive(Debug)]
+struct NegotiateVersions {
+    first_version: i16,
+    expected: Option<BrokerIdentity>,
+}
+
+impl NegotiateVersions {
+    fn new(first_version: i16, expected: Option<BrokerIdentity>) -> Self {
+        Self { first_version, expected }
+    }
+
+    fn ask(&self, version: i16) -> Next {
+        // Brokers reject a request that has only one of cluster id and node id.
+        let named = self.expected.as_ref().and_then(|expected| Some((expected, expected.node?)));
+        let request = ApiVersionsRequest {
+            client_software_name: SOFTWARE_NAME.into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+            cluster_id: named.map(|(expected, _)| expected.cluster_id.to_string()),
+            node_id: named.map_or(-1, |(_, node)| node),
+        };
+        Next::Act(HandshakeAction::Send(SharedRequest(Arc::new(request)), version))
+    }
+}
+
+impl HandshakeStep for NegotiateVersions {
+    fn next(
+        &mut self,
+        answer: Option<&Response>,
+        versions: &mut NodeApiVersions,
+    ) -> Result<Next, HandshakeError> {
+        let Some(answer) = answer else { return Ok(self.ask(self.first_version)) };
+        let code = answer.decoder().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
+        if code == ErrorCode::UNSUPPORTED_VERSION && answer.version > 0 {
+            // The response always has version 0. It contains the supported versions of ApiVersions, or no versions if the broker is older
+            // than KIP-511.
+            let response = ApiVersionsResponse::decode(&mut answer.decoder(), 0)?;
+            let offered = ranges(&response).find(|(key, _)| *key == ApiKey::ApiVersions as i16);
+            let lower =
+                offered.and_then(|(_, range)| range.intersect(VersionRange::new(0, answer.version - 1)));
+            return Ok(self.ask(lower.map_or(0, |range| range.max)));
+        }
+        let response = ApiVersionsResponse::decode(&mut answer.decoder(), answer.version)?;
+        match (code, &self.expected) {
+            (ErrorCode::NONE, _) => {
+                let features = response
+                    .finalized_features
+                    .iter()
+                    .map(|feature| (feature.name.clone(), feature.max_version_level));
+                *versions = NodeApiVersions::new(answer.version, ranges(&response))
+                    .with_features(response.finalized_features_epoch, features.collect());
+                Ok(Next::Done { throttle: throttle_of(response.throttle_time_ms) })
+            }
+            (ErrorCode::REBOOTSTRAP_REQUIRED, Some(expected)) => {
+                Err(HandshakeError::Misrouted { expected: expected.clone(), found: None })
+            }
+            (code, _) => Err(HandshakeError::Refused(code)),
+        }
+    }
+}
+
+fn ranges(response: &ApiVersionsResponse) -> impl Iterator<Item = (i16, VersionRange)> {
+    response.api_keys.iter().map(|api| (api.api_key, VersionRange::new(api.min_version, api.max_version)))
+}
+
+/// From this ApiVersions version on the broker checks the cluster id and the node id itself.
+const FIRST_VERSION_WITH_IDENTITY: i16 = 5;
+/// From this version on metadata responses contain the cluster id.
+const FIRST_METADATA_WITH_CLUSTER_ID: i16 = 2;
+
+/// Compares the cluster id in a metadata response with the expected one.
+///
+/// From ApiVersions 5 on the broker checks this itself (KIP-1242). Kafka's clients do not check older brokers, and may write to the wrong
+/// cluster.
+#[derive(Debug)]
+struct CheckCluster {
+    expected: BrokerIdentity,
+}
+
+impl HandshakeStep for CheckCluster {
+    fn next(
+        &mut self,
+        answer: Option<&Response>,
+        versions: &mut NodeApiVersions,
+    ) -> Result<Next, HandshakeError> {
+        const NOTHING_TO_CHECK: Next = Next::Done { throttle: std::time::Duration::ZERO };
+        let Some(answer) = answer else {
+            let is_checked =
+                self.expected.node.is_some() && versions.asked_in() >= FIRST_VERSION_WITH_IDENTITY;
+            let known =
+                VersionRange::new(FIRST_METADATA_WITH_CLUSTER_ID, ApiKey::Metadata.stable_versions().max);
+            return Ok(match versions.latest(ApiKey::Metadata, known).filter(|_| !is_checked) {
+                // Without topics.
+                Some(version) => Next::Act(HandshakeAction::Send(
+                    SharedRequest(Arc::new(MetadataRequest::default())),
+                    version,
+                )),
+                None => NOTHING_TO_CHECK,
+            });
+        };
+        let metadata = answer.decode::<MetadataRequest>()?;
+        match metadata.cluster_id {
+            Some(id) if *id != *self.expected.cluster_id => {
+                let expected = self.expected.clone();
+                Err(HandshakeError::Misrouted { expected, found: Some(id.into()) })
+            }
+            _ => Ok(Next::Done { throttle: throttle_of(metadata.throttle_time_ms) }),
+        }
+    }
 }

@@ -1,9 +1,18 @@
-//! Everything that happens at a certain time: timeouts, suspicion, warnings, backup connections, closing idle connections.
+//! Connections that are silent, idle or lost: timeouts, suspicion, backup connections, and how requests in flight fail.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ConnectionState, DisconnectCause, Lane, NetworkClient, NodeLane, StateChange};
+use super::{
+    ClientResponse, ConnectionId, ConnectionState, DisconnectCause, Lane, NetworkClient, NodeLane,
+    NodeStateChange, Purpose, RequestFailure, StateChange, next_correlation,
+};
+use crate::engine::Command;
+use crate::network::Response;
+use crate::network::backup_connection::BackupConnection;
+use crate::network::channel::{InFlightRequest, InFlightRequests, Repeatable};
 use crate::network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection};
+use crate::network::suspicion::FailedAttempt;
 use crate::time::Instant;
 
 impl NetworkClient {
@@ -72,7 +81,7 @@ impl NetworkClient {
         }
     }
 
-    pub(super) fn suspect(&mut self, node: NodeLane, silent: Duration, now: Instant) {
+    fn suspect(&mut self, node: NodeLane, silent: Duration, now: Instant) {
         let was_suspected = self.is_suspected(node.id);
         let Some(state) = self.nodes.get_mut(node) else { return };
         state.suspected_since.get_or_insert(now);
@@ -102,7 +111,7 @@ impl NetworkClient {
     }
 
     /// Logs a warning that the node cannot be reached, if one is due.
-    pub(super) fn warn_of_outage(&mut self, node: NodeLane, now: Instant) {
+    fn warn_of_outage(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.get_mut(node).filter(|state| now >= state.outage.warn_at()) else {
             return;
         };
@@ -163,5 +172,232 @@ fn warn_at(state: &NodeConnection) -> Instant {
     match state.state {
         ConnectionState::Connecting | ConnectionState::CheckingApiVersions => state.outage.warn_at(),
         ConnectionState::Disconnected | ConnectionState::Ready => Instant::FAR_FUTURE,
+    }
+}
+
+/// Opens a [`BackupConnection`] if the first connection is silent, and uses the one that responds.
+impl NetworkClient {
+    /// Opens the backup connection of a silent connection, or repeats the requests on it, whichever is due.
+    fn race_if_silent(&mut self, node: NodeLane, now: Instant) {
+        let (Some(floor), Some(state)) = (self.suspicion_floor, self.nodes.get_mut(node)) else { return };
+        if state.backup_at(floor).is_none_or(|at| now < at) {
+            return;
+        }
+        if state.backup.as_mut().is_some_and(|backup| backup.ready_channel().is_some()) {
+            self.repeat_on_backup(node, now);
+        } else {
+            self.open_backup(node, now);
+            self.resolve_again(node);
+        }
+    }
+
+    pub(super) fn open_backup(&mut self, node: NodeLane, now: Instant) {
+        self.drop_backup(node);
+        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(address) = state.last_address else { return };
+        self.last_connection += 1;
+        let connection = ConnectionId(self.last_connection);
+        state.backup = Some(BackupConnection::new(connection, now));
+        let host = Arc::clone(&state.node.host);
+        self.nodes.bind(node, connection);
+        self.commands.push_back(Command::Connect { connection, node: node.id, host, address });
+    }
+
+    /// Sends the requests in flight on the silent connection also on the backup connection, in the same order.
+    fn repeat_on_backup(&mut self, node: NodeLane, now: Instant) {
+        let Some(state) = self.nodes.get_mut(node) else { return };
+        let (Some(silent), Some(backup)) = (&mut state.channel, &mut state.backup) else { return };
+        let Some(channel) = backup.ready_channel() else { return };
+        let connection = channel.id;
+        let mut requests = Vec::with_capacity(silent.in_flight.len());
+        for request in silent.in_flight.iter() {
+            self.last_correlation = next_correlation(self.last_correlation);
+            let correlation_id = self.last_correlation;
+            let encode = |repeatable: &Repeatable| {
+                repeatable.encode(request.version, correlation_id, &self.client_id).ok()
+            };
+            let frame = request.repeatable.as_ref().and_then(encode);
+            let again = InFlightRequest {
+                correlation_id,
+                sent_at: now,
+                repeatable: None,
+                is_repeated: true,
+                ..*request
+            };
+            requests.extend(frame.map(|frame| (again, frame)));
+        }
+        if requests.len() < silent.in_flight.len() {
+            backup.lost(now);
+            return self.drop_connection(connection);
+        }
+        let commands = requests.into_iter().map(|(request, frame)| channel.transmit(request, frame));
+        self.commands.extend(commands);
+        silent.in_flight.mark_repeated();
+        backup.begin_race();
+        tracing::debug!(node = node.id, address = %state.address, "a connection does not respond: sending its requests on a second connection");
+    }
+
+    /// Closes the backup connection, because the first connection has responded.
+    pub(super) fn drop_backup(&mut self, node: NodeLane) {
+        let backup = self.nodes.get_mut(node).and_then(|state| state.backup.take());
+        if let Some(connection) = backup.and_then(|backup| backup.connection()) {
+            self.drop_connection(connection);
+        }
+    }
+
+    /// Replaces the silent connection by its backup connection, which has responded first. All its requests continue there.
+    pub(super) fn backup_won(&mut self, node: NodeLane, now: Instant) {
+        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(channel) = state.backup.take().and_then(BackupConnection::into_channel) else { return };
+        let silent = state.channel.replace(channel);
+        state.take_up_handshake(now);
+        tracing::info!(node = node.id, address = %state.address, "replaced a connection that did not respond");
+        if let Some(silent) = silent {
+            self.drop_connection(silent.id);
+        }
+    }
+}
+
+/// How connections end, and how their requests in flight fail.
+impl NetworkClient {
+    /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (connections_19).
+    pub(super) fn disconnect(&mut self, node: NodeLane, cause: DisconnectCause, reason: &str, now: Instant) {
+        let Some(state) = self.nodes.get_mut(node) else { return };
+        if state.state == ConnectionState::Disconnected {
+            return;
+        }
+        if cause == DisconnectCause::SetupFailed {
+            state.other_clusters.clear();
+        }
+        let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
+        // A broker that has unanswered requests or fails the handshake counts as unresponsive.
+        let unanswered_since = state.oldest().map(|oldest| oldest.sent_at);
+        let has_setup_failed = matches!(
+            cause,
+            DisconnectCause::SetupFailed
+                | DisconnectCause::Misrouted
+                | DisconnectCause::AuthenticationFailed(_)
+        );
+        let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.connecting_since));
+        if unwanted && state.suspected_since.take().is_some() {
+            self.suspicion_changes += 1;
+        }
+        let has_worked =
+            state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
+        state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
+        let retiring = state.retiring;
+        let (channel, backup) = (state.channel.take(), state.backup.take());
+        let in_flight = channel.iter().flat_map(|channel| channel.in_flight.iter());
+        let largest = in_flight.filter(|request| request.measures_link()).map(|request| request.bytes).max();
+        match (cause, largest) {
+            (DisconnectCause::RequestTimedOut, Some(_)) => state.link.record_timeout(),
+            (DisconnectCause::Lost | DisconnectCause::FirstRequestDropped, Some(bytes)) => {
+                state.link.record_disconnect(bytes);
+            }
+            _ => {}
+        }
+        let open = channel.iter().map(|channel| channel.id);
+        let open = open.chain(backup.and_then(|backup| backup.connection())).chain(state.race.end());
+        for connection in open.collect::<Vec<_>>() {
+            self.metrics.note_end(connection, reason);
+            self.drop_connection(connection);
+        }
+        if let Some(channel) = channel {
+            self.fail_all(node, channel.in_flight, cause, reason, now);
+        }
+        let change = StateChange::Disconnected { cause, reason: reason.into() };
+        let change = NodeStateChange { node, address: self.address(node), change };
+        if let (Some(failure), Some(state)) = (change.failure(), self.nodes.get_mut(node)) {
+            state.outage.note_failure(&failure);
+            state.outage.recent_failure = Some(
+                change.authentication_failure().map_or(FailedAttempt::Unreachable, FailedAttempt::Refused),
+            );
+            self.warn_of_outage(node, now);
+        }
+        if has_worked {
+            self.nodes.forget_recent_failures();
+        }
+        self.changes.push_back(change);
+        if let Some(since) = unanswered_since.filter(|_| !unwanted && self.suspicion_floor.is_some()) {
+            self.suspect(node, now - since, now);
+        }
+        if retiring {
+            self.nodes.remove(node);
+        }
+    }
+
+    /// Closes the node's connection. If `connection` is the backup connection, closes only that one.
+    pub(super) fn end_channel(
+        &mut self,
+        node: NodeLane,
+        connection: ConnectionId,
+        cause: DisconnectCause,
+        reason: &str,
+        now: Instant,
+    ) {
+        let backup = self.nodes.get_mut(node).and_then(|state| state.backup.as_mut());
+        match backup.filter(|backup| backup.connection() == Some(connection)) {
+            Some(backup) => {
+                backup.lost(now);
+                self.drop_connection(connection);
+            }
+            None => self.disconnect(node, cause, reason, now),
+        }
+    }
+
+    pub(super) fn drop_connection(&mut self, connection: ConnectionId) {
+        self.nodes.unbind(connection);
+        // The driver ignores this command if the connection has already ended.
+        self.commands.push_back(Command::Close { connection });
+    }
+
+    fn fail_all(
+        &mut self,
+        node: NodeLane,
+        mut requests: InFlightRequests,
+        cause: DisconnectCause,
+        reason: &str,
+        now: Instant,
+    ) {
+        let node_address = self.address(node);
+        let reason: Arc<str> = reason.into();
+        while let Some(request) = requests.pop_oldest() {
+            let timed_out = cause == DisconnectCause::RequestTimedOut && now >= request.deadline();
+            if cause != DisconnectCause::Dropped {
+                self.metrics.note_failure(node.id, request.api, timed_out);
+            }
+            let node_address = Arc::clone(&node_address);
+            let failure = if timed_out {
+                RequestFailure::TimedOut { node_address, timeout: request.timeout }
+            } else {
+                RequestFailure::Disconnected { node_address, reason: Arc::clone(&reason) }
+            };
+            self.complete(node, &request, Err(failure));
+        }
+    }
+
+    pub(super) fn complete(
+        &mut self,
+        node: NodeLane,
+        request: &InFlightRequest,
+        result: Result<Response, RequestFailure>,
+    ) {
+        if let Purpose::Client(token) = request.purpose {
+            let InFlightRequest { api, sent_at, .. } = *request;
+            self.completed.push_back(ClientResponse { token, node, api, sent_at, result });
+        }
+    }
+
+    /// Closes idle connections to bootstrap addresses when a broker from the metadata is ready.
+    pub(super) fn drop_retiring(&mut self, now: Instant) {
+        let named_ready = self.nodes.iter().any(|(_, s)| !s.retiring && s.state == ConnectionState::Ready);
+        if !named_ready {
+            return;
+        }
+        let idle = self.nodes.iter().filter(|(_, state)| state.retiring && state.in_flight() == 0);
+        let done: Vec<NodeLane> = idle.map(|(node, _)| node).collect();
+        for node in done {
+            self.forget(node, "a broker from the metadata is connected now", now);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Takes ready batches and sends them (Kafka: `RecordAccumulator.drainBatchesForOneNode`, `Sender.sendProduceRequest`).
+//! Finds the batches that are ready, compresses them, and sends them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,20 +6,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use milena_protocol::records::Compression;
+use milena_protocol::records::{BATCH_HEADER_LEN, Compression};
 use milena_protocol::{Message, VersionRange};
 
-use super::{InFlightProduce, ProducerTurn, Sender, SentTopic};
+use super::{InFlightProduce, ProducerTurn, Sender, SentTopic, Settings};
 use crate::config::Acks;
-use crate::network::{ClientRequest, NodeId};
+use crate::network::{ClientRequest, NetworkClient, NodeId};
+use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
+use crate::producer::compression_job::BatchCompression;
 use crate::producer::error::encoding_fault;
-use crate::producer::partition_queue::QueueId;
-use crate::producer::partition_state::{InFlightBatch, PartitionState};
+use crate::producer::partition_state::{Blocked, InFlightBatch, PartitionState};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_metrics::{record_request, traffic_of};
 use crate::producer::size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead};
-use crate::producer::{ProduceError, ProducerState};
+use crate::producer::{CompressionJob, ProduceError, ProducerState};
 use crate::time::Instant;
 use crate::work;
 
@@ -36,6 +37,7 @@ struct Drained {
     bytes: Bytes,
 }
 
+/// Takes ready batches and sends them (Kafka: `RecordAccumulator.drainBatchesForOneNode`, `Sender.sendProduceRequest`).
 impl Sender {
     /// Sends the ready batches to each node, as long as it accepts requests.
     pub(super) fn send_all(&mut self, turn: &mut ProducerTurn<'_>) {
@@ -315,3 +317,193 @@ impl Sender {
 
 /// The request does not have enough space for the batch.
 struct NoRoom;
+
+/// The size at which a batch is sent before linger.ms has passed: batch.size for an idle node, and twice as much for each request in
+/// flight.
+///
+/// The cost depends on the number of requests rather than their size. So the busier the broker is, the larger the batches become.
+fn ready_size(batch_size: usize, in_flight: usize) -> usize {
+    let doublings = u32::try_from(in_flight).unwrap_or(u32::MAX).min(usize::BITS / 2);
+    batch_size.saturating_mul(1 << doublings)
+}
+
+/// Whether to send all batches now, whatever their size and age.
+#[derive(Clone, Copy, Debug)]
+struct Pressure(bool);
+
+/// Decides which nodes have batches to send now (Kafka: `RecordAccumulator.ready`).
+impl Sender {
+    /// True if a caller waits for memory, a flush or a commit, or the producer is closing.
+    fn pressure(&self) -> Pressure {
+        let accumulator = &self.accumulator;
+        Pressure(
+            self.is_draining
+                || self.is_committing
+                || accumulator.is_flushing()
+                || accumulator.pool().has_waiters(),
+        )
+    }
+
+    /// Whether the node has a batch to send now. If not, sets `wake_at` to the time when it will have one.
+    fn is_ready(&mut self, node: NodeId, network: &NetworkClient, pressure: Pressure, now: Instant) -> bool {
+        let (settings, mut wake_at) = (self.settings, self.wake_at);
+        let in_flight = network.in_flight(node);
+        let queue = self.routes.nodes.get(&node);
+        // If the node accepts no requests, new records do not have to wake the Sender. The next response will.
+        let enough = match in_flight < network.in_flight_limit() {
+            true if queue.is_some_and(|queue| queue.awaits_first_request) => settings.max_request_size / 2,
+            true => ready_size(settings.batch_size, in_flight)
+                .min(settings.max_request_size / 2)
+                .min(settings.limits.sent_batch(&network.link_capacity(node)).bytes),
+            false => usize::MAX,
+        };
+        let mut ready = false;
+        let ids = queue.map_or(&[][..], |queue| &queue.partitions);
+        for partition in ids.iter().filter_map(|id| self.partitions.get(*id)) {
+            work::count(1);
+            match partition.blocked(settings.idempotent, settings.in_order, now) {
+                Some(Blocked::UntilEvent) => {}
+                Some(Blocked::Until(at)) => wake_at = wake_at.min(at),
+                None => match ready_at(partition, &settings, enough, pressure, now) {
+                    Some(at) if at <= now => {
+                        ready = true;
+                        break;
+                    }
+                    Some(at) => wake_at = wake_at.min(at),
+                    // A new batch does not wake the Sender. Check again when its linger time may end.
+                    None if !settings.linger.is_zero() => wake_at = wake_at.min(now + settings.linger),
+                    None => {}
+                },
+            }
+        }
+        self.wake_at = wake_at;
+        ready
+    }
+}
+
+/// When the partition's first batch must be sent. `None` if there is none. Also sets the size at which the queue wakes the Sender.
+fn ready_at(
+    partition: &PartitionState,
+    settings: &Settings,
+    enough: usize,
+    Pressure(pressure): Pressure,
+    now: Instant,
+) -> Option<Instant> {
+    if !partition.waiting.is_empty() {
+        return Some(now);
+    }
+    if partition.compressing {
+        return Some(Instant::FAR_FUTURE);
+    }
+    partition.queue.set_wake_size(enough.max(BATCH_HEADER_LEN + 1));
+    let lingers_until = partition.queue.oldest()? + settings.linger;
+    if pressure || lingers_until <= now {
+        return Some(now);
+    }
+    // Take the lock only if the queue reports a full batch.
+    if partition.queue.is_full() {
+        let sizes = partition.queue.sizes();
+        if sizes.closed || sizes.first >= enough {
+            return Some(now);
+        }
+    }
+    Some(lingers_until)
+}
+
+/// The size of a group in bytes. A new job starts when it is reached.
+const COMPRESSION_GROUP_BYTES: usize = 128 << 10;
+
+/// The maximum number of jobs per node at the same time, enough to use 8 processors. Meanwhile new records stay in their queues.
+const JOBS_MAX: usize = 8;
+
+/// The next batch may compress less well than the last one. If it then exceeds its limit, it is split and compressed again.
+const RATIO_MARGIN: f64 = 0.85;
+
+/// Compresses batches on other threads before they are sent. Batches are grouped, because each finished job wakes the driver.
+impl Sender {
+    /// Starts to compress a batch of each partition of the node, up to the maximum number of jobs.
+    pub(super) fn compress(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) {
+        let Self { settings, routes, partitions, accumulator, .. } = self;
+        let Some(queue) = routes.nodes.get_mut(&node) else { return };
+        if settings.compression == Compression::None {
+            return;
+        }
+        let limit = settings.limits.sent_batch(&turn.client.network.link_capacity(node));
+        let mut job = CompressionJob::new(node);
+        for _ in 0..queue.partitions.len() {
+            if queue.compression_jobs == JOBS_MAX {
+                return;
+            }
+            work::count(1);
+            let place = queue.next_compressed % queue.partitions.len();
+            queue.next_compressed = place + 1;
+            let id = queue.partitions[place];
+            let Some(partition) = partitions.get_mut(id) else { continue };
+            let is_ahead = partition.compressing || !partition.waiting.is_empty();
+            let is_blocked = partition.blocked(settings.idempotent, settings.in_order, turn.now).is_some();
+            if is_ahead || is_blocked || partition.queue.oldest().is_none() {
+                continue;
+            }
+            let limit = limit.before_compression(partition.compression_ratio);
+            let Some(batch) = partition.queue.take_within(Room::UNLIMITED, limit, accumulator.pool()) else {
+                continue;
+            };
+            partition.compressing = true;
+            job.push(BatchCompression::new(id, batch, settings.compression, settings.compression_level));
+            if job.bytes >= COMPRESSION_GROUP_BYTES {
+                queue.compression_jobs += 1;
+                turn.client.run(Box::new(std::mem::replace(&mut job, CompressionJob::new(node))));
+            }
+        }
+        if !job.batches.is_empty() {
+            queue.compression_jobs += 1;
+            turn.client.run(Box::new(job));
+        }
+    }
+
+    /// Takes compressed batches back.
+    pub(super) fn handle_compressed(&mut self, job: CompressionJob) {
+        if let Some(queue) = self.routes.nodes.get_mut(&job.node) {
+            queue.compression_jobs = queue.compression_jobs.saturating_sub(1);
+        }
+        for batch in job.batches {
+            self.handle_compressed_batch(batch);
+        }
+    }
+
+    fn handle_compressed_batch(&mut self, batch: BatchCompression) {
+        let index = batch.queue;
+        let (completer, created_at, result) = batch.finish();
+        let Some(partition) = self.partitions.get_mut(index) else { return };
+        partition.compressing = false;
+        match result {
+            Ok((batch, memory)) => {
+                // Expiry skips a batch that is being compressed, so its deadline is checked again here.
+                self.next_expiry = self.next_expiry.min(created_at + self.settings.delivery_timeout);
+                let ratio = completer.sizes.batch as f64 / batch.len() as f64;
+                partition.compression_ratio = (ratio * RATIO_MARGIN).max(1.0);
+                let order = partition.next_order(batch.record_count());
+                let batch = ProducerBatch::unsealed(completer, batch, memory, created_at, order);
+                partition.waiting.push_back(batch);
+            }
+            Err(error) => {
+                let (topic, id) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
+                let (cause, fault) = (error.to_string().into(), encoding_fault(&error));
+                let error = ProduceError::Encoding { topic, partition: id, cause, fault };
+                completer.complete(Outcome::Failed(error));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ready_size;
+
+    #[test]
+    fn busy_broker_gets_larger_batches() {
+        assert_eq!([0, 1, 2, 4].map(|n| ready_size(16 << 10, n)), [16 << 10, 32 << 10, 64 << 10, 256 << 10]);
+        assert_eq!(ready_size(0, 5), 0);
+        assert_eq!(ready_size(usize::MAX, 5), usize::MAX);
+    }
+}

@@ -5,39 +5,36 @@
 //! accepts requests. Partitions without records cost nothing. To be deterministic, it goes through nodes by id, and through partitions in
 //! the order of their first use.
 
-mod compression;
 mod drain;
-mod expiry;
-mod leader_change;
-mod load;
 mod produce_response;
-mod ready;
 mod routes;
-mod suspected_memory;
 mod transactional;
-mod unused_topics;
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::Uuid;
 use milena_protocol::records::Compression;
+use milena_protocol::{ErrorCode, Uuid};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::completion::Outcome;
-use super::partition_queue::{PartitionQueue, QueueId};
-use super::partition_state::Partitions;
+use super::buffer_pool::QueueId;
+use super::completion::{Completer, Outcome};
+use super::idempotence_manager::NOT_AUTHORIZED;
+use super::partition_queue::PartitionQueue;
+use super::partition_state::{InFlightBatch, PartitionState, Partitions};
 use super::producer_state::ProducerState;
 use super::size_limits::SizeLimits;
 use super::{AppendError, ProduceError, RecordAccumulator};
+use crate::authentication::AuthenticationFailure;
 use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::config::{Acks, ProducerConfig};
 use crate::engine::Job;
-use crate::network::{NodeId, NodeStateChange, RequestToken};
+use crate::metadata::Metadata;
+use crate::network::{NetworkClient, NodeId, NodeStateChange, RequestToken};
 use crate::time::Instant;
 use crate::work;
 
@@ -109,8 +106,8 @@ pub struct Sender {
     /// The queues that have become active since the last turn.
     arrivals: Vec<Arc<PartitionQueue>>,
     routes: routes::Routes,
-    suspected_memory: suspected_memory::SuspectedMemory,
-    load: load::PartitionerLoad,
+    suspected_memory: routes::SuspectedMemory,
+    load: routes::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
     /// The earliest time at which a batch can expire, or must stop growing.
@@ -163,8 +160,8 @@ impl Sender {
             active: Vec::new(),
             arrivals: Vec::new(),
             routes: routes::Routes::default(),
-            suspected_memory: suspected_memory::SuspectedMemory::default(),
-            load: load::PartitionerLoad::default(),
+            suspected_memory: routes::SuspectedMemory::default(),
+            load: routes::PartitionerLoad::default(),
             in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
             free_spare_at: Instant::FAR_FUTURE,
@@ -323,5 +320,177 @@ impl Drop for Sender {
         };
         self.accumulator.refuse(refusal);
         self.abort(&error);
+    }
+}
+
+/// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (accumulator_27).
+impl Sender {
+    /// Fails expired batches and calculates when the next one expires.
+    fn expire(&mut self, turn: &mut ProducerTurn<'_>) {
+        let (client, now) = (&*turn.client, turn.now);
+        let timeout = self.settings.delivery_timeout;
+        let mut next = Instant::FAR_FUTURE;
+        work::count(self.active.len());
+        for id in self.active.clone() {
+            let Some(partition) = self.partitions.get_mut(id) else { continue };
+            let leader = partition.leader;
+            let wait_reason = || wait_reason_of(leader, &client.metadata, &client.network, now);
+            let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
+                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
+            };
+            let oldest = expire_partition(partition, error, timeout, now);
+            // An active queue does not report new batches. Assume that one was created now.
+            next = next.min(oldest.unwrap_or(now) + timeout);
+            next = next.min(expire_in_flight(partition, &client.network, timeout, now));
+            partition.resolve(turn.state);
+            partition.queue.stop_growth(self.settings.growth_time(), now);
+            next = next.min(now + self.settings.growth_time());
+        }
+        self.next_expiry = next;
+    }
+
+    /// Fails the queued batches without waiting for their timeout, because no broker accepts the client (security_30).
+    fn fail_unauthenticated(&mut self, failure: &AuthenticationFailure, turn: &mut ProducerTurn<'_>) {
+        let error = |queue: &PartitionQueue, _| ProduceError::Authentication {
+            topic: Arc::clone(&queue.topic),
+            partition: queue.partition,
+            failure: failure.clone(),
+        };
+        self.expire_all(error, turn);
+    }
+
+    /// Fails the queued batches without waiting for their timeout, because the client may not get a producer id (idempotence_35).
+    fn fail_unauthorized(&mut self, turn: &mut ProducerTurn<'_>) {
+        let error = |queue: &PartitionQueue, _| ProduceError::Refused {
+            topic: Arc::clone(&queue.topic),
+            partition: queue.partition,
+            code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+            message: Some(NOT_AUTHORIZED.into()),
+        };
+        self.expire_all(error, turn);
+    }
+
+    fn expire_all(
+        &mut self,
+        error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError + Copy,
+        turn: &mut ProducerTurn<'_>,
+    ) {
+        for id in &self.active {
+            let Some(partition) = self.partitions.get_mut(*id) else { continue };
+            expire_partition(partition, error, Duration::ZERO, turn.now);
+            partition.resolve(turn.state);
+        }
+    }
+}
+
+/// Fails the partition's expired batches that are in flight. Returns when the next one expires.
+///
+/// They stay in the request: until their result is known, no new batch of the partition is sent (idempotence_33), and the socket still
+/// uses their memory (field_21).
+fn expire_in_flight(
+    partition: &mut PartitionState,
+    network: &NetworkClient,
+    timeout: Duration,
+    now: Instant,
+) -> Instant {
+    let mut next = Instant::FAR_FUTURE;
+    let PartitionState { queue, in_flight, sequence, .. } = partition;
+    for InFlightBatch { node, batch, .. } in in_flight.iter().filter(|sent| !sent.batch.is_complete()) {
+        if now < batch.created_at + timeout {
+            next = next.min(batch.created_at + timeout);
+            continue;
+        }
+        let cause = batch.last_error.clone().or_else(|| network.unavailability(*node, now));
+        let cause = cause.or_else(|| Some("the broker has not answered".into()));
+        batch.complete(Outcome::Failed(timed_out(queue, timeout, cause)));
+        sequence.lost(batch);
+    }
+    next
+}
+
+/// The reason why nothing can be sent to the partition's leader, if it is known.
+fn wait_reason_of(
+    leader: Option<NodeId>,
+    metadata: &Metadata,
+    network: &NetworkClient,
+    now: Instant,
+) -> Option<Arc<str>> {
+    match (leader, metadata.last_failure()) {
+        (Some(leader), _) => network.unavailability(leader, now),
+        (None, Some(failure)) => Some(format!("the partition's leader is not known: {failure}").into()),
+        (None, None) => Some("the partition has no leader".into()),
+    }
+}
+
+/// Fails the partition's expired batches that are not in flight. Returns when the oldest of the others was created.
+///
+/// `error` gets the last error of the batch, if it was sent before.
+fn expire_partition(
+    partition: &mut PartitionState,
+    error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError,
+    timeout: Duration,
+    now: Instant,
+) -> Option<Instant> {
+    let mut place = 0;
+    while let Some(batch) = partition.waiting.get(place) {
+        if now < batch.created_at + timeout {
+            place += 1;
+            continue;
+        }
+        if let Some(batch) = partition.waiting.remove(place) {
+            batch.complete(Outcome::Failed(error(&partition.queue, batch.last_error.clone())));
+            partition.sequence.lost(&batch);
+        }
+    }
+    if now.as_nanos() >= u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX) {
+        let before = Instant::from_nanos((now - (Instant::ORIGIN + timeout)).as_nanos() as u64);
+        while let Some(batch) = partition.queue.take_older(before) {
+            fail(&batch.completer, error(&partition.queue, None));
+        }
+    }
+    let waiting = partition.waiting.iter().map(|batch| batch.created_at).min();
+    waiting.into_iter().chain(partition.queue.oldest()).min()
+}
+
+fn fail(completer: &Completer, error: ProduceError) {
+    completer.complete(Outcome::Failed(error));
+}
+
+fn timed_out(queue: &PartitionQueue, timeout: Duration, cause: Option<Arc<str>>) -> ProduceError {
+    ProduceError::TimedOut { topic: Arc::clone(&queue.topic), partition: queue.partition, timeout, cause }
+}
+
+/// The minimum time between two searches for unused topics. It needs no timer, because each metadata refresh causes a turn.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Frees the queues and sequences of topics that the producer no longer uses (accumulator_68).
+impl Sender {
+    /// Frees the topics without records that have left the metadata, which they do after metadata.max.idle.ms.
+    fn free_unused_topics(&mut self, turn: &mut ProducerTurn<'_>) {
+        if turn.now < self.free_topics_at {
+            return;
+        }
+        self.free_topics_at = turn.now + SEARCH_INTERVAL;
+        let cluster = turn.client.metadata.cluster();
+        let freed = self
+            .accumulator
+            .free_topics(|topic| cluster.topic(topic).is_none(), |id| self.can_forget(id, turn.state));
+        for partition in freed.into_iter().filter_map(|id| self.partitions.remove(id)) {
+            // The partition's next sequence starts at 0. In the same epoch, its leader could take a new batch for a duplicate.
+            if let Some(identity) = partition.sequence.identity() {
+                turn.state.bump(identity);
+            }
+        }
+    }
+
+    /// With transactions, only the coordinator raises the epoch, so a sequence stays until it has done that.
+    fn can_forget(&self, id: QueueId, state: &ProducerState) -> bool {
+        if !state.is_transactional() {
+            return true;
+        }
+        let identity = self.partitions.get(id).and_then(|partition| partition.sequence.identity());
+        state.transaction.new_partitions.is_empty()
+            && !state.transaction.partitions.contains(&id)
+            && state.identity().is_some_and(|current| identity != Some(current))
     }
 }

@@ -18,14 +18,13 @@ use crate::metadata::{LeaderHint, Metadata, RefreshReason};
 use crate::metrics::{SensorId, Traffic};
 use crate::network::{NodeId, RequestFailure, RequestToken, Response};
 use crate::producer::ProduceError;
+use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
 use crate::producer::error::encoding_fault;
 use crate::producer::idempotence_manager::not_authorized;
-use crate::producer::partition_queue::QueueId;
 use crate::producer::partition_state::InFlightBatch;
 use crate::producer::producer_batch::ProducerBatch;
-use crate::producer::producer_state::ProducerState;
-use crate::producer::transaction_progress::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES};
+use crate::producer::producer_state::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES, ProducerState};
 use crate::time::Instant;
 use crate::work;
 

@@ -1,14 +1,19 @@
-//! The leaders of the active partitions, and the batches for each node.
+//! The leaders of the active partitions, and how batches and new records avoid former, suspected and slow ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{ProducerTurn, Sender};
 use crate::cluster::Cluster;
+use crate::config::Acks;
 use crate::metadata::RefreshReason;
-use crate::network::NodeId;
-use crate::producer::partition_queue::QueueId;
+use crate::network::{ConnectionState, NetworkClient, NodeId};
+use crate::producer::buffer_pool::QueueId;
+use crate::producer::partition_state::PartitionState;
+use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_state::ProducerState;
+use crate::producer::{BuiltInPartitioner, PartitionLoad};
 use crate::time::Instant;
 use crate::work;
 
@@ -132,6 +137,234 @@ impl Sender {
                 Some(node) => routes.nodes.entry(node).or_default().partitions.push(*id),
                 None => routes.leaderless.push(*id),
             }
+        }
+    }
+}
+
+impl Sender {
+    /// Takes back the batches in flight to former leaders: for each partition all of them or none.
+    ///
+    /// Kafka's clients wait for request.timeout.ms if a broker's host dies. With idempotence it is safe to send the batches to the new leader
+    /// immediately, whatever the former leader does:
+    ///
+    /// * The batch keeps its producer id, epoch, sequence numbers and bytes. If the new leader has already replicated it, it reports a
+    ///   duplicate. Otherwise it writes the batch.
+    /// * The producer ignores later responses of the former leader. If that has acknowledged the batch with acks=all, the new leader has it. If
+    ///   it does not yet know that it was replaced, it will truncate what it writes.
+    /// * The former leader may become leader again and only then read the request from its socket. By then it has the new leader's log,
+    ///   recognises the sequence numbers, and does not write the batch twice.
+    /// * The order is kept: leaders accept sequence numbers only in order, and the producer takes back all batches in flight at once. It then
+    ///   sends the first one alone until it is acknowledged.
+    /// * A former leader that reports itself with a newer epoch may be mistaken for the new one. It lacks batches and reports a gap. The
+    ///   producer believes this only if other brokers confirm the leader (`PartitionSequence::is_lack_confirmed`).
+    /// * The producer epoch is increased only if no batch has an unknown result ([`PartitionState::resolve`]). Batches that were taken back
+    ///   have an unknown result until the new leader has responded.
+    ///
+    /// Without idempotence both brokers may write the batch, so this requires `milena.take.back.duplicates`.
+    fn take_back_moved(&mut self, state: &mut ProducerState) {
+        if !self.settings.resends_to_new_leader || state.settings.accepts_late_batches {
+            return;
+        }
+        let (mut partitions, mut batches) = (0, 0);
+        work::count(self.active.len());
+        for id in &self.active {
+            let Some(partition) = self.partitions.get_mut(*id) else { continue };
+            if !partition.has_moved() || !may_take_back(partition, self.settings.retries) {
+                continue;
+            }
+            partitions += 1;
+            for in_flight in std::mem::take(&mut partition.in_flight) {
+                work::count(1);
+                batches += 1;
+                if let Some(request) = self.in_flight.get_mut(&in_flight.token) {
+                    request.batches -= 1;
+                }
+                let mut batch = in_flight.batch;
+                // A batch that has expired in flight has already failed. The following batches will show whether it is written.
+                if !batch.is_complete() {
+                    batch.may_be_written = true;
+                    partition.requeue(batch);
+                }
+            }
+            partition.resolve(state);
+        }
+        if batches > 0 {
+            tracing::debug!(partitions, batches, "leaders moved: taking batches back");
+        }
+    }
+
+    /// Checks whether a suspected broker responds again. It gets no new batches. If a response is still expected, that one decides.
+    /// Otherwise a new connection does, because the broker's host may have forgotten the old one.
+    ///
+    /// With acks=0 the connection stays: its socket may still have batches, which those on a new one would overtake (unhealthy_62).
+    pub(super) fn probe(&mut self, node: NodeId, network: &mut NetworkClient, now: Instant) {
+        let mut requests = self.in_flight.values().filter(|request| request.node == node);
+        let is_unused = self.settings.acks != Acks::None && requests.all(|request| request.batches == 0);
+        if is_unused && network.state(node) == ConnectionState::Ready {
+            network.abandon(node, now);
+        }
+        if !network.ready(node, now) {
+            self.wake_at = self.wake_at.min(network.poll_delay(node, now));
+        }
+    }
+}
+
+/// Only a newer epoch proves that there is a new leader. Otherwise the metadata may be outdated.
+fn may_take_back(partition: &PartitionState, retries: u32) -> bool {
+    partition.in_flight.iter().all(|in_flight| {
+        let batch = &in_flight.batch;
+        batch.attempted_epoch.is_some()
+            && partition.leader_epoch > batch.attempted_epoch
+            && batch.attempts <= retries
+    })
+}
+
+/// The active partitions whose records cannot be sent.
+#[derive(Debug, Default)]
+pub(super) struct SuspectedMemory {
+    /// The reason for each partition.
+    partitions: BTreeMap<QueueId, Arc<str>>,
+    /// The inputs of `partitions`: the version of the routes, and the number of changes of suspicions.
+    as_of: (u64, u64),
+}
+
+impl Sender {
+    /// Limits the memory for suspected brokers. Moves records without a key that were never sent to partitions of other brokers. Returns
+    /// whether any records were moved.
+    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient) -> bool {
+        if !network.any_suspected()
+            && self.routes.leaderless.is_empty()
+            && self.suspected_memory.partitions.is_empty()
+        {
+            return false;
+        }
+        let as_of = (self.routes.version, network.suspicion_changes());
+        if self.suspected_memory.as_of != as_of {
+            self.suspected_memory = SuspectedMemory { partitions: self.find_suspected(network), as_of };
+            self.accumulator.pool().set_suspected(&self.suspected_memory.partitions);
+        }
+        let Some(cluster) = self.routes.cluster.clone() else { return false };
+        let mut rescued = false;
+        for id in self.suspected_memory.partitions.keys() {
+            let Some(partition) = self.partitions.get(*id) else { continue };
+            if let Some(topic) = cluster.topic(&partition.queue.topic) {
+                // If no broker responds, leave all records in place. Moving them would only create small batches.
+                let leader = |id| topic.partition(id).and_then(|partition| partition.leader);
+                let is_usable = |id| leader(id).is_some_and(|leader| !network.is_suspected(leader));
+                rescued |= self.accumulator.rescue(topic, &partition.queue, is_usable);
+            }
+        }
+        rescued
+    }
+
+    /// The partitions whose records cannot be sent, each with the reason.
+    fn find_suspected(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
+        let why = |partition: &PartitionState| match partition.leader {
+            Some(leader) if network.is_suspected(leader) => {
+                Some(format!("broker {leader} ({}) does not answer", network.address(leader)))
+            }
+            Some(_) => None,
+            None => {
+                let (topic, partition) = (&partition.queue.topic, partition.queue.partition);
+                Some(format!("partition {partition} of topic {topic} has no leader"))
+            }
+        };
+        work::count(self.active.len());
+        let active = self.active.iter().filter_map(|id| Some((*id, self.partitions.get(*id)?)));
+        active.filter_map(|(id, partition)| Some((id, why(partition)?.into()))).collect()
+    }
+}
+
+/// The minimum time between two measurements, because each one takes the lock of every active partition.
+const INTERVAL: Duration = Duration::from_millis(10);
+
+/// With many partitions, the interval is this time for each of them. Measuring then takes about 1 % of the driver's time.
+const INTERVAL_PER_PARTITION: Duration = Duration::from_micros(50);
+
+/// The last values that the partitioners got.
+#[derive(Debug, Default)]
+pub(super) struct PartitionerLoad {
+    /// The topics whose partitioners currently have weights.
+    topics: BTreeSet<Arc<str>>,
+    /// The number of changes of suspicions at the last update.
+    as_of: u64,
+    next_at: Instant,
+}
+
+/// The queue length of each partition, for the partitioner (KIP-794, `RecordAccumulator.updatePartitionLoadStats`).
+impl Sender {
+    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are suspected or accept no requests (unhealthy_38).
+    pub(super) fn update_load(&mut self, network: &NetworkClient, now: Instant) {
+        let suspects = network.any_suspected();
+        let nothing_to_do = !suspects && (!self.settings.adaptive || self.active.is_empty());
+        // Update immediately after a new suspicion. Otherwise a record could be moved back to the partition that it comes from.
+        let suspicions = network.suspicion_changes();
+        let is_due = now >= self.load.next_at || self.load.as_of != suspicions;
+        if !is_due || (nothing_to_do && self.load.topics.is_empty()) {
+            return;
+        }
+        let partitions = u32::try_from(self.active.len()).unwrap_or(u32::MAX);
+        self.load.next_at = now + INTERVAL.max(INTERVAL_PER_PARTITION * partitions);
+        self.load.as_of = suspicions;
+        let Some(cluster) = self.routes.cluster.clone() else { return };
+        let lengths = self.queue_lengths(suspects);
+        let mut loaded = BTreeSet::new();
+        for (name, lengths) in &lengths {
+            let Some(topic) = cluster.topic(name) else { continue };
+            let usable = topic.available.iter().filter(|id| {
+                let leader = topic.partition(**id).and_then(|partition| partition.leader);
+                leader.is_none_or(|leader| !network.is_suspected(leader) && self.takes_batches(leader))
+            });
+            // Without partitioner.adaptive.partitioning.enable all usable partitions are equal.
+            let length = |id| lengths.get(id).copied().filter(|_| self.settings.adaptive).unwrap_or(0);
+            let queues: Vec<(i32, u64)> = usable.map(|id| (*id, length(id))).collect();
+            let all = queues.len() == topic.available.len();
+            let load = if all { PartitionLoad::new(&queues) } else { PartitionLoad::for_subset(&queues) };
+            if let Some(partitioner) = self.partitioner(name) {
+                if load.is_some() {
+                    loaded.insert(Arc::clone(name));
+                }
+                partitioner.set_load(load);
+                partitioner.leave_unusable(topic, |partition| queues.iter().any(|(id, _)| *id == partition));
+            }
+        }
+        for name in self.load.topics.difference(&loaded).filter(|name| !lengths.contains_key(*name)) {
+            if let Some(partitioner) = self.partitioner(name) {
+                partitioner.set_load(None);
+            }
+        }
+        self.load.topics = loaded;
+    }
+
+    /// The queue lengths of the topics whose partitioner is in use, or of all topics.
+    fn queue_lengths(&self, of_all: bool) -> BTreeMap<Arc<str>, BTreeMap<i32, u64>> {
+        let mut lengths: BTreeMap<Arc<str>, BTreeMap<i32, u64>> = BTreeMap::new();
+        let active = self.active.iter().filter_map(|id| self.partitions.get(*id));
+        for partition in active.filter(|partition| of_all || partition.queue.partitioner.is_in_use()) {
+            work::count(1);
+            let waiting: usize = partition.waiting.iter().map(ProducerBatch::size).sum();
+            let bytes = partition.queue.sizes().all + waiting;
+            let batches = bytes / self.settings.batch_size.max(1);
+            let of_topic = lengths.entry(Arc::clone(&partition.queue.topic)).or_default();
+            of_topic.insert(partition.queue.partition, batches as u64);
+        }
+        lengths
+    }
+
+    fn partitioner(&self, topic: &str) -> Option<Arc<BuiltInPartitioner>> {
+        self.accumulator.partitioner(topic)
+    }
+
+    /// Returns false if the node has had batches, but has not accepted them, for longer than partitioner.availability.timeout.ms.
+    fn takes_batches(&self, node: NodeId) -> bool {
+        let timeout = self.settings.availability_timeout;
+        match self.routes.nodes.get(&node) {
+            Some(NodeQueue { ready_at: Some(ready), drained_at: Some(drained), .. })
+                if !timeout.is_zero() =>
+            {
+                *ready - *drained <= timeout
+            }
+            _ => true,
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{ProducerTurn, Sender};
 use crate::cluster::TopicPartition;
 use crate::producer::completion::Outcome;
 use crate::producer::partition_sequence::PartitionSequence;
-use crate::producer::transaction_progress::RecordHandling;
+use crate::producer::producer_state::RecordHandling;
 use crate::producer::{ProduceError, ProducerState, QueueId};
 use crate::time::Instant;
 use crate::work;

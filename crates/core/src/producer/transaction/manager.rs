@@ -1,22 +1,24 @@
 //! [`TransactionManager`]: sends the requests of a transactional producer to its coordinators, one at a time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::ErrorCode;
+use milena_protocol::{ApiKey, ErrorCode};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
 use super::error::is_always_fatal;
-use super::features::TransactionFeatures;
 use super::requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported};
 use super::state::{TransactionCalls, TransactionPhase as Phase};
 use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
 use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
 use crate::config::ProducerConfig;
-use crate::network::{Lane, NodeStateChange, RequestFailure, RequestToken, StateChange};
-use crate::producer::transaction_progress::{
+use crate::network::{
+    Lane, NodeApiVersions, NodeId, NodeStateChange, RequestFailure, RequestToken, StateChange,
+};
+use crate::producer::producer_state::{
     CONCURRENT_BACKOFF, CONCURRENT_RETRIES, RecordHandling, TransactionProgress,
 };
 use crate::producer::{ProduceError, ProducerIdentity, ProducerState, RecordAccumulator};
@@ -440,5 +442,42 @@ impl Drop for TransactionManager {
     fn drop(&mut self) {
         let failure = TransactionFailure::permanent("its driver has ended");
         self.handle.update(|calls| calls.finish(Phase::FatalError(failure)));
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct BrokerSupport {
+    has_v2: bool,
+    verifies_partitions: bool,
+}
+
+/// What the brokers support, from their ApiVersions responses.
+#[derive(Debug, Default)]
+struct TransactionFeatures {
+    /// The highest epoch of the finalized features, and its transaction.version.
+    finalized: Option<(i64, i16)>,
+    brokers: BTreeMap<NodeId, BrokerSupport>,
+}
+
+impl TransactionFeatures {
+    fn update(&mut self, node: NodeId, versions: &NodeApiVersions) {
+        self.finalized = self.finalized.max(Some(versions.finalized_feature("transaction.version")));
+        let has = |api, version| versions.versions(api).is_some_and(|range| range.max >= version);
+        // A bootstrap address is not connected again, so its entry would never be updated.
+        if node >= 0 {
+            let has_v2 = has(ApiKey::Produce, 12) && has(ApiKey::EndTxn, 5);
+            let verifies_partitions = has(ApiKey::AddPartitionsToTxn, 4);
+            self.brokers.insert(node, BrokerSupport { has_v2, verifies_partitions });
+        }
+    }
+
+    fn has_v2(&self) -> bool {
+        self.finalized.is_some_and(|(_, level)| level >= 2)
+            && self.brokers.values().all(|broker| broker.has_v2)
+    }
+
+    /// Whether all leaders refuse a batch that is not part of an open transaction (Kafka 3.6 and later).
+    fn verifies_partitions(&self) -> bool {
+        self.brokers.values().all(|broker| broker.verifies_partitions)
     }
 }

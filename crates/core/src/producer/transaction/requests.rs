@@ -1,8 +1,8 @@
 //! The requests of a transactional producer to its coordinators, and what their error codes lead to (KIP-1050).
 
+use std::fmt;
 use std::sync::Arc;
 
-use milena_protocol::ErrorCode;
 use milena_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use milena_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
@@ -11,13 +11,14 @@ use milena_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest,
     InitProducerIdRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
+use milena_protocol::{ErrorCode, Uuid};
 
+use super::TransactionFailure;
 use super::error::{is_always_fatal, is_stale_membership};
-use super::{ConsumedOffset, TransactionFailure, TransactionOffsets};
 use crate::client::{ClientCore, Completion, CoordinatorKey, CoordinatorType, Target};
 use crate::cluster::TopicPartition;
 use crate::network::{RequestFailure, SharedRequest, Versioned};
-use crate::producer::transaction_progress::TransactionSettings;
+use crate::producer::producer_state::TransactionSettings;
 use crate::producer::{ProducerIdentity, QueueId};
 use crate::time::Instant;
 
@@ -331,5 +332,44 @@ impl TxnResponse {
             None if results.count() < expected => Self::of_code(ErrorCode::UNKNOWN_SERVER_ERROR),
             None => Self::default(),
         }
+    }
+}
+
+/// The position of a consumer in a partition.
+#[derive(Clone, Debug)]
+pub struct ConsumedOffset {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The id of the topic. [`Uuid::ZERO`] if it is not known.
+    pub topic_id: Uuid,
+    /// The offset of the next record.
+    pub offset: i64,
+    /// The leader epoch of the last record, if it is known.
+    pub leader_epoch: Option<i32>,
+    /// The text that the application stores with the offset.
+    pub metadata: String,
+}
+
+type CommitCallback = Box<dyn Fn(&[ConsumedOffset]) + Send + Sync>;
+
+/// The offsets that a transaction commits for a group, with the membership under which their records were consumed (KIP-447).
+pub struct TransactionOffsets {
+    /// The group.
+    pub group_id: Arc<str>,
+    /// The generation or member epoch. −1 for a consumer that assigns its partitions itself.
+    pub generation: i32,
+    /// The member id.
+    pub member_id: String,
+    /// group.instance.id.
+    pub instance_id: Option<String>,
+    /// The offsets, sorted by partition.
+    pub offsets: Vec<ConsumedOffset>,
+    /// The driver calls this when the transaction is committed, before the application gets the result.
+    pub on_commit: CommitCallback,
+}
+
+impl fmt::Debug for TransactionOffsets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "TransactionOffsets({}: {:?})", self.group_id, self.offsets)
     }
 }

@@ -4,10 +4,7 @@
 //! commands ([`NetworkClient::poll_command`]), the results of requests ([`NetworkClient::poll_response`]) and the state changes of
 //! connections ([`NetworkClient::poll_state_change`]).
 
-mod ending;
 mod events;
-mod handshakes;
-mod rivalry;
 mod selection;
 mod timeouts;
 
@@ -20,13 +17,14 @@ use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
+pub(crate) use selection::Attempts;
 pub use selection::{LeastLoaded, NodeReadiness};
 
+use super::channel::{InFlightRequest, Purpose};
 use super::cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection};
 use super::connect_race::ConnectRace;
 use super::connection_metrics::ConnectionMetrics;
 use super::handshake::{BrokerIdentity, ChannelSecurity};
-use super::in_flight_requests::{InFlightRequest, Purpose};
 use super::{
     ClientRequest, ClientResponse, ConnectionId, ConnectionState, Lane, LinkCapacity, NodeApiVersions,
     NodeId, NodeLane, OtherCluster, RequestFailure, RequestOwner, RequestToken,
