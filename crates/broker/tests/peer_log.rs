@@ -3,14 +3,16 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod support;
+mod it {
+    pub(crate) mod support;
+}
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use it::support::{self, Client};
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use milena_protocol::records::Seal;
-use support::Client;
 
 /// Runs a client against a broker with these settings. Returns the client's result and the broker's warnings.
 fn warnings_of<T>(
@@ -86,7 +88,7 @@ fn transactions_49_hanging_transaction_is_logged_once() {
                 transactional: true,
                 ..Seal::default()
             };
-            let mut request = support::produce_request("t", 0, support::sealed(&["a"], seal), -1);
+            let mut request = support::produce_request("t", 0, it::support::sealed(&["a"], seal), -1);
             request.transactional_id = Some("x".to_owned());
             client.call(9, &request).await;
             let mut ticks = tokio::time::interval(Duration::from_millis(5));

@@ -5,15 +5,13 @@
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
-#[path = "../tests/producer_support/mod.rs"]
-mod producer_support;
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/it/support/mod.rs"]
 mod support;
 
 use std::time::Duration;
 
 use milena_core::config::ProducerConfig;
-use producer_support::full_speed::FullSpeed;
+use support::producer::full_speed::FullSpeed;
 
 fn main() {
     println!(

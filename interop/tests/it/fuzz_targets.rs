@@ -1,13 +1,11 @@
 //! Compiles the targets of `fuzz/` without libFuzzer, and runs them on their seeds. `fuzz/` itself needs a C++ compiler.
 
-extern crate self as libfuzzer_sys;
-
 use std::fs;
 use std::path::Path;
 
 use anyhow::Result;
 
-use self::stand_in::fuzz_target;
+pub(crate) use self::stand_in::fuzz_target;
 
 mod stand_in {
     /// Turns a target into a function `run`.
@@ -22,7 +20,7 @@ mod stand_in {
             }
         };
     }
-    pub(super) use fuzz_target;
+    pub(crate) use fuzz_target;
 }
 
 type Target = fn(&[u8]);
@@ -39,19 +37,19 @@ macro_rules! targets {
 }
 
 targets! {
-    decode_request "../../fuzz/fuzz_targets/decode_request.rs"
-    decode_response "../../fuzz/fuzz_targets/decode_response.rs"
-    decompress "../../fuzz/fuzz_targets/decompress.rs"
-    frame_reader "../../fuzz/fuzz_targets/frame_reader.rs"
-    jaas "../../fuzz/fuzz_targets/jaas.rs"
-    jwt "../../fuzz/fuzz_targets/jwt.rs"
-    login "../../fuzz/fuzz_targets/login.rs"
-    mapping_rules "../../fuzz/fuzz_targets/mapping_rules.rs"
-    oauthbearer "../../fuzz/fuzz_targets/oauthbearer.rs"
-    pem "../../fuzz/fuzz_targets/pem.rs"
-    records "../../fuzz/fuzz_targets/records.rs"
-    scram "../../fuzz/fuzz_targets/scram.rs"
-    tls_accept "../../fuzz/fuzz_targets/tls_accept.rs"
+    decode_request "../../../fuzz/fuzz_targets/decode_request.rs"
+    decode_response "../../../fuzz/fuzz_targets/decode_response.rs"
+    decompress "../../../fuzz/fuzz_targets/decompress.rs"
+    frame_reader "../../../fuzz/fuzz_targets/frame_reader.rs"
+    jaas "../../../fuzz/fuzz_targets/jaas.rs"
+    jwt "../../../fuzz/fuzz_targets/jwt.rs"
+    login "../../../fuzz/fuzz_targets/login.rs"
+    mapping_rules "../../../fuzz/fuzz_targets/mapping_rules.rs"
+    oauthbearer "../../../fuzz/fuzz_targets/oauthbearer.rs"
+    pem "../../../fuzz/fuzz_targets/pem.rs"
+    records "../../../fuzz/fuzz_targets/records.rs"
+    scram "../../../fuzz/fuzz_targets/scram.rs"
+    tls_accept "../../../fuzz/fuzz_targets/tls_accept.rs"
 }
 
 const FUZZ: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz");

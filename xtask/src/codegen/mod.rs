@@ -142,7 +142,7 @@ const GROUP_RECORDS: &[&str] = &[
 ];
 
 const GENERATED: &str = "crates/protocol/src/messages/generated";
-const GENERATED_TESTS: &str = "crates/protocol/tests/messages/generated";
+const GENERATED_TESTS: &str = "crates/protocol/tests/it/messages/generated";
 
 /// Options of `cargo xtask codegen`.
 #[derive(clap::Args)]

@@ -1,9 +1,5 @@
 //! Clients that violate the Kafka protocol.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::time::Duration;
 
 use milena_broker::{Broker, BrokerConfig, SocketConfig};
@@ -13,8 +9,9 @@ use milena_protocol::messages::{
     DescribeGroupsRequest, MetadataRequest, MetadataRequestTopic, OffsetFetchRequest,
 };
 use milena_protocol::{ApiKey, ErrorCode, encode_request};
-use support::{Client, batch, config_on, fetch_request, start};
 use tokio::time::{Instant, sleep};
+
+use crate::support::{Client, batch, config_on, fetch_request, start};
 
 async fn broker() -> (tempfile::TempDir, Broker) {
     let dir = tempfile::tempdir().unwrap();

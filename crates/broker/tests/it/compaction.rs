@@ -1,15 +1,12 @@
 //! Compaction in a running broker.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::time::Duration;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Seal};
-use support::{Client, SOON, now_ms};
+
+use crate::support::{Client, SOON, now_ms};
 
 #[tokio::test]
 async fn log_32_compacted_topic_keeps_the_last_value_of_each_key() {

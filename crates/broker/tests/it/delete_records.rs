@@ -1,9 +1,5 @@
 //! DeleteRecords and DescribeLogDirs over real sockets, on one broker and on three.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::net::SocketAddr;
 
 use milena_broker::{BrokerConfig, EmbeddedCluster};
@@ -11,7 +7,8 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use milena_protocol::messages::delete_records_response::DeleteRecordsPartitionResult;
 use milena_protocol::messages::{DeleteRecordsRequest, DescribeLogDirsRequest};
-use support::{Client, batch, start};
+
+use crate::support::{Client, batch, start};
 
 const EARLIEST: i64 = -2;
 

@@ -1,13 +1,11 @@
 //! Fetch sessions of a consumer (KIP-227).
 
-mod support;
-
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::fetch_request::FetchPartition;
 use milena_protocol::messages::{DeleteTopicState, DeleteTopicsRequest, FetchRequest, FetchResponse};
 
-use support::{Client, batch, fetch_request, values};
+use crate::support::{Client, batch, fetch_request, values};
 
 /// The result for a partition: its index, error and records.
 type Answer = (i32, ErrorCode, Vec<(i64, String)>);

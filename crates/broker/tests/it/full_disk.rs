@@ -1,9 +1,5 @@
 //! With a completely full disk, a broker still starts and deletes topics, and retention still runs.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::sync::Arc;
 
 use milena_broker::{Broker, BrokerConfig};
@@ -11,7 +7,8 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::{DeleteTopicsRequest, IncrementalAlterConfigsRequest};
 use milena_storage::fs::{DiskFaults, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
-use support::{Client, SOON, batch};
+
+use crate::support::{Client, SOON, batch};
 
 /// More than the free space that a broker needs before it accepts records again.
 const MEGABYTES: usize = 12;

@@ -1,10 +1,6 @@
 //! A disk operation that hangs affects only its own partition. Each test runs on one thread. If a task blocked this thread, the whole
 //! broker and the test would stop.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 
@@ -16,7 +12,8 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, ErrorCode};
 use milena_storage::FsyncPolicy;
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem};
-use support::{Client, SOON, batch, fetch_request, produce_request};
+
+use crate::support::{Client, SOON, batch, fetch_request, produce_request};
 
 /// A disk in memory. Tests choose which of its syncs hang.
 #[derive(Clone)]

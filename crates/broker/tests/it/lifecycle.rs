@@ -1,9 +1,5 @@
 //! Starting, stopping, killing and joining brokers, and the data that is left afterwards.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +10,8 @@ use milena_broker::{
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{DescribeLogDirsRequest, MetadataRequest};
 use milena_storage::fs::{DiskFaults, MemoryFileSystem};
-use support::{Client, SOON, batch, config_on, start};
+
+use crate::support::{Client, SOON, batch, config_on, start};
 
 #[tokio::test]
 async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
@@ -311,7 +308,7 @@ async fn shutdown_does_not_wait_for_waiting_fetches() {
     let broker = start(dir.path()).await;
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
-    client.send(12, &support::fetch_request("t", 0, 0, 3_600_000)).await;
+    client.send(12, &crate::support::fetch_request("t", 0, 0, 3_600_000)).await;
     // The broker shuts down while the fetch is still waiting.
     broker.shutdown().await.unwrap();
     // The broker has either read the fetch and sent an empty response, or it has closed the connection.

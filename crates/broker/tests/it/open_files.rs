@@ -1,16 +1,13 @@
 //! More partitions than the limit of open files.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::sync::Arc;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{CreatableTopic, CreateTopicsRequest, DescribeLogDirsRequest};
 use milena_storage::fs::{FaultyFileSystem, MemoryFileSystem};
-use support::{Client, batch};
+
+use crate::support::{Client, batch};
 
 const PARTITIONS: i32 = 150;
 

@@ -1,9 +1,5 @@
 //! Produce, Fetch and ListOffsets over real sockets.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,7 +13,8 @@ use milena_protocol::messages::{
 use milena_protocol::records::{BatchBuilder, Compression, RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode};
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem};
-use support::{
+
+use crate::support::{
     Client, SOON, batch, fetch_request, idempotent, now_ms, produce_request, sealed, start, values,
 };
 

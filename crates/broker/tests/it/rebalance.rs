@@ -1,7 +1,5 @@
 //! The automatic leader rebalance in a real cluster.
 
-#![allow(clippy::unwrap_used)]
-
 use std::time::Duration;
 
 use milena_broker::EmbeddedCluster;

@@ -1,9 +1,5 @@
 //! The effects of broker settings on clients.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::path::Path;
 
 use milena_broker::{Broker, BrokerConfig};
@@ -16,7 +12,8 @@ use milena_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResource, IncrementalAlterConfigsRequest, JoinGroupRequest,
     JoinGroupRequestProtocol, OffsetCommitRequest,
 };
-use support::{Client, SOON, idempotent};
+
+use crate::support::{Client, SOON, idempotent};
 
 async fn start(dir: &Path, settings: &[(&str, &str)]) -> Broker {
     let mut config = BrokerConfig::new(dir);

@@ -1,16 +1,13 @@
 //! Transactions on an embedded cluster, request by request.
 
-#![allow(clippy::unwrap_used)]
-
-mod support;
-
 use std::time::Duration;
 
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::messages::*;
 use milena_protocol::records::{RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode, Request};
-use support::{Client, SOON, eventually, fetch_request, produce_request, sealed};
+
+use crate::support::{Client, SOON, eventually, fetch_request, produce_request, sealed};
 
 /// The hash codes of `y` and `g` are 121 and 103, and both topics have 6 partitions.
 const COORDINATOR: (&str, i32) = ("__transaction_state", 1);

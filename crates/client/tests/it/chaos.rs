@@ -1,12 +1,12 @@
 //! A short round of `examples/chaos`: faults, recovery, and a check of all records.
 
-#[path = "../examples/chaos/availability.rs"]
+#[path = "../../examples/chaos/availability.rs"]
 mod availability;
-#[path = "../examples/chaos/faults.rs"]
+#[path = "../../examples/chaos/faults.rs"]
 mod faults;
-#[path = "../examples/chaos/records.rs"]
+#[path = "../../examples/chaos/records.rs"]
 mod records;
-#[path = "../examples/chaos/round.rs"]
+#[path = "../../examples/chaos/round.rs"]
 mod round;
 
 use std::time::Duration;

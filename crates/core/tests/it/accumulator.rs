@@ -1,8 +1,5 @@
 //! Tests of the RecordAccumulator: accumulator_22 to accumulator_30.
 
-mod producer_support;
-mod support;
-
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -14,8 +11,9 @@ use milena_core::producer::{Append, AppendError, Delivery, MemoryWait, ProduceEr
 use milena_core::record::{Header, Record};
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, ErrorCode};
-use producer_support::{Fault, Produced, Test, config};
-use support::{ms, secs};
+
+use crate::support::producer::{Fault, Produced, Test, config};
+use crate::support::{ms, secs};
 
 const LINGER: Duration = ms(50);
 

@@ -1,9 +1,7 @@
-//! Checks that the producer allocates memory only per batch, not per record.
+//! Checks that the producer allocates memory only per batch, not per record. The allocator counts for each thread, so other
+//! tests do not change the counts.
 
 #![allow(unsafe_code, reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait")]
-
-mod producer_support;
-mod support;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -12,9 +10,10 @@ use milena_core::config::{Acks, ProducerConfig};
 use milena_core::producer::{Append, Delivery};
 use milena_core::record::{Header, Record};
 use milena_protocol::ApiKey;
-use producer_support::transactions::TransactionTest;
-use producer_support::{Test, config};
-use support::{Reply, ms, secs};
+
+use crate::support::producer::transactions::TransactionTest;
+use crate::support::producer::{Test, config};
+use crate::support::{Reply, ms, secs};
 
 struct Counting;
 

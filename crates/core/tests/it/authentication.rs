@@ -1,8 +1,5 @@
 //! Logins in virtual time: their order, their renewal, and which callers see a refusal.
 
-mod producer_support;
-mod support;
-
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -14,8 +11,9 @@ use milena_core::producer::ProduceError;
 use milena_core::time::Instant;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
-use producer_support::Test;
-use support::{PeerRequest, Reach, Reply, TOKEN, assert_gaps, ms, secs};
+
+use crate::support::producer::Test;
+use crate::support::{PeerRequest, Reach, Reply, TOKEN, assert_gaps, ms, secs};
 
 /// A producer with SASL. All brokers are bootstrap addresses, and broker N leads partition N − 1.
 fn producer(
@@ -23,7 +21,7 @@ fn producer(
     session: Duration,
     mut is_refused: impl FnMut(&PeerRequest) -> bool + 'static,
 ) -> Test {
-    let mut config = producer_support::config();
+    let mut config = crate::support::producer::config();
     config.client.bootstrap = (1..=brokers).map(|id| (format!("b{id}"), 9092)).collect();
     config.set("security.protocol", "sasl_ssl").expect("valid");
     config.set("sasl.mechanism", "PLAIN").expect("valid");
@@ -124,7 +122,7 @@ fn security_17_refused_mechanism_is_explained() {
 #[test]
 fn security_12_missing_login_differs_from_a_restart() {
     for requires_login in [true, false] {
-        let mut test = Test::new(producer_support::config(), 1, &[1]);
+        let mut test = Test::new(crate::support::producer::config(), 1, &[1]);
         let mut first = Some(Reply::Disconnect);
         test.harness.peer.script(ApiKey::Metadata, move |_, _| first.take().unwrap_or(Reply::AsUsual));
         if requires_login {
@@ -238,7 +236,7 @@ fn security_30_queued_records_fail_until_the_login_works() {
 
 #[test]
 fn security_31_one_refusing_broker_delays_only_its_partition() {
-    let spread_at = support::START + secs(30);
+    let spread_at = crate::support::START + secs(30);
     let mut test = producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
     // The refusal arrives long before the first success.
     test.harness.peer.broker(2).delay = ms(400);
@@ -252,7 +250,7 @@ fn security_31_one_refusing_broker_delays_only_its_partition() {
 
 #[test]
 fn security_31_old_refusal_does_not_count_in_a_later_outage() {
-    let spread_at = support::START + secs(30);
+    let spread_at = crate::support::START + secs(30);
     let mut test = producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
     let (held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
     test.outcome(other).unwrap();

@@ -1,7 +1,5 @@
 //! Tests of the client core: it finds brokers, retries requests, and passes results to the managers.
 
-mod support;
-
 use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -18,7 +16,8 @@ use milena_protocol::messages::{
     DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 use milena_protocol::{ApiKey, ErrorCode};
-use support::{Harness, Peer, Reply, START, config, ms, secs};
+
+use crate::support::{Harness, Peer, Reply, START, config, ms, secs};
 
 /// The instructions for the test's manager, and the results that it got.
 #[derive(Debug, Default)]
@@ -155,7 +154,7 @@ fn retry_keeps_the_token_and_backs_off() {
     });
     test.submit(Target::Node(1), |_| {});
     test.harness.advance(secs(1));
-    support::assert_gaps(&test.harness.peer.gaps(ApiKey::DescribeCluster), &[100, 200]);
+    crate::support::assert_gaps(&test.harness.peer.gaps(ApiKey::DescribeCluster), &[100, 200]);
     let token = test.log().submitted[0];
     assert!(matches!(test.log().completions[..], [(ended, Ok(1))] if ended == token));
 }

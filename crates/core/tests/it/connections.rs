@@ -1,7 +1,5 @@
 //! Tests of connections: docs/dev/behaviours.md, connections_15 to connections_21.
 
-mod support;
-
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use milena_core::admin::{RetryPolicy, Target};
@@ -17,7 +15,8 @@ use milena_protocol::messages::{
     ListGroupsRequest, MetadataRequest,
 };
 use milena_protocol::{ApiKey, VersionRange};
-use support::{Bare, Client, Harness, Peer, Reach, Reply, assert_gaps, config, ms, named, secs};
+
+use crate::support::{Bare, Client, Harness, Peer, Reach, Reply, assert_gaps, config, ms, named, secs};
 
 fn ip(last: u8) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(10, 0, 1, last))
@@ -70,7 +69,10 @@ fn connections_15_reconnect_backoff_resets_after_the_handshake() {
 }
 
 /// Lets time pass, and returns the times between the starts of the attempts to connect.
-fn attempt_gaps(harness: &mut support::Harness<Bare>, time: std::time::Duration) -> Vec<std::time::Duration> {
+fn attempt_gaps(
+    harness: &mut crate::support::Harness<Bare>,
+    time: std::time::Duration,
+) -> Vec<std::time::Duration> {
     let (end, mut starts) = (harness.now + time, Vec::new());
     harness.engine.changes.clear();
     while harness.step(end) {
@@ -105,7 +107,7 @@ fn connections_16_name_is_resolved_again_after_all_addresses() {
     assert_eq!(tried(&harness), [address(1), address(2), address(3)]);
     assert_eq!(harness.peer.resolves.len(), 1);
     // Two refused connections, one successful one and a handshake, without backoff between the addresses.
-    assert_eq!(harness.now, support::START + ms(4));
+    assert_eq!(harness.now, crate::support::START + ms(4));
 
     harness.peer.add_address(1, address(3)).reach = Reach::Refuses;
     harness.disconnect(1, "gone");
@@ -142,7 +144,7 @@ fn connections_17_new_address_resets_the_connection_state() {
     harness.peer.add_broker(9);
     harness.peer.cluster = moved.cluster.clone();
     let now = harness.now;
-    let mut pure = support::Pure::new(2);
+    let mut pure = crate::support::Pure::new(2);
     pure.cluster = moved.cluster;
     pure.refresh();
     harness.engine.network.set_nodes(pure.metadata.cluster(), now);
@@ -311,7 +313,7 @@ fn connections_20_unanswered_handshake_times_out() {
     harness.peer.broker(1).silent = true;
     harness.engine.wanted = vec![1];
     harness.run_until(secs(60), |h| !h.peer.closes.is_empty());
-    assert_eq!(harness.now, support::START + ms(1) + secs(10));
+    assert_eq!(harness.now, crate::support::START + ms(1) + secs(10));
     assert_eq!(last_cause(&harness), Some(DisconnectCause::SetupFailed));
     harness.peer.broker(1).silent = false;
     harness.run_until(secs(2), |h| h.engine.network.is_ready(1, h.now));

@@ -1,7 +1,4 @@
-//! Tests the log of a consumer. This is the only test in its process, because other tests would affect the log
-//! subscriber.
-
-mod support;
+//! Tests the log of a consumer.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +7,8 @@ use milena_core::consumer::{ConsumerConfig, ConsumerEngine, StartAt};
 use milena_core::time::WallClock;
 use milena_protocol::messages::FetchResponse;
 use milena_protocol::{ApiKey, ErrorCode};
-use support::{Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs};
+
+use crate::support::{Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs, subscribe};
 
 /// The consumer reads topic `t` of one broker, which has no records.
 #[test]
@@ -32,26 +30,25 @@ fn consumer_warns_once_when_it_cannot_read() {
     ];
     for (fault, expected) in cases {
         let warnings = Warnings::default();
-        tracing::subscriber::with_default(warnings.clone(), || {
-            let mut peer = Peer::new(1);
-            peer.cluster.create("t", &[1]);
-            peer.script(ApiKey::Fetch, |request, cluster| {
-                let is_deleted = cluster.topics.is_empty();
-                let error_code = if is_deleted { ErrorCode::UNKNOWN_TOPIC_ID } else { ErrorCode::NONE };
-                let answer = request.answer(&FetchResponse { error_code, ..Default::default() });
-                Reply::After(ms(500), Box::new(answer))
-            });
-            let config = ConsumerConfig { client: config(1), ..Default::default() };
-            let (engine, handle) = ConsumerEngine::new(&config, WallClock::starting_at(0), 7, START);
-            let mut harness = Harness::new(engine, peer);
-            handle.assign(BTreeMap::from([(TopicPartition::new("t", 0), StartAt::Offset(0))]));
-            harness.advance(secs(5));
-            assert!(warnings.0.lock().is_empty(), "{:?}", warnings.0.lock());
-            fault(&mut harness);
-            harness.advance(secs(25));
-            // The metadata module also logs a warning every ten seconds.
-            warnings.0.lock().retain(|warning| warning != "no metadata for a topic");
-            assert_eq!(*warnings.0.lock(), [expected]);
+        let _guard = subscribe(warnings.clone());
+        let mut peer = Peer::new(1);
+        peer.cluster.create("t", &[1]);
+        peer.script(ApiKey::Fetch, |request, cluster| {
+            let is_deleted = cluster.topics.is_empty();
+            let error_code = if is_deleted { ErrorCode::UNKNOWN_TOPIC_ID } else { ErrorCode::NONE };
+            let answer = request.answer(&FetchResponse { error_code, ..Default::default() });
+            Reply::After(ms(500), Box::new(answer))
         });
+        let config = ConsumerConfig { client: config(1), ..Default::default() };
+        let (engine, handle) = ConsumerEngine::new(&config, WallClock::starting_at(0), 7, START);
+        let mut harness = Harness::new(engine, peer);
+        handle.assign(BTreeMap::from([(TopicPartition::new("t", 0), StartAt::Offset(0))]));
+        harness.advance(secs(5));
+        assert!(warnings.0.lock().is_empty(), "{:?}", warnings.0.lock());
+        fault(&mut harness);
+        harness.advance(secs(25));
+        // The metadata module also logs a warning every ten seconds.
+        warnings.0.lock().retain(|warning| warning != "no metadata for a topic");
+        assert_eq!(*warnings.0.lock(), [expected]);
     }
 }

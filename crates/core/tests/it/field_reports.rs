@@ -1,7 +1,5 @@
 //! Problems that users have reported about other Kafka clients (docs/dev/behaviours.md, field reports): metadata and connections.
 
-mod support;
-
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -11,7 +9,8 @@ use milena_core::config::ClientConfig;
 use milena_core::metadata::RefreshReason;
 use milena_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use milena_protocol::{ApiKey, ErrorCode};
-use support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config, ms, secs};
+
+use crate::support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config, ms, secs};
 
 /// Brokers that also support DescribeCluster, which needs connections but no metadata.
 fn peer(brokers: i32) -> Peer {
@@ -121,7 +120,7 @@ fn field_05_dead_host_does_not_delay_refreshes() {
         peer.broker(3).reach = Reach::BlackHole;
         let mut client = Client::seeded(peer, &config(3), seed);
         client.harness.run_until(secs(5), |h| h.engine.metadata().version() > 0);
-        worst = worst.max(client.harness.now - support::START);
+        worst = worst.max(client.harness.now - crate::support::START);
         // The client refreshes every ten minutes for hours. Idle connections are closed in between.
         client.handle.metadata().take_refreshes();
         for _ in 0..20 {

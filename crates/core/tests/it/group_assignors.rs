@@ -1,4 +1,4 @@
-//! Compares the assignors with Kafka's. See `group_assignors/README.md`.
+//! Compares the assignors with Kafka's. See `tests/group_assignors/README.md`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ impl<'a> Case<'a> {
 }
 
 fn cases() -> impl Iterator<Item = Case<'static>> {
-    include_str!("group_assignors/golden.txt").trim_end().split("\n\n").map(Case::read)
+    include_str!("../group_assignors/golden.txt").trim_end().split("\n\n").map(Case::read)
 }
 
 fn check(assignors: &[Assignor]) {

@@ -1,10 +1,9 @@
 //! Checks that the simulated brokers respond like real ones.
 
-mod support;
-
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic};
 use milena_protocol::{ErrorCode, Uuid};
-use support::FakeCluster;
+
+use crate::support::FakeCluster;
 
 #[test]
 fn fake_cluster_returns_the_requested_topics() {

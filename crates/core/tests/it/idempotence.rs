@@ -1,19 +1,18 @@
 //! Tests of idempotence: idempotence_31 to idempotence_34, and the error handling of Kafka's TransactionManager.
 
-mod producer_support;
-mod support;
-
 use milena_core::config::ProducerConfig;
 use milena_core::producer::{Append, AppendError, ProduceError};
 use milena_core::record::Record;
 use milena_protocol::messages::{InitProducerIdRequest, PartitionProduceResponse};
 use milena_protocol::{ApiKey, ErrorCode};
-use producer_support::{Fault, Test, config};
-use support::{Reply, ms, secs};
+
+use crate::support::producer::{Fault, Test, config};
+use crate::support::{Reply, ms, secs};
 
 /// The epoch, sequence number and result of each batch for partition 0.
 fn sequences(test: &Test) -> Vec<(i16, i32, ErrorCode)> {
-    let of = |p: &producer_support::Produced| (p.header.producer_epoch, p.header.base_sequence, p.answer);
+    let of =
+        |p: &crate::support::producer::Produced| (p.header.producer_epoch, p.header.base_sequence, p.answer);
     test.produced().iter().filter(|p| p.partition == 0).map(of).collect()
 }
 

@@ -1,13 +1,12 @@
 //! Requests that a broker delays on purpose (long polls). They must not delay other requests or make the broker suspected.
 
-mod support;
-
 use std::time::Duration;
 
 use milena_core::network::{ClientRequest, Lane, RequestOwner, StateChange};
 use milena_protocol::ApiKey;
 use milena_protocol::messages::{FetchRequest, FetchResponse, MetadataRequest};
-use support::{Bare, Harness, Reply, config, ms, secs};
+
+use crate::support::{Bare, Harness, Reply, config, ms, secs};
 
 /// A client with both connections to a broker that delays each fetch response by `delay`.
 fn connected(delay: Duration) -> Harness<Bare> {
@@ -74,12 +73,12 @@ fn broker_is_suspected_after_the_long_poll_timeout() {
 #[test]
 fn node_with_a_new_address_loses_both_connections() {
     let mut harness = connected(ms(0));
-    let cluster = support::named(2);
+    let cluster = crate::support::named(2);
     harness.engine.network.set_nodes(&cluster, harness.now);
     assert!(harness.engine.network.is_ready((1, Lane::Fetch), harness.now), "nothing has changed");
-    let mut moved = support::FakeCluster::new(1);
+    let mut moved = crate::support::FakeCluster::new(1);
     moved.brokers.insert(1, ("b2".to_owned(), 9092));
-    let mut pure = support::Pure::new(1);
+    let mut pure = crate::support::Pure::new(1);
     pure.cluster = moved;
     pure.refresh();
     harness.engine.network.set_nodes(pure.metadata.cluster(), harness.now);

@@ -1,8 +1,5 @@
 //! Checks that the driver's work grows linearly, not quadratically, with the number of partitions that change.
 
-mod producer_support;
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +9,10 @@ use milena_core::record::Record;
 use milena_core::work;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::Compression;
-use producer_support::full_speed::FullSpeed;
-use producer_support::{Fault, Test, config};
-use support::{Reach, ms, secs};
+
+use crate::support::producer::full_speed::FullSpeed;
+use crate::support::producer::{Fault, Test, config};
+use crate::support::{Reach, ms, secs};
 
 const FEW: usize = 100;
 const MANY: usize = 4 * FEW;

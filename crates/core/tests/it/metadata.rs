@@ -1,7 +1,5 @@
 //! Tests of metadata: docs/dev/behaviours.md, metadata_01 to metadata_14.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,7 +11,8 @@ use milena_core::metadata::{LeaderHint, MetadataError, MetadataWait, RefreshReas
 use milena_core::time::Instant;
 use milena_protocol::messages::{MetadataRequest, MetadataResponse};
 use milena_protocol::{ApiKey, ErrorCode};
-use support::{
+
+use crate::support::{
     Client, METADATA_VERSION, Peer, PeerRequest, Pure, Reach, Reply, START, assert_gaps, config, ms, secs,
 };
 

@@ -1,13 +1,12 @@
 //! Tests of addresses that lead to another cluster than the metadata says (KIP-1242).
 
-mod support;
-
 use milena_core::admin::{AdminError, RetryPolicy, Target};
 use milena_core::config::ClientConfig;
 use milena_core::network::Response;
 use milena_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse};
 use milena_protocol::{ApiKey, VersionRange};
-use support::{Client, FakeCluster, Peer, Reach, config, ms, secs};
+
+use crate::support::{Client, FakeCluster, Peer, Reach, config, ms, secs};
 
 /// Brokers from 4.4 on check their identity in ApiVersions. Older ones do not.
 const NEW: VersionRange = VersionRange::new(0, 5);

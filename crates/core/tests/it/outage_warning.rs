@@ -1,11 +1,7 @@
-//! Checks the warning about an unreachable broker. The only test in this process, because log subscribers would also receive the messages
-//! of other tests.
+//! Checks the warning about an unreachable broker.
 
-mod producer_support;
-mod support;
-
-use producer_support::{Test, config};
-use support::{Reach, Warnings, ms, secs};
+use crate::support::producer::{Test, config};
+use crate::support::{Reach, Warnings, ms, secs, subscribe};
 
 #[test]
 fn connections_42_unreachable_broker_is_logged_after_1_s() {
@@ -15,17 +11,16 @@ fn connections_42_unreachable_broker_is_logged_after_1_s() {
     ];
     for (reach, cause) in causes {
         let warnings = Warnings::default();
-        tracing::subscriber::with_default(warnings.clone(), || {
-            let mut test = Test::new(config(), 2, &[1, 2]);
-            test.harness.peer.broker(2).reach = reach;
-            let _waits = test.send_now(1, "a");
-            test.harness.advance(ms(990));
-            assert!(warnings.0.lock().is_empty(), "{:?}", warnings.0.lock());
-            // Refused connections are tried again at growing intervals. The warning is logged with one of these attempts.
-            test.harness.advance(secs(1));
-            assert_eq!(*warnings.0.lock(), [format!("cannot reach broker 2: {cause}")]);
-            test.harness.advance(secs(20));
-            assert_eq!(warnings.0.lock().len(), 1, "once in half a minute");
-        });
+        let _guard = subscribe(warnings.clone());
+        let mut test = Test::new(config(), 2, &[1, 2]);
+        test.harness.peer.broker(2).reach = reach;
+        let _waits = test.send_now(1, "a");
+        test.harness.advance(ms(990));
+        assert!(warnings.0.lock().is_empty(), "{:?}", warnings.0.lock());
+        // Refused connections are tried again at growing intervals. The warning is logged with one of these attempts.
+        test.harness.advance(secs(1));
+        assert_eq!(*warnings.0.lock(), [format!("cannot reach broker 2: {cause}")]);
+        test.harness.advance(secs(20));
+        assert_eq!(warnings.0.lock().len(), 1, "once in half a minute");
     }
 }

@@ -1,12 +1,9 @@
 //! Tests the producer with random faults. The simulated logs check sequence numbers like Kafka's. All acknowledged records must be written
 //! once and in order.
 //!
-//! `MILENA_SEEDS=5000 cargo test -p milena-core --test producer_chaos` runs more seeds, `MILENA_SEED=17` runs one of them.
+//! `MILENA_SEEDS=5000 cargo test -p milena-core --test it producer_chaos` runs more seeds, `MILENA_SEED=17` runs one of them.
 
 #![allow(clippy::print_stdout, reason = "the seed of a run that fails")]
-
-mod producer_support;
-mod support;
 
 use std::collections::BTreeSet;
 use std::env;
@@ -17,10 +14,11 @@ use milena_core::engine::Event;
 use milena_core::network::ConnectionId;
 use milena_core::producer::Delivery;
 use milena_protocol::ErrorCode;
-use producer_support::{Fault, Test, config};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
-use support::{ms, secs};
+
+use crate::support::producer::{Fault, Test, config};
+use crate::support::{ms, secs};
 
 const BROKERS: i32 = 3;
 const LEADERS: [i32; 4] = [1, 2, 3, 1];

@@ -1,8 +1,5 @@
 //! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours.md, unhealthy_35 to unhealthy_40, connections_42).
 
-mod producer_support;
-mod support;
-
 use std::cell::Cell;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -16,8 +13,9 @@ use milena_core::producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceErr
 use milena_core::record::Record;
 use milena_core::time::Instant;
 use milena_protocol::{ApiKey, ErrorCode};
-use producer_support::{Fault, Test, config};
-use support::{Peer, Reach, Reply, ms, secs};
+
+use crate::support::producer::{Fault, Test, config};
+use crate::support::{Peer, Reach, Reply, ms, secs};
 
 /// Kills a broker's host: open connections get no responses, and new connections hang.
 fn host_down(test: &mut Test, broker: i32) {

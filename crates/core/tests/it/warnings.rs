@@ -1,11 +1,9 @@
-//! Checks warnings. The only test in this process, because log subscribers would also receive the messages of other tests.
-
-mod support;
+//! Checks warnings.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use support::{Client, Peer, config, ms};
+use crate::support::{Client, Peer, config, ms, subscribe};
 
 /// Counts warnings.
 struct Warnings(Arc<AtomicUsize>);
@@ -35,11 +33,10 @@ impl tracing::Subscriber for Warnings {
 #[test]
 fn field_02_missing_topic_is_logged_once_in_ten_seconds() {
     let warnings = Arc::new(AtomicUsize::new(0));
-    tracing::subscriber::with_default(Warnings(Arc::clone(&warnings)), || {
-        let mut client = Client::connected(Peer::new(3), &config(3));
-        assert!(client.wait("nowhere", None, ms(9_900)).0.is_err());
-        assert_eq!(warnings.load(Ordering::Relaxed), 1);
-        assert!(client.wait("nowhere", None, ms(9_900)).0.is_err());
-        assert_eq!(warnings.load(Ordering::Relaxed), 2);
-    });
+    let _guard = subscribe(Warnings(Arc::clone(&warnings)));
+    let mut client = Client::connected(Peer::new(3), &config(3));
+    assert!(client.wait("nowhere", None, ms(9_900)).0.is_err());
+    assert_eq!(warnings.load(Ordering::Relaxed), 1);
+    assert!(client.wait("nowhere", None, ms(9_900)).0.is_err());
+    assert_eq!(warnings.load(Ordering::Relaxed), 2);
 }

@@ -1,7 +1,5 @@
 //! The old producer with an embedded cluster.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 use std::error::Error;
 use std::sync::{Arc, Mutex};
 

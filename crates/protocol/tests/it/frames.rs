@@ -1,7 +1,5 @@
 //! Frames: encoding from chunks, splitting a stream, and invalid frames.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use bytes::{BufMut, Bytes, BytesMut};
 use milena_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use milena_protocol::messages::{

@@ -1,6 +1,5 @@
 //! Batches from the Java client 4.4.0 (see golden_records/README.md). This crate must decode them like Java, and encode the uncompressed
 //! ones to the same bytes.
-#![allow(clippy::unwrap_used)] // In helpers and in tests: a panic fails the test.
 
 use bytes::Bytes;
 use milena_protocol::records::{
@@ -9,10 +8,10 @@ use milena_protocol::records::{
     increment_sequence,
 };
 
-const GOLDEN: &str = include_str!("golden_records/golden.txt");
-const EXPECTED: &str = include_str!("golden_records/expected.txt");
-const LEGACY: &str = include_str!("golden_records/legacy.txt");
-const LEGACY_EXPECTED: &str = include_str!("golden_records/legacy_expected.txt");
+const GOLDEN: &str = include_str!("../golden_records/golden.txt");
+const EXPECTED: &str = include_str!("../golden_records/expected.txt");
+const LEGACY: &str = include_str!("../golden_records/legacy.txt");
+const LEGACY_EXPECTED: &str = include_str!("../golden_records/legacy_expected.txt");
 const LIMIT: usize = 1 << 20;
 
 #[test]

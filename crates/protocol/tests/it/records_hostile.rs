@@ -1,10 +1,5 @@
 //! Invalid record batches: incomplete, with flipped bits, random, or with an extreme decompressed size. The code must not panic. It must
 //! not allocate more than the caller's limit, plus a constant size for the tables of the codecs.
-#![allow(clippy::unwrap_used)] // In helpers and in tests: a panic fails the test.
-#![allow(unsafe_code)] // The counting allocator needs it.
-
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
 
 use bytes::Bytes;
 use milena_protocol::records::{
@@ -14,20 +9,19 @@ use milena_protocol::records::{
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use crate::support::{allocated, peak_during};
+
 const LIMIT: usize = 1 << 20;
 
 /// Memory in addition to the output: tables, a window and one block. A growing `Vec` has the old and the new buffer.
 const OVERHEAD: usize = 4 * LIMIT + (1 << 20);
-
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
 
 #[test]
 fn decompression_bombs_stop_at_the_limit() {
     for codec in Compression::ALL {
         for (name, bomb) in bombs(codec) {
             let mut out = Vec::new();
-            let (result, peak) = peak(|| compression::decompress(codec, &bomb, LIMIT, &mut out));
+            let (result, peak) = peak_during(|| compression::decompress(codec, &bomb, LIMIT, &mut out));
             assert_eq!(result, Err(RecordsError::InflatesPast { limit: LIMIT }), "{codec}, {name}");
             assert!(peak < OVERHEAD, "{codec}, {name}: {peak} bytes allocated");
             assert!(out.len() <= LIMIT + 1, "{codec}, {name}: {} bytes written", out.len());
@@ -53,7 +47,7 @@ fn decompression_bombs_in_old_formats_stop_at_the_limit() {
             for (name, bomb) in bombs(codec) {
                 let set = message(magic, codec.id() as u8, &bomb);
                 let batch = AnyRecordBatches::new(set.into()).next().unwrap().unwrap();
-                let (refused, peak) = peak(|| batch.records(LIMIT).map(drop));
+                let (refused, peak) = peak_during(|| batch.records(LIMIT).map(drop));
                 assert_eq!(
                     refused,
                     Err(RecordsError::InflatesPast { limit: LIMIT }),
@@ -107,13 +101,13 @@ fn threads_keep_little_memory_after_large_batches() {
     let data = vec![0; 4 << 20];
     for codec in Compression::ALL {
         let level = codec.levels().map(|levels| *levels.end());
-        let before = HELD.get();
+        let before = allocated();
         for size in [64 * 1024, data.len()] {
             let mut out = Vec::new();
             compression::compress(codec, level, &data[..size], &mut out).unwrap();
             compression::decompress(codec, &out, size, &mut Vec::new()).unwrap();
         }
-        let kept = HELD.get() - before;
+        let kept = allocated() - before;
         assert!(kept < 1 << 20, "{codec}: {kept} bytes");
     }
 }
@@ -125,7 +119,7 @@ fn field_25_record_count_alone_allocates_no_memory() {
     header.record_count = i32::MAX;
     let bytes = [&header.to_bytes()[..], &sealed[61..]].concat();
     let batch = RecordBatch::parse(&mut Bytes::from(bytes)).unwrap();
-    let (records, peak) = peak(|| batch.records(LIMIT).unwrap().collect::<Vec<_>>());
+    let (records, peak) = peak_during(|| batch.records(LIMIT).unwrap().collect::<Vec<_>>());
     assert!(records.last().unwrap().is_err());
     assert_eq!(
         records.iter().filter(|record| record.is_err()).count(),
@@ -368,42 +362,4 @@ fn batch_of(codec: Compression, record_count: i32, body: &[u8]) -> RecordBatch {
 
 fn codec() -> impl Strategy<Value = Compression> {
     proptest::sample::select(&Compression::ALL)
-}
-
-/// Runs `work`. Returns the maximum memory in bytes that this thread had allocated during it, minus the memory before.
-fn peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
-    let before = HELD.get();
-    PEAK.set(before);
-    let result = work();
-    (result, usize::try_from(PEAK.get() - before).unwrap())
-}
-
-thread_local! {
-    static HELD: Cell<isize> = const { Cell::new(0) };
-    static PEAK: Cell<isize> = const { Cell::new(0) };
-}
-
-/// The system allocator, with a count of the allocated memory for each thread.
-struct Counting;
-
-fn count(change: isize) {
-    let held = HELD.get() + change;
-    HELD.set(held);
-    PEAK.set(PEAK.get().max(held));
-}
-
-// SAFETY: all calls are passed to the system allocator unchanged. Counting only changes thread-local cells without destructors, which
-// allocate nothing.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as isize);
-        // SAFETY: the caller guarantees the same conditions.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count(-(layout.size() as isize));
-        // SAFETY: the caller guarantees the same conditions.
-        unsafe { System.dealloc(pointer, layout) }
-    }
 }

@@ -2,7 +2,6 @@
 //!
 //! Limits of that crate: headers are a map, so the records here have unique header keys. It needs the C libraries for lz4 and zstd, so only
 //! the golden batches test these codecs. It supports snappy only in the format of snappy-java.
-#![allow(clippy::unwrap_used)] // In helpers and in tests: a panic fails the test.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::indexmap::IndexMap;

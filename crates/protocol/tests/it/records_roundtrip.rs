@@ -1,5 +1,4 @@
 //! Random records are encoded, compressed with all codecs, and decoded again.
-#![allow(clippy::unwrap_used)] // In helpers and in tests: a panic fails the test.
 
 use bytes::Bytes;
 use milena_protocol::records::{

@@ -105,7 +105,7 @@ mod tests {
     use crate::tls::{Pem, provider};
 
     fn certificate(name: &str) -> CertificateDer<'static> {
-        let path = format!("{}/tests/client/certificates/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/tests/it/certificates/{name}.pem", env!("CARGO_MANIFEST_DIR"));
         Pem::parse(&std::fs::read(path).unwrap()).unwrap().certificates[0].clone()
     }
 

@@ -11,7 +11,7 @@ use std::fmt::{Debug, Display};
 use milena_security::tls::SslSettings;
 
 fn path(name: &str) -> String {
-    format!("{}/tests/client/certificates/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/it/certificates/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn read(name: &str) -> String {

@@ -1,13 +1,10 @@
 //! Appends and reads: offsets, rolling, rejected batches, and the data that readers get.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use bytes::{Bytes, BytesMut};
-use common::*;
 use milena_protocol::records::{Compression, EndTransactionMarker, RecordBatch, Seal, TimestampType};
 use milena_storage::{AppendOrigin, ErrorKind, Log, LogConfig, LogOptions, StorageError};
+
+use crate::support::*;
 
 #[test]
 fn all_read_sizes_return_all_records() {

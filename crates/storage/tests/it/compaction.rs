@@ -1,15 +1,10 @@
 //! Compaction: which records it keeps, and the state after a crash.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use common::*;
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, Compression, RecordBatches, Seal};
 use milena_storage::checkpoint::MetaProperties;
@@ -18,6 +13,8 @@ use milena_storage::{
     AppendOrigin, FsyncPolicy, Log, LogConfig, LogManager, LogManagerOptions, LogOptions, Result,
 };
 use proptest::prelude::*;
+
+use crate::support::*;
 
 type KeyValue<'a> = (&'a str, Option<&'a str>);
 /// Offset, key and value.

@@ -1,16 +1,13 @@
 //! When leader epochs are written to the checkpoint file, and that they are never lost.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use common::*;
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
 use milena_storage::{AppendOrigin, FsyncPolicy, Log, LogConfig, LogOptions};
+
+use crate::support::*;
 
 fn faulty() -> (FaultyFileSystem, SharedFileSystem) {
     let faulty = FaultyFileSystem::new(disk());

@@ -1,15 +1,10 @@
 //! The log directory: file names, formats, locks and restarts.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use common::*;
 use milena_protocol::Uuid;
 use milena_storage::checkpoint::MetaProperties;
 use milena_storage::fs::{
@@ -20,6 +15,8 @@ use milena_storage::{
     ErrorKind, FsyncPolicy, LogConfig, LogIntegrity, LogManager, LogManagerOptions, NewLog, Result,
     TopicPartition,
 };
+
+use crate::support::*;
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 

@@ -1,16 +1,13 @@
 //! Random appends, truncations and retention with power cuts at any operation, compared with a model.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::path::Path;
 use std::sync::Arc;
 
-use common::*;
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, MemoryFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, Log, LogConfig, LogOptions, Result};
 use proptest::prelude::*;
+
+use crate::support::*;
 
 #[derive(Debug, Clone, Copy)]
 enum Action {

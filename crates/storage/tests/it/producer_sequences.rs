@@ -1,12 +1,9 @@
 //! Sequence numbers of idempotent producers.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use common::*;
 use milena_storage::fs::SharedFileSystem;
 use milena_storage::{AppendOrigin, ErrorKind, Log, LogConfig, LogOptions, StorageError};
+
+use crate::support::*;
 
 const PRODUCER: i64 = 9;
 

@@ -1,15 +1,12 @@
 //! The checks of a leader on the records of a producer's batch, compressed or not.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use bytes::Bytes;
-use common::*;
 use milena_protocol::records::{
     BATCH_HEADER_LEN, BatchBuilder, Compression, LOG_OVERHEAD, RecordBatch, Seal, compression,
 };
 use milena_storage::{AppendOrigin, ErrorKind, Log, LogConfig, Result};
+
+use crate::support::*;
 
 /// A batch with the records `body`, whose header has the record count `count`.
 fn batch_of(codec: Compression, count: i32, body: &[u8]) -> Bytes {

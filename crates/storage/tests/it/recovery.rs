@@ -1,15 +1,10 @@
 //! The log after a kill -9, a power cut, a full disk, a failed sync, and with invalid data in any file.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use common::*;
 use milena_protocol::records::{Compression, RecordBatches, Seal};
 use milena_storage::fs::{
     CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, OpenMode, SharedFileSystem, read_file,
@@ -18,6 +13,8 @@ use milena_storage::{
     AppendOrigin, ErrorKind, FsyncPolicy, Log, LogConfig, LogIntegrity, LogOptions, StorageError,
 };
 use proptest::prelude::*;
+
+use crate::support::*;
 
 fn faulty() -> (FaultyFileSystem, SharedFileSystem) {
     let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());

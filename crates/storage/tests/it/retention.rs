@@ -1,13 +1,10 @@
 //! Removing records: retention by time and size, DeleteRecords, truncation.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::path::Path;
 
-use common::*;
 use milena_storage::{ErrorKind, Log, LogConfig, LogOptions};
+
+use crate::support::*;
 
 /// Ten segments with two batches of three records each. Their timestamps are one second apart.
 fn ten_segments(fs: &milena_storage::fs::SharedFileSystem, config: LogConfig) -> Log {

@@ -1,15 +1,10 @@
 //! Transactions in the log, with batches and markers made by hand.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use common::*;
 use milena_protocol::records::{EndTransactionMarker, RecordBatch, RecordBatches, Seal};
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, SharedFileSystem, read_file, write_file_atomically};
 use milena_storage::{
@@ -17,6 +12,8 @@ use milena_storage::{
 };
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+
+use crate::support::*;
 
 const DAY: i64 = 86_400_000;
 const INDEX: &str = "data/orders-0/00000000000000000000.txnindex";

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use milena_broker::EmbeddedCluster;
 use milena_interop::{Client, Program, tools};
 
-use crate::kills::*;
+use super::kills::*;
 
 const TOPIC: &str = "numbers";
 const GROUP: &str = "foreigners";

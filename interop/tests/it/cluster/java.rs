@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use milena_interop::tools;
 use serde_json::Value;
 
-use crate::kills::*;
+use super::kills::*;
 
 const TOPIC: &str = "numbers";
 

@@ -4,9 +4,6 @@ mod foreign;
 mod java;
 mod kills;
 mod secured;
-#[allow(dead_code, reason = "other test binaries use the other functions")]
-#[path = "../support/mod.rs"]
-mod support;
 mod tools_of_kafka;
 
 use std::path::PathBuf;

@@ -6,7 +6,7 @@ use milena_broker::EmbeddedCluster;
 use milena_interop::{Client, tools};
 use tempfile::TempDir;
 
-use crate::kills::{lines, placed};
+use super::kills::{lines, placed};
 
 const MECHANISMS: [&str; 3] = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"];
 

@@ -7,8 +7,8 @@ use milena::{Producer, Record};
 use milena_interop::tools;
 use tempfile::TempDir;
 
+use super::{cluster, log_dir};
 use crate::support::LIMIT;
-use crate::{cluster, log_dir};
 
 const RECORDS: i64 = 3_000;
 

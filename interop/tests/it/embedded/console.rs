@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use milena_interop::tools;
 
-use crate::broker_for_kafkas_programs;
+use super::broker_for_kafkas_programs;
 use crate::support::earthquakes;
 
 #[tokio::test(flavor = "multi_thread")]

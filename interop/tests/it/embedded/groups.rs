@@ -10,7 +10,7 @@ use milena::{Consumer, NewTopic, Pattern, Producer, Record};
 use milena_broker::{BoundedTime, Broker, BrokerConfig};
 use milena_interop::{Output, tools};
 
-use crate::broker_for_kafkas_programs;
+use super::broker_for_kafkas_programs;
 use crate::support::{LIMIT, create_topic};
 
 pub(crate) const TOPIC: &str = "shared";
@@ -126,7 +126,7 @@ async fn coordinator_41_kafkas_tools_work_with_a_consumer_group() -> Result<()> 
 fn dump_offsets_topic(data: &Path) -> Result<String> {
     let mut logs = Vec::new();
     for partition in 0..6 {
-        let files = crate::segments::files(data, &format!("{OFFSETS_TOPIC}-{partition}"))?;
+        let files = super::segments::files(data, &format!("{OFFSETS_TOPIC}-{partition}"))?;
         logs.extend(
             files.iter().map(|file| file.display().to_string()).filter(|file| file.ends_with(".log")),
         );
@@ -141,7 +141,7 @@ fn dump_offsets_topic(data: &Path) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kcat_continues_at_the_committed_offsets() -> Result<()> {
-    let (broker, _folder) = crate::broker().await?;
+    let (broker, _folder) = super::broker().await?;
     let bootstrap = broker.bootstrap();
     create_topic(&bootstrap, NewTopic::new(TOPIC).partitions(3)).await?;
     for numbers in [0..1_000, 1_000..1_010] {

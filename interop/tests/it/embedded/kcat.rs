@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use milena::NewTopic;
 use milena_interop::{Output, tools};
 
-use crate::broker;
+use super::broker;
 use crate::support::{CODECS, create_topic};
 
 #[tokio::test(flavor = "multi_thread")]

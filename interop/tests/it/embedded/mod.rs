@@ -7,8 +7,6 @@ mod kcat;
 mod offsets_topic;
 mod segments;
 mod share_groups;
-#[path = "../support/mod.rs"]
-mod support;
 mod transactions;
 
 use anyhow::Result;

@@ -14,8 +14,8 @@ use milena_interop::RealKafka;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::groups::{OFFSETS_TOPIC, TOPIC, produce};
-use crate::segments::files;
+use super::groups::{OFFSETS_TOPIC, TOPIC, produce};
+use super::segments::files;
 use crate::support::{LIMIT, create_topic};
 
 const PARTITION_FOLDER: &str = "__consumer_offsets-0";

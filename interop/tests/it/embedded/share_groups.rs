@@ -8,7 +8,7 @@ use milena_broker::{Broker, BrokerConfig};
 use milena_interop::tools;
 use tokio::time::{interval, timeout};
 
-use crate::kafka_tools::KafkaTools;
+use super::kafka_tools::KafkaTools;
 use crate::support::{LIMIT, create_topic};
 
 impl KafkaTools {

@@ -11,7 +11,7 @@ use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProdu
 use milena_protocol::records::{BatchBuilder, Seal};
 use tokio::net::TcpStream;
 
-use crate::kafka_tools::KafkaTools;
+use super::kafka_tools::KafkaTools;
 use crate::support::{call, create_topic};
 
 const STATES: [&str; 6] =

@@ -9,7 +9,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::MetadataResponseTopic;
 use tokio::time::timeout;
 
-use crate::cluster::cluster;
+use super::cluster::cluster;
 use crate::support::{LIMIT, wait_for_metadata};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,9 +4,9 @@ use anyhow::{Result, ensure};
 use milena::{NewTopic, Producer, Record};
 use milena_interop::tools;
 
-use crate::cluster::cluster;
+use super::cluster::cluster;
+use super::values;
 use crate::support::{CODECS, LIMIT, create_topic, read_topic};
-use crate::values;
 
 /// Enough records for several compressed blocks with all codecs.
 const RECORDS: usize = 2_000;

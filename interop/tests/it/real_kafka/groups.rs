@@ -8,7 +8,7 @@ use milena::{Consumer, GroupControl, NewTopic, Producer, Record};
 use milena_interop::tools;
 use tokio::time::timeout;
 
-use crate::cluster::cluster;
+use super::cluster::cluster;
 use crate::support::{LIMIT, create_topic};
 
 const PARTITIONS: i32 = 4;

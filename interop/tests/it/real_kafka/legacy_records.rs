@@ -7,11 +7,11 @@ use milena::{NewTopic, Producer, Record};
 use milena_interop::milena;
 use tokio::task::spawn_blocking;
 
-use crate::cluster::{exclusive_cluster, leader};
+use super::cluster::{exclusive_cluster, leader};
 use crate::support::{LIMIT, create_topic, read_topic};
 
 /// Messages from the Java client. See the README in that folder.
-const GOLDEN: &str = include_str!("../../../crates/protocol/tests/golden_records/legacy.txt");
+const GOLDEN: &str = include_str!("../../../../crates/protocol/tests/golden_records/legacy.txt");
 const TOPIC: &str = "legacy";
 
 #[tokio::test(flavor = "multi_thread")]

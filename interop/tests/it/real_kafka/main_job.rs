@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use milena_interop::{milena, tools};
 
-use crate::cluster::cluster;
+use super::cluster::cluster;
 use crate::support::earthquakes;
 
 /// The lines of each key, in order.

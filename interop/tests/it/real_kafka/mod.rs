@@ -10,8 +10,6 @@ mod older;
 mod records;
 mod restarts;
 mod side_by_side;
-#[path = "../support/mod.rs"]
-mod support;
 
 use anyhow::{Context as _, Result};
 use milena::ConsumerRecord;

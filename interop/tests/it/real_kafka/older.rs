@@ -4,8 +4,8 @@ use anyhow::{Context as _, Result, ensure};
 use milena::{Admin, NewTopic, Producer, Record};
 use milena_interop::{RealKafka, milena};
 
+use super::values;
 use crate::support::{CODECS, LIMIT, create_topic, read_topic};
-use crate::values;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_work_with_kafka_3_9_1() -> Result<()> {

@@ -8,7 +8,7 @@ use milena_interop::tools;
 use milena_protocol::records::TimestampType;
 use tokio::time::timeout;
 
-use crate::cluster::cluster;
+use super::cluster::cluster;
 use crate::support::{LIMIT, create_topic};
 
 /// Options of Kafka's consumer to print all fields.

@@ -6,9 +6,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::cluster::{exclusive_cluster, leader};
+use super::cluster::{exclusive_cluster, leader};
+use super::values;
 use crate::support::{LIMIT, create_topic, read_topic};
-use crate::values;
 
 const TOPIC: &str = "exactly-once";
 const PARTITIONS: u64 = 3;

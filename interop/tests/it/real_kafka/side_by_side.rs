@@ -13,7 +13,7 @@ use milena_broker::EmbeddedCluster;
 use milena_interop::tools;
 use tokio::time::{Instant, interval};
 
-use crate::cluster::{AUTHORIZER, cluster, exclusive_cluster};
+use super::cluster::{AUTHORIZER, cluster, exclusive_cluster};
 use crate::support::LIMIT;
 
 async fn embedded() -> Result<EmbeddedCluster> {
@@ -47,7 +47,7 @@ async fn admin_42_kafkas_tools_print_the_same_on_both() -> Result<()> {
     let Some(kafka) = exclusive_cluster().await else { return Ok(()) };
     let (embedded, folder) = (embedded().await?, tempfile::tempdir()?);
     let runner = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/Transcript.java"));
-    let transcript = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/real_kafka/tools.txt");
+    let transcript = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/real_kafka/tools.txt");
     let arguments = [
         transcript,
         folder.path().to_str().context("the path is not UTF-8")?,

@@ -1,9 +1,6 @@
 //! ApiVersions, Metadata and the admin APIs over real sockets.
 
-#![allow(clippy::unwrap_used)]
-
-mod admin_apis;
-mod support;
+mod apis;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -20,7 +17,8 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, Uuid};
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem};
-use support::{Client, batch, start};
+
+use crate::support::{Client, batch, start};
 
 #[tokio::test]
 async fn api_versions_lists_the_supported_versions() {
@@ -351,7 +349,7 @@ async fn waiting_fetch_gets_an_error_when_the_topic_is_deleted() {
     let broker = start(dir.path()).await;
     let (mut client, mut waiting) = (Client::to(&broker).await, Client::to(&broker).await);
     client.create_topic("t", 1, &[]).await;
-    let request = support::fetch_request("t", 0, 0, 3_600_000);
+    let request = crate::support::fetch_request("t", 0, 0, 3_600_000);
     waiting.send(12, &request).await;
     let delete = DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() };
     client.call(5, &delete).await;

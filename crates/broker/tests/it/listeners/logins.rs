@@ -6,8 +6,8 @@ use milena_broker::Broker;
 use milena_protocol::messages::*;
 use milena_protocol::{ApiKey, ErrorCode};
 
+use super::{ADA, FAILED, config, handshake, start, token};
 use crate::support::Client;
-use crate::{ADA, FAILED, config, handshake, start, token};
 
 #[tokio::test]
 async fn security_34_each_listener_has_its_settings_and_endpoints() {

@@ -1,11 +1,7 @@
 //! Listeners and logins, request by request.
 
-#![allow(clippy::unwrap_used)]
-
 mod brokers;
 mod logins;
-#[path = "../support/mod.rs"]
-mod support;
 mod users;
 
 use bytes::Bytes;
@@ -13,7 +9,8 @@ use milena_broker::{Broker, BrokerConfig, BrokerError};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
 use milena_storage::fs::MemoryFileSystem;
-use support::Client;
+
+use crate::support::Client;
 
 /// A listener with SASL, and one without.
 const SETTINGS: [(&str, &str); 3] = [
@@ -27,7 +24,7 @@ const FAILED: ErrorCode = ErrorCode::SASL_AUTHENTICATION_FAILED;
 
 fn config(more: &[(&str, &str)]) -> Result<BrokerConfig, BrokerError> {
     let mut config = BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("data") };
-    config.socket.login_timeout = 10 * support::SOON;
+    config.socket.login_timeout = 10 * crate::support::SOON;
     SETTINGS.iter().chain(more).try_for_each(|(name, value)| config.set(name, value))?;
     Ok(config)
 }

@@ -7,8 +7,8 @@ use milena_protocol::messages::*;
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::{ScramClient, ScramKeys, ServerFirst};
 
+use super::{FAILED, config, start, token};
 use crate::support::Client;
-use crate::{FAILED, config, start, token};
 
 fn upsertion(name: &str, password: &str) -> ScramCredentialUpsertion {
     let salted_password = Bytes::from_owner(Hash::Sha256.pbkdf2(password.as_bytes(), b"salt", 4096));

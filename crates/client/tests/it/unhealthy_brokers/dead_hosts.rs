@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use milena::{ErrorKind, Record};
 
-use crate::support::{
+use super::support::{
     AN_HOUR, LIMIT, TOPIC, TestResult, acknowledged, cluster, led_by, patient, read, send, suspected,
 };
 

@@ -9,7 +9,7 @@ use milena_protocol::ApiKey;
 use milena_protocol::messages::{MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse};
 use milena_protocol::records::{BatchHeader, RecordBatches};
 
-use crate::support::{Error, TOPIC};
+use super::support::{Error, TOPIC};
 
 /// A response to the client.
 #[derive(Debug)]

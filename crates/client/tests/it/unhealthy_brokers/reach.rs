@@ -8,8 +8,8 @@ use milena::{Record, RefreshReason};
 use milena_broker::EmbeddedCluster;
 use milena_protocol::records::BatchHeader;
 
-use crate::observed::{Answer, Observer, batches};
-use crate::support::{
+use super::observed::{Answer, Observer, batches};
+use super::support::{
     AN_HOUR, Error, LIMIT, PARTITIONS, TOPIC, TestResult, acknowledged, all_acknowledged, asked_because,
     assert_written, cluster, led_by, patient, send, send_all, start, suspected,
 };

@@ -7,7 +7,7 @@ use milena_broker::protocol::messages::ProduceRequest;
 use milena_broker::protocol::{ApiKey, ErrorCode};
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 
-use crate::support::{Error, LIMIT, TOPIC, TestResult, patient, send};
+use super::support::{Error, LIMIT, TOPIC, TestResult, patient, send};
 
 async fn start() -> Result<(EmbeddedCluster, Producer), Error> {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;

@@ -19,7 +19,7 @@ use crate::support::{Client, Peer, PeerRequest, Reach, Reply, config, ms, secs};
 
 /// The names of groups are numbers, and the brokers of the cluster coordinate them in turn. `error_of` gets the group of an OffsetFetch.
 fn client(mut error_of: impl FnMut(&str) -> ErrorCode + 'static) -> Client {
-    let mut peer = crate::peer();
+    let mut peer = super::peer();
     peer.script(ApiKey::FindCoordinator, |request, cluster| {
         let node_of = |key: &str| key.parse::<i32>().expect("a number") % cluster.brokers.len() as i32 + 1;
         let FindCoordinatorRequest { key, coordinator_keys, .. } = request.decode();

@@ -1,7 +1,6 @@
 //! Tests of the admin client's engine: it finds the right broker and retries.
 
-mod admin_items;
-mod support;
+mod items;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,7 +16,8 @@ use milena_protocol::messages::{
     ListOffsetsResponse,
 };
 use milena_protocol::{ApiKey, ErrorCode};
-use support::{Client, Harness, Peer, Reach, Reply, START, config, ms, secs};
+
+use crate::support::{Client, Harness, Peer, Reach, Reply, START, config, ms, secs};
 
 fn peer() -> Peer {
     let mut peer = Peer::new(3);
@@ -172,7 +172,7 @@ fn retries_back_off_until_the_deadline() {
         text.starts_with("no answer from broker 1 within 30000 ms: COORDINATOR_LOAD_IN_PROGRESS"),
         "{text}"
     );
-    support::assert_gaps(
+    crate::support::assert_gaps(
         &client.harness.peer.gaps(ApiKey::DescribeCluster),
         &[100, 200, 400, 800, 1000, 1000],
     );
@@ -262,7 +262,7 @@ fn admin_07_throttled_broker_gets_the_next_request_later() {
         let pending = describe(&client, Target::Node(2), RetryPolicy::never());
         answered_by(&mut client, pending);
     }
-    support::assert_gaps(&client.harness.peer.gaps(ApiKey::DescribeCluster), &[2_000, 2_000]);
+    crate::support::assert_gaps(&client.harness.peer.gaps(ApiKey::DescribeCluster), &[2_000, 2_000]);
 }
 
 /// Older brokers delay the response instead.

@@ -5,8 +5,6 @@ mod metrics;
 mod positions;
 mod share;
 mod stale_metadata;
-#[path = "../support/mod.rs"]
-mod support;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -38,7 +36,8 @@ use milena_protocol::records::{AnyRecordBatch, BatchBuilder, Seal};
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
+
+use crate::support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
 
 /// The records of one partition: one in each batch, and the epoch in which each was written. The record at offset n
 /// was written in second n.
@@ -726,7 +725,10 @@ fn retriable_fetch_failure_is_retried_with_backoff() {
     });
     consumer.assign(&[(0, 0)]);
     consumer.run(secs(10));
-    support::assert_gaps(&consumer.harness.peer.gaps(ApiKey::Fetch), &[100, 200, 400, 800, 1000, 1000]);
+    crate::support::assert_gaps(
+        &consumer.harness.peer.gaps(ApiKey::Fetch),
+        &[100, 200, 400, 800, 1000, 1000],
+    );
     assert!(consumer.errors.is_empty());
 }
 

@@ -7,8 +7,6 @@ mod consumer_protocol;
 mod coordinator;
 mod readers;
 mod subscriptions;
-#[path = "../support/mod.rs"]
-mod support;
 mod timeouts;
 mod world;
 
@@ -20,8 +18,9 @@ use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest,
 use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use support::{PeerRequest, ms, secs};
 use world::{World, outcome, partition};
+
+use crate::support::{PeerRequest, ms, secs};
 
 const ASSIGNED: (&str, &str) = ("group.protocol", "consumer");
 const COOPERATIVE: (&str, &str) = ("partition.assignment.strategy", "cooperative-sticky");

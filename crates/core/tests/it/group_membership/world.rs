@@ -18,7 +18,7 @@ use milena_core::engine::Event;
 use milena_core::time::WallClock;
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
-use crate::coordinator::FakeGroup;
+use super::coordinator::FakeGroup;
 use crate::support::{FakeCluster, Harness, Peer, PeerRequest, START, config, ms, secs};
 
 /// The time step. All consumers run for this time, one after the other.

@@ -12,8 +12,8 @@ use milena_protocol::records::Compression;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::producer_support::transactions::TransactionTest;
-use crate::producer_support::{Fault, Test, config};
+use crate::support::producer::transactions::TransactionTest;
+use crate::support::producer::{Fault, Test, config};
 use crate::support::{Reply, ms, secs};
 
 const RECORD_BYTES: usize = 2_000;

@@ -1,10 +1,8 @@
 //! Tests of the whole producer with simulated brokers in virtual time.
 
-mod producer_links;
-mod producer_metrics;
-mod producer_results;
-mod producer_support;
-mod support;
+mod links;
+mod metrics;
+mod results;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,8 +17,9 @@ use milena_protocol::messages::PartitionProduceResponse;
 use milena_protocol::messages::produce_response::BatchIndexAndErrorMessage;
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, ErrorCode};
-use producer_support::{Fault, Test, config};
-use support::{START, ms, secs};
+
+use crate::support::producer::{Fault, Test, config};
+use crate::support::{START, ms, secs};
 
 #[test]
 fn record_is_written_and_acknowledged() {

@@ -6,8 +6,8 @@ use milena_core::producer::{Delivery, ProduceError};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::Compression;
 
-use crate::producer_support::transactions::TransactionTest;
-use crate::producer_support::{Fault, INVALID_VALUE, Test, config};
+use crate::support::producer::transactions::TransactionTest;
+use crate::support::producer::{Fault, INVALID_VALUE, Test, config};
 use crate::support::{ms, secs};
 
 const REFUSAL: Fault = Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS);

@@ -9,7 +9,7 @@ use milena_core::metadata::RefreshReason;
 use milena_protocol::messages::MetadataRequest;
 use milena_protocol::{ApiKey, ErrorCode};
 
-use crate::producer_support::{Fault, Test, config};
+use crate::support::producer::{Fault, Test, config};
 use crate::support::{FakeCluster, Peer, Reach, Reply, ms, secs};
 
 fn with_three_addresses() -> ProducerConfig {

@@ -1,8 +1,6 @@
 //! Problems that users have reported about other Kafka clients (docs/dev/behaviours.md, field reports): the producer.
 
-mod producer_metadata;
-mod producer_support;
-mod support;
+mod metadata;
 
 use milena_core::config::ProducerConfig;
 use milena_core::metadata::RefreshReason;
@@ -11,8 +9,9 @@ use milena_core::record::Record;
 use milena_protocol::messages::PartitionProduceResponse;
 use milena_protocol::messages::produce_response::LeaderIdAndEpoch;
 use milena_protocol::{ApiKey, ErrorCode};
-use producer_support::{Fault, Test, config};
-use support::{ms, secs};
+
+use crate::support::producer::{Fault, Test, config};
+use crate::support::{ms, secs};
 
 #[test]
 fn field_06_slow_broker_does_not_expire_batches_early() {

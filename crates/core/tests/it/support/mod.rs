@@ -3,11 +3,17 @@
 //! [`Harness`] owns the engine and the clock. It executes the engine's commands with [`Peer`], the simulated brokers, and returns the
 //! results as events after some virtual time. It never sleeps and is deterministic.
 
-#![allow(dead_code, unreachable_pub, unused_imports, reason = "each test binary uses its own part")]
+#![allow(
+    dead_code,
+    unreachable_pub,
+    unused_imports,
+    reason = "the tests and each benchmark use their own parts"
+)]
 
 mod client;
 mod cluster;
 mod peer;
+pub mod producer;
 mod uplink;
 mod warnings;
 
@@ -25,7 +31,7 @@ use milena_core::time::Instant;
 pub use peer::{Broker, Peer, PeerRequest, Reach, Reply};
 pub use uplink::Uplink;
 use uplink::{TICK, TICK_MARK, UnsentFrame};
-pub use warnings::Warnings;
+pub use warnings::{Warnings, subscribe};
 
 /// The maximum number of turns at the same virtual time. More mean that the engine is in an endless loop.
 const TURNS_AT_ONE_MOMENT_MAX: u32 = 10_000;

@@ -1,12 +1,6 @@
 //! The transactional producer in virtual time, with scripted brokers.
 
-#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
-
 mod errors;
-#[path = "../producer_support/mod.rs"]
-mod producer_support;
-#[path = "../support/mod.rs"]
-mod support;
 mod unhealthy;
 
 use milena_core::producer::{ProduceError, ProducerIdentity, TransactionError, TransactionHandle};
@@ -18,9 +12,10 @@ use milena_protocol::messages::{
     AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, TxnOffsetCommitRequest,
 };
 use milena_protocol::{ErrorCode, Request};
-use producer_support::Fault::{Lose, Refuse, Slow};
-use producer_support::transactions::{CallResult, TransactionTest};
-use support::{ms, secs};
+
+use crate::support::producer::Fault::{Lose, Refuse, Slow};
+use crate::support::producer::transactions::{CallResult, TransactionTest};
+use crate::support::{ms, secs};
 
 const TWO_PHASES: &[(&str, &str)] = &[("transaction.two.phase.commit.enable", "true")];
 

@@ -7,8 +7,8 @@ use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
 use milena_protocol::{Message, VersionRange, messages as ours};
 
-use crate::fill::{Fill, Random};
-use crate::{decode, encode};
+use super::fill::{Fill, Random};
+use super::{decode, encode};
 
 const ROUNDS: u64 = 60;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use milena_protocol::Message;
 
-use crate::{decode, encode};
+use super::{decode, encode};
 
-const GOLDEN: &str = include_str!("../golden/messages.txt");
+const GOLDEN: &str = include_str!("../../golden/messages.txt");
 
 /// One message of Kafka in one version.
 struct Sample {

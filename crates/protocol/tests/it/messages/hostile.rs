@@ -6,9 +6,9 @@ use milena_protocol::messages::{FetchResponse, MetadataRequest, MetadataResponse
 use milena_protocol::{DecodeError, Decoder, Message};
 use proptest::prelude::*;
 
-use crate::allocations::peak_during;
-use crate::encode;
-use crate::fill::{Fill, Random};
+use super::encode;
+use super::fill::{Fill, Random};
+use crate::support::peak_during;
 
 /// The maximum memory per input byte. A decoded element needs more memory than its encoding, and a growing array exists twice while it is
 /// moved.
@@ -24,7 +24,7 @@ fn survives<M: Message>(bytes: &Bytes, version: i16) {
     assert!(peak <= bound, "{} version {version}: {peak} bytes of memory for {} bytes", M::NAME, bytes.len());
     if let Ok(message) = result {
         let again = encode(&message, version).unwrap_or_else(|error| panic!("{error}: {message:?}"));
-        assert_eq!(crate::decode::<M>(&again, version), message);
+        assert_eq!(super::decode::<M>(&again, version), message);
     }
 }
 
@@ -147,7 +147,7 @@ fn unknown_tagged_fields_are_ignored() {
     assert_eq!(bytes.last(), Some(&0));
     bytes.truncate(bytes.len() - 1);
     bytes.put_slice(&[2, 5, 3, b'a', b'b', b'c', 0xff, 0x7f, 0]);
-    assert_eq!(crate::decode::<MetadataRequest>(&bytes.freeze(), 12), request);
+    assert_eq!(super::decode::<MetadataRequest>(&bytes.freeze(), 12), request);
 }
 
 #[test]

@@ -1,8 +1,5 @@
 //! The messages compared with Kafka's own bytes and with another implementation, and tests with invalid input.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod allocations;
 mod differential;
 mod fill;
 mod generated;

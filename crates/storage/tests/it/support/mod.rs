@@ -1,5 +1,5 @@
 //! Shared by the tests: batches, and logs on a file system in memory.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
+#![allow(unreachable_pub, reason = "helpers of tests")]
 
 use std::path::Path;
 

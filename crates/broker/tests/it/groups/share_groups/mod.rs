@@ -1,5 +1,4 @@
 //! Share groups on an embedded cluster, request by request.
-#![allow(clippy::unwrap_used)]
 
 mod limits;
 mod queue;

@@ -14,7 +14,7 @@ use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::ApiKey;
 use milena_protocol::messages::*;
 
-use crate::{LIMIT, TestResult};
+use super::{LIMIT, TestResult};
 
 /// Starts three brokers with the topic `t`, whose partition is on the brokers 1 and 2.
 async fn start() -> Result<(EmbeddedCluster, Admin), Box<dyn std::error::Error>> {

@@ -8,7 +8,7 @@ use milena::{
 use milena_broker::{CertificateAuthority, EmbeddedCluster};
 
 use super::{code, start, t0};
-use crate::{LIMIT, TestResult};
+use crate::embedded_cluster::{LIMIT, TestResult};
 
 fn topic() -> ConfigResource {
     ConfigResource::topic("t")

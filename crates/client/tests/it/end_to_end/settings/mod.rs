@@ -117,7 +117,7 @@ fn settings_06_providers_keep_to_their_limits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settings_10_consumer_creates_a_topic_only_if_allowed() -> crate::TestResult {
+async fn settings_10_consumer_creates_a_topic_only_if_allowed() -> super::TestResult {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     let builder = || Consumer::builder(cluster.bootstrap());
     assert!(builder().build()?.partitions_for("misspelled").await.is_err());

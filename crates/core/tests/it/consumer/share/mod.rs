@@ -26,7 +26,7 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ApiKey, ErrorCode, Request, Uuid};
 
-use crate::batch;
+use super::batch;
 use crate::support::{Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
 
 const EXPLICIT: (&str, &str) = ("share.acknowledgement.mode", "explicit");

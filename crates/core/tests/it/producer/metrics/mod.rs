@@ -6,7 +6,7 @@ use milena_core::config::ProducerConfig;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::Compression;
 
-use crate::producer_support::{Fault, Test, config};
+use crate::support::producer::{Fault, Test, config};
 use crate::support::{ms, secs};
 
 #[test]

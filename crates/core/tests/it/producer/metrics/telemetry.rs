@@ -163,7 +163,7 @@ fn admin_20_close_sends_a_last_push_within_its_timeout() {
 #[test]
 fn admin_37_new_subscription_is_no_warning() {
     let warnings = Warnings::default();
-    let _subscriber = tracing::subscriber::set_default(warnings.clone());
+    let _subscriber = crate::support::subscribe(warnings.clone());
     let mut test = subscribed(config(), 7, &["*"], ErrorCode::UNKNOWN_SUBSCRIPTION_ID);
     assert_eq!([(); 2].map(|()| next_push(&mut test).client_instance_id), [ID; 2]);
     assert_eq!(*warnings.0.lock(), [""; 0]);

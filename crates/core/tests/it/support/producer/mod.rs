@@ -1,7 +1,5 @@
 //! A producer with simulated brokers, whose logs check sequence numbers like Kafka's.
 
-#![allow(dead_code, unreachable_pub, unused_imports, reason = "each test binary uses its own part")]
-
 pub mod full_speed;
 mod logs;
 pub mod transactions;

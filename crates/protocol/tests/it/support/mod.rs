@@ -42,3 +42,8 @@ pub(crate) fn peak_during<T>(action: impl FnOnce() -> T) -> (T, usize) {
     let result = action();
     (result, (PEAK.get() - before).max(0) as usize)
 }
+
+/// The bytes that this thread has allocated, minus those that it has freed.
+pub(crate) fn allocated() -> isize {
+    LIVE.get()
+}

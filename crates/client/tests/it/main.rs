@@ -1,0 +1,8 @@
+//! The clients with embedded brokers and real sockets.
+
+mod embedded_cluster;
+mod end_to_end;
+mod groups;
+mod secured;
+mod unhealthy_brokers;
+mod without_a_runtime;

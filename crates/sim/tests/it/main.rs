@@ -1,0 +1,4 @@
+//! Tests of the simulation itself.
+
+mod defects;
+mod replay;

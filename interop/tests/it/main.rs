@@ -1,0 +1,13 @@
+//! Milena with a real Apache Kafka, with Kafka's programs, and with the clients of other projects.
+
+mod cluster;
+mod embedded;
+mod fuzz_targets;
+mod harness;
+mod java_reads_our_batches;
+mod real_kafka;
+mod support;
+
+// The targets in `fuzz/` import `libfuzzer_sys::fuzz_target`.
+extern crate self as libfuzzer_sys;
+use fuzz_targets::fuzz_target;
