@@ -201,7 +201,7 @@ async def start_broker(stack, milena, *settings):
 
 async def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=Path, help="the folder with `milena` and `send-on-demand`, such as target/debug")
+    parser.add_argument("programs", type=Path, help="the folder with `milena` and `interop`, such as target/debug")
     parser.add_argument("--jars", help="the class path of Kafka's client; without it, only Milena runs")
     parser.add_argument("--case", action="append", choices=CASES, help="run only these cases")
     parser.add_argument("--port", type=int, help=f"use the Kafka of one broker at {HOST}:PORT instead of the embedded one")
@@ -209,7 +209,7 @@ async def main():
     arguments = parser.parse_args()
     milena = arguments.programs / "milena"
     async with contextlib.AsyncExitStack() as stack:
-        producers = {"milena": [arguments.programs / "send-on-demand"]}
+        producers = {"milena": [arguments.programs / "interop", "send-on-demand"]}
         if arguments.jars:
             classes = stack.enter_context(tempfile.TemporaryDirectory())
             await output_of("javac", "-cp", arguments.jars, "-d", classes, JAVA_SOURCE)

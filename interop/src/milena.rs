@@ -55,7 +55,8 @@ fn build() -> Result<PathBuf> {
     let mut command = Command::new(cargo);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     // These arguments select the same features as `cargo test --workspace`. With `cargo build`, all crates would be compiled again.
-    command.args(["test", "--quiet", "--no-run", "--workspace", "--test", "milena"]);
+    // `ui` is the smallest test program that needs the command.
+    command.args(["test", "--quiet", "--no-run", "--workspace", "--test", "ui"]);
     command.args(["--message-format", "json-render-diagnostics"]);
     let output = process::run(&mut command, b"", BUILD_TIMEOUT)?.text().context("cannot build milena")?;
     let messages = output.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());

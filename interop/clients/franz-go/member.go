@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// member reads in a group until its input ends. examples/mixed-group/history.rs describes the output.
+// member reads in a group until its input ends. src/bin/interop/mixed_group/history.rs describes the output.
 func member(bootstrap []string, topic, group, protocol string) error {
 	numbers := func(partitions map[string][]int32) string { return strings.Trim(fmt.Sprint(partitions[topic]), "[]") }
 	revoked := func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {

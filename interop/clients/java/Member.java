@@ -10,7 +10,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 /**
  * The Java client as a member of a group: Member.java member BOOTSTRAP TOPIC GROUP PROTOCOL.
  *
- * examples/mixed-group/history.rs describes the output. The program ends with its input.
+ * src/bin/interop/mixed_group/history.rs describes the output. The program ends with its input.
  */
 public record Member(Consumer<String, String> consumer) implements ConsumerRebalanceListener {
     public static void main(String[] arguments) throws IOException {

@@ -1,6 +1,6 @@
 """librdkafka as a member of a group: client.py member BOOTSTRAP TOPIC GROUP PROTOCOL.
 
-examples/mixed-group/history.rs describes the output. The program ends with its input. `client.py copy` runs copier.py.
+src/bin/interop/mixed_group/history.rs describes the output. The program ends with its input. `client.py copy` runs copier.py.
 """
 
 import os

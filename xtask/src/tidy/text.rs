@@ -97,7 +97,9 @@ fn is_generated(name: &str, text: &str) -> bool {
 }
 
 fn is_test_file(name: &str) -> bool {
-    name.contains("/tests/") || name.ends_with("tests.rs") || name.starts_with("interop/")
+    // The faults of `chaos` last for a time.
+    let is_interop = name.starts_with("interop/") && !name.contains("/chaos/");
+    name.contains("/tests/") || name.ends_with("tests.rs") || is_interop
 }
 
 fn contains_word(line: &str, word: &str) -> bool {

@@ -1,7 +1,6 @@
 //! Mirrors a million records and a group from an embedded broker to a real Kafka, and kills the command twice on the way.
 //!
 //! Kafka's console consumer then reads the target: all of it, and the rest of the group. The first argument is the number of brokers.
-#![allow(clippy::print_stdout, reason = "the command prints its results")]
 
 use std::time::{Duration, Instant};
 
@@ -23,19 +22,19 @@ const PRINTED_FIELDS: [&str; 5] = [
     "print.key=true",
 ];
 
-fn main() -> Result<()> {
-    let brokers = std::env::args().nth(1).map_or(Ok(3), |count| count.parse())?;
+pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+    let brokers = arguments.first().map_or(Ok(3), |count| count.parse())?;
     let dir = tempfile::tempdir()?;
     let mut broker = start_milena(&["broker", "--port", "0", "--data", &dir.path().to_string_lossy()])?;
     let source = broker.wait_for(|line| line.starts_with("127.0.0.1:"))?;
-    run(&source, "topics create -t t -p 6")?;
+    command(&source, "topics create -t t -p 6")?;
     let lines: Vec<_> = (0..RECORDS).map(|number| format!("{}:{number:0100}\n", number % 1_000)).collect();
     milena(
         &["produce", "-b", &source, "-t", "t", "-K", ":", "-H", "origin=test"],
         lines.concat().as_bytes(),
     )?
     .text()?;
-    run(&source, &format!("consume -t t -g billing -c {HANDLED_BY_GROUP}"))?;
+    command(&source, &format!("consume -t t -g billing -c {HANDLED_BY_GROUP}"))?;
 
     let kafka = RealKafka::builder()
         .brokers(brokers)
@@ -60,14 +59,14 @@ fn main() -> Result<()> {
     compare(&source, &target, "billing", RECORDS - HANDLED_BY_GROUP)
 }
 
-fn run(bootstrap: &str, line: &str) -> Result<String> {
+fn command(bootstrap: &str, line: &str) -> Result<String> {
     milena(&line.split(' ').chain(["-b", bootstrap]).collect::<Vec<_>>(), b"")?.text()
 }
 
 /// Returns the number of records before the checkpoints, and of all records in the target.
 fn progress(target: &str) -> Result<[usize; 2]> {
     let group: serde_json::Value =
-        serde_json::from_str(&run(target, "groups describe milena-mirror --json")?)?;
+        serde_json::from_str(&command(target, "groups describe milena-mirror --json")?)?;
     let partitions = || group["partitions"].as_array().into_iter().flatten();
     Ok(["committed", "end"]
         .map(|field| partitions().filter_map(|partition| partition[field].as_u64()).sum::<u64>() as usize))
@@ -76,7 +75,7 @@ fn progress(target: &str) -> Result<[usize; 2]> {
 /// Checks that a group gets the same records from both clusters.
 fn compare(source: &str, target: &str, group: &str, count: usize) -> Result<()> {
     let expected =
-        run(source, &format!("consume -t t -e -g {group} -f {FORMAT}"))?.replace("origin=", "origin:");
+        command(source, &format!("consume -t t -e -g {group} -f {FORMAT}"))?.replace("origin=", "origin:");
     let fields = PRINTED_FIELDS.into_iter().flat_map(|field| ["--formatter-property", field]);
     let found =
         tools::console_consumer(target, "t", count, &fields.chain(["--group", group]).collect::<Vec<_>>())?;

@@ -1,4 +1,4 @@
-//! `cargo run -p milena-interop --bin real-kafka -- [N] [key=value …]`: runs a real Apache Kafka with N brokers for manual tests. Prints
+//! `cargo run -p milena-interop -- real-kafka [N] [key=value …]`: runs a real Apache Kafka with N brokers for manual tests. Prints
 //! the bootstrap list, and stops at the end of the input (Ctrl-D, Ctrl-C).
 
 use std::io::{Read as _, Write as _};
@@ -6,9 +6,9 @@ use std::io::{Read as _, Write as _};
 use anyhow::{Context as _, Result};
 use milena_interop::RealKafka;
 
-fn main() -> Result<()> {
+pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let mut builder = RealKafka::builder().jvm(&["-Xmx512m"]);
-    for argument in std::env::args().skip(1) {
+    for argument in arguments {
         builder = match argument.split_once('=') {
             Some((key, value)) => builder.property(key, value),
             None => builder.brokers(argument.parse().with_context(|| {

@@ -1,12 +1,10 @@
 //! Milena's producer for `hard_links.py`, which describes the arguments, the input and the output.
-#![allow(clippy::print_stdout, reason = "the script reads the results")]
 
 use anyhow::{Context as _, Result};
 use milena::{Producer, Record};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
     let (topic, settings) = arguments.split_first().context("usage: TOPIC KEY=VALUE...")?;
     let settings = settings.iter().filter_map(|setting| setting.split_once('='));
     let producer = Producer::from_properties(settings).build()?;
@@ -17,8 +15,7 @@ async fn main() -> Result<()> {
         let (count, size): (usize, usize) = (count.parse()?, size.parse()?);
         let mut deliveries = Vec::new();
         for number in numbers.by_ref().take(count) {
-            deliveries
-                .push(producer.send(Record::to(topic.as_str()).value(&format!("{number:<size$}"))).await);
+            deliveries.push(producer.send(Record::to(*topic).value(&format!("{number:<size$}"))).await);
         }
         let mut acknowledged = 0;
         for delivery in deliveries.into_iter().flatten() {

@@ -13,7 +13,7 @@ use milena_broker::EmbeddedCluster;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::Error;
+use super::Error;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -9,8 +9,8 @@ use rand::{RngExt, SeedableRng};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::Error;
-use crate::availability::FaultRegister;
+use super::Error;
+use super::availability::FaultRegister;
 
 /// A fault that makes a broker unavailable.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,6 @@
 //! Runs three brokers through faults of their machines, disks and networks, then reads back every record.
 //!
-//! `cargo run --release -p milena --example chaos -- --seconds 120 --seed 7`
+//! `cargo run --release -p milena-interop -- chaos --seconds 120 --seed 7`
 //!
 //! Two producers send at full speed, and the process may open 600 files. Each round has topics of its own. It takes half a minute
 //! of faults, then the cluster recovers, and the round checks that
@@ -8,16 +8,17 @@
 //! - the replicas' logs are equal byte for byte,
 //! - a broker without a fault has served all the time.
 
-#![expect(clippy::print_stdout, reason = "its report is the purpose of the program")]
-
 mod availability;
 mod faults;
 mod records;
 mod round;
+#[cfg(test)]
+mod tests;
 
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use rustix::process::{Resource, Rlimit, setrlimit};
 
 use self::round::Round;
 
@@ -25,7 +26,6 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 
 const ROUND: Duration = Duration::from_secs(30);
 /// Fewer than the number of log files, so that the brokers must close some.
-#[cfg(unix)]
 const MAX_OPEN_FILES: u64 = 600;
 /// Ten times the usual time on a busy machine with two cores.
 const SERVED_WITHIN: Duration = Duration::from_secs(3);
@@ -46,8 +46,8 @@ struct Options {
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn main() -> Result<(), Error> {
-    let options = Options::parse();
+pub(crate) async fn run(arguments: &[&str]) -> Result<(), Error> {
+    let options = Options::parse_from(["chaos"].iter().chain(arguments));
     limit_open_files()?;
     let seed = options.seed.unwrap_or_else(rand::random);
     println!("seed {seed}");
@@ -75,14 +75,7 @@ async fn main() -> Result<(), Error> {
 }
 
 /// Sets the hard limit too, because brokers raise the soft limit.
-#[cfg(unix)]
 fn limit_open_files() -> Result<(), Error> {
-    use rustix::process::{Resource, Rlimit, setrlimit};
     let limit = Some(MAX_OPEN_FILES);
     Ok(setrlimit(Resource::Nofile, Rlimit { current: limit, maximum: limit })?)
-}
-
-#[cfg(not(unix))]
-fn limit_open_files() -> Result<(), Error> {
-    Ok(())
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use milena::{Consumer, Delivery, Producer, Record, StartAt, TopicPartition};
 use tokio::sync::watch;
 
-use crate::Error;
-use crate::availability::ProbeTotals;
+use super::Error;
+use super::availability::ProbeTotals;
 
 /// The timeout for operations after all faults have ended.
 pub(crate) const LIMIT: Duration = Duration::from_secs(180);

@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::Error;
-use crate::availability::{FaultRegister, Probe};
-use crate::faults::FaultInjector;
-use crate::records::{self, LIMIT, Sent, Totals};
+use super::Error;
+use super::availability::{FaultRegister, Probe};
+use super::faults::FaultInjector;
+use super::records::{self, LIMIT, Sent, Totals};
 
 const BROKERS: i32 = 3;
 const PARTITIONS: i32 = 4;

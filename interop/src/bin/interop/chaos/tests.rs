@@ -1,17 +1,8 @@
-//! A short round of `examples/chaos`: faults, recovery, and a check of all records.
-
-#[path = "../../examples/chaos/availability.rs"]
-mod availability;
-#[path = "../../examples/chaos/faults.rs"]
-mod faults;
-#[path = "../../examples/chaos/records.rs"]
-mod records;
-#[path = "../../examples/chaos/round.rs"]
-mod round;
+//! A short round: faults, recovery, and a check of all records.
 
 use std::time::Duration;
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
+use super::{Error, records, round};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_records_survive_faults_once_and_in_order() -> Result<(), Error> {
@@ -22,7 +13,7 @@ async fn acknowledged_records_survive_faults_once_and_in_order() -> Result<(), E
         seed: 1,
         faults_for: Duration::from_secs(4),
         disk_hangs_for: Duration::from_millis(300),
-        // This test may run on a slow machine, so it does not check how fast the brokers are. The example does.
+        // This test may run on a slow machine, so it does not check how fast the brokers are. The command does.
         served_within: records::LIMIT,
     };
     let (totals, failures) = round.run(&cluster, folder.path()).await?;

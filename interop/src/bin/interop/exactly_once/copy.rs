@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use milena_interop::Program;
 
-use crate::readers::{Readers, Series};
+use super::readers::{Readers, Series};
+use super::{INPUT, OUTPUT, VICTIMS, find_victim};
 use crate::support::{Brokers, Library, create_topic, start_input};
-use crate::{INPUT, OUTPUT, VICTIMS, find_victim};
 
 pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
     let bootstrap = brokers.bootstrap();

@@ -1,26 +1,23 @@
 //! Milena, the Java client, librdkafka and franz-go copy one topic together, exactly once, while members and brokers are killed.
 //!
-//! `cargo run -p milena-interop --example exactly-once -- [CASE…]` runs the given cases, or all of [`CASES`]. A case is `embedded`, a
+//! `cargo run -p milena-interop -- exactly-once [CASE…]` runs the given cases, or all of [`CASES`]. A case is `embedded`, a
 //! version of Kafka, or `streams` for the word count of Kafka Streams on the embedded cluster.
 //!
 //! The clients are processes:
 //! - `copy BOOTSTRAP INPUT GROUP OUTPUT` copies each record to the same partition, with the library's name as the key. Each transaction
 //!   stays open for 300 ms, so that most kills hit one. The programs of other projects exit after an error, and are started again.
 //! - `read BOOTSTRAP TOPIC` reads with `read_committed`, and prints `PARTITION KEY VALUE`.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
 mod copy;
 mod milena_clients;
 mod readers;
-#[path = "../support/mod.rs"]
-mod support;
 mod word_count;
 
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 
-use crate::support::Brokers;
+use crate::support::{self, Brokers};
 
 const CASES: [&str; 4] = ["embedded", "streams", "4.4.0", "3.9.1"];
 const INPUT: &str = "input";
@@ -29,10 +26,8 @@ const OUTPUT: &str = "output";
 const VICTIMS: [&str; 4] = ["__transaction_state", OUTPUT, "__consumer_offsets", "__transaction_state"];
 
 #[tokio::main]
-async fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let cases = match arguments.as_slice() {
+pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
+    let cases = match arguments {
         ["copy", bootstrap, input, group, output] => {
             return milena_clients::copy(bootstrap, input, group, output).await;
         }

@@ -8,8 +8,8 @@ use milena::{Producer, Record};
 use milena_interop::Program;
 use tokio::time::interval;
 
-use crate::OUTPUT;
-use crate::milena_clients::from_beginning;
+use super::OUTPUT;
+use super::milena_clients::from_beginning;
 use crate::support::{Library, PARTITIONS, TIMEOUT};
 
 /// The key of the last record of each partition.

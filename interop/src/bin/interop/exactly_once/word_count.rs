@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result, ensure};
 use milena::{Producer, Record};
 use milena_interop::{Program, tools};
 
-use crate::readers::{Readers, Series};
+use super::readers::{Readers, Series};
+use super::{INPUT, OUTPUT, VICTIMS, find_victim};
 use crate::support::{Brokers, PARTITIONS, create_topic};
-use crate::{INPUT, OUTPUT, VICTIMS, find_victim};
 
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/WordCount.java");
 const LINES_PER_ROUND: i32 = 10_000;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use milena_interop::Program;
 
-use crate::history::GroupHistory;
+use super::history::GroupHistory;
 use crate::support::{Library, PARTITIONS};
 
 /// At most one running member of each library.

@@ -1,19 +1,16 @@
 //! Members of Milena, the Java client, librdkafka and franz-go share one group, while members and brokers are killed.
 //!
-//! `cargo run -p milena-interop --example mixed-group -- [CLUSTER PROTOCOL…]` runs the given cases, or all of [`CASES`]. CLUSTER is
+//! `cargo run -p milena-interop -- mixed-group [CLUSTER PROTOCOL…]` runs the given cases, or all of [`CASES`]. CLUSTER is
 //! `embedded` or a version of Kafka. PROTOCOL is `range` or `cooperative-sticky` for a classic group, and `consumer` for KIP-848. With a
 //! list such as `range,consumer,range`, the members return with the next protocol: a rolling upgrade and downgrade.
 //!
 //! Each member is killed in turn, together with a broker; every second time that is the coordinator. Records arrive all the time.
 //! `history` checks that each record is consumed, that no member skips one, that no partition has two owners in a generation, and that
 //! no commit goes back within a generation.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
 mod history;
 mod members;
 mod milena_member;
-#[path = "../support/mod.rs"]
-mod support;
 
 use std::time::Instant;
 
@@ -21,7 +18,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use milena::Admin;
 use tokio::sync::watch;
 
-use crate::members::Members;
+use self::members::Members;
 use crate::support::{BROKERS, Brokers, Library, PARTITIONS, TIMEOUT, start_input, wait_for_replicas};
 
 const CASES: [(&str, &[&str]); 3] = [
@@ -34,10 +31,8 @@ const CASES: [(&str, &[&str]); 3] = [
 ];
 
 #[tokio::main]
-async fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let cases = match arguments.as_slice() {
+pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
+    let cases = match arguments {
         ["member", bootstrap, topic, group, protocol] => {
             return milena_member::run(bootstrap, topic, group, protocol).await;
         }

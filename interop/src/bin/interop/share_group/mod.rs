@@ -1,17 +1,13 @@
 //! Milena and the Java client work in one share group, while members and brokers are killed.
 //!
-//! `cargo run -p milena-interop --example share-group -- [CLUSTER…]`, where CLUSTER is `embedded` or a version of Kafka.
+//! `cargo run -p milena-interop -- share-group [CLUSTER…]`, where CLUSTER is `embedded` or a version of Kafka.
 //!
 //! Each member is killed twice while it holds records: together with the share coordinator, and with the group coordinator. These brokers
 //! also lead partitions, and records arrive all the time. Each record must be accepted or rejected in the end, and no record may be
 //! settled twice.
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
 mod history;
 mod milena_worker;
-#[allow(dead_code, unused_imports, reason = "only two of the libraries take part")]
-#[path = "../support/mod.rs"]
-mod support;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -21,7 +17,7 @@ use milena::{Admin, ConfigAlteration, ConfigResource, TopicPartition};
 use milena_interop::Program;
 use tokio::sync::watch;
 
-use crate::history::QueueHistory;
+use self::history::QueueHistory;
 use crate::support::{Brokers, Library, PARTITIONS, TIMEOUT, start_input, wait_for_replicas};
 
 /// The name of the group and of the topic.
@@ -30,9 +26,8 @@ const LIBRARIES: [Library; 2] = [Library::Milena, Library::Java];
 const COORDINATOR_TOPICS: [&str; 2] = ["__share_group_state", "__consumer_offsets"];
 
 #[tokio::main]
-async fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let clusters = match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
+    let clusters = match arguments {
         ["worker", bootstrap, topic, group] => return milena_worker::run(bootstrap, topic, group).await,
         [] => vec!["embedded", "4.4.0"],
         clusters => clusters.to_vec(),

@@ -1,4 +1,4 @@
-//! [`Library`]: the clients that the examples start as processes.
+//! [`Library`]: the clients that the long tests start as processes.
 
 use std::process::Command;
 
@@ -21,7 +21,8 @@ impl Library {
         match self {
             Self::Milena => {
                 let mut command = Command::new(std::env::current_exe()?);
-                command.args(arguments);
+                // The subcommand that this process runs also has Milena's clients.
+                command.args(std::env::args().nth(1)).args(arguments);
                 Program::start(command)
             }
             Self::Java => {

@@ -1,4 +1,4 @@
-//! Shared by the examples that kill clients and brokers.
+//! Shared by the long tests that kill clients and brokers.
 
 mod brokers;
 mod library;

@@ -1,0 +1,31 @@
+//! Tests that take minutes, and tools for manual tests: `cargo run -p milena-interop -- SUBCOMMAND`. Each module describes its arguments.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
+
+mod chaos;
+mod exactly_once;
+mod mirror_kills;
+mod mixed_group;
+mod real_kafka;
+mod send_on_demand;
+mod share_group;
+mod support;
+
+use anyhow::{Error, Result, bail};
+
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    match arguments.as_slice() {
+        ["chaos", arguments @ ..] => chaos::run(arguments).map_err(Error::from_boxed),
+        ["exactly-once", arguments @ ..] => exactly_once::run(arguments),
+        ["mirror-kills", arguments @ ..] => mirror_kills::run(arguments),
+        ["mixed-group", arguments @ ..] => mixed_group::run(arguments),
+        ["real-kafka", arguments @ ..] => real_kafka::run(arguments),
+        ["send-on-demand", arguments @ ..] => send_on_demand::run(arguments),
+        ["share-group", arguments @ ..] => share_group::run(arguments),
+        _ => bail!(
+            "name a subcommand: chaos, exactly-once, mirror-kills, mixed-group, real-kafka, send-on-demand or share-group"
+        ),
+    }
+}
