@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 
 use anyhow::{Context as _, Result};
-use milena::{Consumer, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, TopicPartition};
 
 use crate::bench::block_on;
 

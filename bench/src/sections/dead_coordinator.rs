@@ -5,7 +5,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use milena::{Admin, Consumer, OffsetSpec, Producer, Record, StartAt, TopicPartition};
+use milena::admin::OffsetSpec;
+use milena::consumer::StartAt;
+use milena::{Admin, Consumer, Producer, Record, TopicPartition};
 use milena_bench_programs::monotonic;
 use tokio::sync::oneshot;
 

@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use milena::{Admin, NewTopic};
+use milena::admin::NewTopic;
+use milena::Admin;
 use milena_bench_programs::monotonic;
 use milena_broker::EmbeddedCluster;
 

@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use anyhow::{Result, bail};
-use milena::{Admin, NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Admin, Producer, Record};
 
 use super::Section;
 use super::throughput::kafka;

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{
-    Admin, Consumer, GroupControl, NewTopic, OffsetReset, Producer, RebalanceListener, Record, TopicPartition,
-};
+use milena::admin::NewTopic;
+use milena::consumer::{GroupControl, OffsetReset, RebalanceListener};
+use milena::{Admin, Consumer, Producer, Record, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;

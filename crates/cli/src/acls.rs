@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
-use milena::{
-    AclBinding, AclFilter, AclOperation, AclPermission, Admin, PatternType, ResourcePattern, ResourceType,
+use milena::Admin;
+use milena::admin::{
+    AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 use serde_json::{Value, json};
 

@@ -2,11 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use milena::consumer::RebalanceListener;
 use milena::properties::ClientKind;
-use milena::{
-    Admin, Consumer, ErrorKind, GroupConsumer, Producer, RebalanceListener, ShareConsumer,
-    TransactionalProducer,
-};
+use milena::{Admin, Consumer, ErrorKind, GroupConsumer, Producer, ShareConsumer, TransactionalProducer};
 
 use crate::args::{Global, Properties, Property};
 use crate::cluster::Cluster;

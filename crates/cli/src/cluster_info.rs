@@ -1,6 +1,7 @@
 //! `milena quorum`, `features` and `log-dirs`.
 
-use milena::{Admin, FeatureUpdate};
+use milena::Admin;
+use milena::admin::FeatureUpdate;
 use serde_json::json;
 
 use crate::Outcome;
@@ -8,7 +9,7 @@ use crate::args::admin::{AdminArgs, FeaturesArgs, LogDirsArgs};
 use crate::output::{print, print_lines, print_rows, successes};
 
 pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Outcome> {
-    let milena::QuorumInfo { leader, leader_epoch, high_watermark, voters, observers, .. } =
+    let milena::admin::QuorumInfo { leader, leader_epoch, high_watermark, voters, observers, .. } =
         admin.describe_metadata_quorum().await?;
     let end = voters.iter().find(|voter| voter.id == leader).and_then(|leader| leader.log_end_offset);
     let nodes =

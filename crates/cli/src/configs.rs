@@ -1,7 +1,8 @@
 //! `milena configs` and `milena topics alter`. Kafka: `ConfigCommand`.
 
 use anyhow::Context as _;
-use milena::{Admin, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, NewPartitions};
+use milena::Admin;
+use milena::admin::{ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, NewPartitions};
 use serde_json::{Value, json};
 
 use crate::Outcome;

@@ -4,7 +4,8 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
-use milena::{Admin, Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport};
+use milena::Admin;
+use milena::metadata::{Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport};
 use serde_json::{Value, json};
 
 use crate::Outcome;

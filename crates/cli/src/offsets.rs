@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use anyhow::ensure;
-use milena::{Admin, OffsetSpec, TopicDescription, TopicPartition};
+use milena::admin::{OffsetSpec, TopicDescription};
+use milena::{Admin, TopicPartition};
 
 use crate::args::groups::TopicSelector;
 use crate::client::topic_error;

@@ -1,7 +1,8 @@
 //! `milena quotas`: lists, sets and removes client quotas.
 
 use anyhow::Context as _;
-use milena::{Admin, QuotaAlteration};
+use milena::Admin;
+use milena::admin::QuotaAlteration;
 use serde_json::{Map, json};
 
 use crate::args::Global;
@@ -30,7 +31,7 @@ pub(crate) async fn run(global: &Global, command: QuotasCommand) -> anyhow::Resu
     };
     let entity = clients.entity();
     let alter = async |admin: &Admin| {
-        let altered = admin.alter_client_quotas([alteration]).await.and_then(milena::PerItem::all);
+        let altered = admin.alter_client_quotas([alteration]).await.and_then(milena::admin::PerItem::all);
         altered.with_context(|| format!("cannot change the quotas of {entity}"))?;
         print(&format!("changed the quotas of {entity}\n"))
     };

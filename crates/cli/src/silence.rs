@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use milena::{ErrorCode, MetadataWatch};
+use milena::ErrorCode;
+use milena::metadata::MetadataWatch;
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;

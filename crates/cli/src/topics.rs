@@ -1,7 +1,8 @@
 //! `milena topics`: lists, creates, describes and deletes topics.
 
 use anyhow::{Context as _, bail};
-use milena::{Admin, ConfigEntry, ErrorCode, ErrorKind, NewTopic, PartitionDescription, TopicDescription};
+use milena::admin::{ConfigEntry, NewTopic, PartitionDescription, TopicDescription};
+use milena::{Admin, ErrorCode, ErrorKind};
 use serde_json::{Value, json};
 
 use crate::args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand};

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use jiff::Timestamp;
-use milena::{Admin, ErrorCode, ProducerDescription, TopicPartition, TransactionFilter};
+use milena::admin::{ProducerDescription, TransactionFilter};
+use milena::{Admin, ErrorCode, TopicPartition};
 use serde_json::json;
 
 use crate::Outcome;

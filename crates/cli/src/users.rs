@@ -3,7 +3,8 @@
 use std::io::{self, IsTerminal as _};
 
 use anyhow::Context as _;
-use milena::{Admin, ScramAlteration, ScramMechanism};
+use milena::Admin;
+use milena::admin::{ScramAlteration, ScramMechanism};
 use serde_json::json;
 
 use crate::args::{Global, PasswordArg, UserArgs, UsersCommand};

@@ -3,7 +3,8 @@
 //! `cargo run -p milena --example admin`
 #![allow(clippy::print_stdout, reason = "an example")]
 
-use milena::{Admin, ConfigAlteration, ConfigResource, NewPartitions, NewTopic};
+use milena::Admin;
+use milena::admin::{ConfigAlteration, ConfigResource, NewPartitions, NewTopic};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

@@ -3,7 +3,8 @@
 //! `cargo run -p milena --example consume`
 #![allow(clippy::print_stdout, reason = "an example")]
 
-use milena::{Consumer, Producer, Record, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

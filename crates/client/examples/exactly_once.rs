@@ -5,10 +5,9 @@
 
 use std::time::Duration;
 
-use milena::{
-    Consumer, IsolationLevel, OffsetReset, Producer, Record, StartAt, TopicPartition, TransactSession,
-    TransactionOutcome,
-};
+use milena::consumer::{IsolationLevel, OffsetReset, StartAt};
+use milena::producer::{TransactSession, TransactionOutcome};
+use milena::{Consumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

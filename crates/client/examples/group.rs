@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use milena::{Consumer, OffsetReset, Producer, Record};
+use milena::consumer::OffsetReset;
+use milena::{Consumer, Producer, Record};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

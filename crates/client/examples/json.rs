@@ -3,7 +3,9 @@
 //! `cargo run -p milena --example json`
 #![allow(clippy::print_stdout, reason = "an example")]
 
-use milena::{BoxError, Consumer, Producer, Record, Serializer, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::producer::Serializer;
+use milena::{BoxError, Consumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use milena::{BoxError, Consumer, OffsetReset, PartitionReader, Producer, Record};
+use milena::consumer::{OffsetReset, PartitionReader};
+use milena::{BoxError, Consumer, Producer, Record};
 use milena_broker::EmbeddedCluster;
 use tokio::sync::mpsc;
 

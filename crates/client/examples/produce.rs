@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use milena::{Compression, Deliveries, Header, Producer, Record};
+use milena::producer::{Compression, Deliveries};
+use milena::record::Header;
+use milena::{Producer, Record};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

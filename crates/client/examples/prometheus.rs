@@ -8,7 +8,9 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
-use milena::{ClientConfig, Consumer, Metrics, OffsetReset, Producer, Record};
+use milena::consumer::OffsetReset;
+use milena::metrics::Metrics;
+use milena::{ClientConfig, Consumer, Producer, Record};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use milena::{Admin, ConfigAlteration, ConfigResource, Consumer, Producer, Record, ShareRecord};
+use milena::admin::{ConfigAlteration, ConfigResource};
+use milena::{Admin, Consumer, Producer, Record, ShareRecord};
 use milena_broker::EmbeddedCluster;
 use tokio::task::JoinSet;
 

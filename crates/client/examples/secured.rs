@@ -3,7 +3,8 @@
 //! `cargo run -p milena --example secured`
 #![allow(clippy::print_stdout, reason = "an example")]
 
-use milena::{ClientConfig, ErrorKind, Producer, Record, Sasl, Tls};
+use milena::security::{Sasl, Tls};
+use milena::{ClientConfig, ErrorKind, Producer, Record};
 use milena_broker::EmbeddedCluster;
 
 #[tokio::main]

@@ -19,10 +19,13 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use crate::consumer::{ConsumerControl, GroupControl, Pattern, StartAt};
+use crate::metadata::PartitionInfo;
+use crate::metrics::Metrics;
+use crate::producer::RecordMetadata;
 use crate::{
-    ClientConfig, ConsumerBuilder, ConsumerControl, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder,
-    GroupControl, Metrics, PartitionInfo, Pattern, ProducerBuilder, Record, RecordMetadata, Result, StartAt,
-    TopicPartition,
+    ClientConfig, ConsumerBuilder, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder, ProducerBuilder,
+    Record, Result, TopicPartition,
 };
 
 /// Blocks this thread until a future of this crate completes. Do not call it in an async task, because it would block the
@@ -121,7 +124,8 @@ impl Delivery {
 /// Like [`milena::Consumer`](crate::Consumer), with blocking methods.
 ///
 /// ```no_run
-/// use milena::{StartAt, TopicPartition, blocking};
+/// use milena::consumer::StartAt;
+/// use milena::{TopicPartition, blocking};
 ///
 /// let mut consumer = blocking::Consumer::builder("localhost:9092").build()?;
 /// consumer.assign([(TopicPartition::new("orders", 0), StartAt::Beginning)])?;

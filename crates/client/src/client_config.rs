@@ -9,7 +9,6 @@ use milena_core::consumer::group::GroupConfig;
 use milena_core::consumer::share::ShareConfig;
 use milena_security::Secret;
 
-use crate::admin::Admin;
 use crate::error::{Error, Result};
 use crate::properties::ConfigProviders;
 use crate::security::{Sasl, SecuritySettings, Tls};
@@ -71,17 +70,6 @@ impl ClientConfig {
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.settings.config.request_timeout = timeout;
         self
-    }
-
-    /// Checks that the cluster can be reached and accepts the login, for example when a service starts. Dropping the future has no effect.
-    ///
-    /// # Errors
-    /// A setting is invalid, or each address has failed once. The text contains the last cause.
-    pub async fn check(&self) -> Result<()> {
-        let admin = Admin::new(self)?;
-        let outcome = admin.metadata().first_contact().await;
-        admin.close().await;
-        outcome
     }
 
     /// Converts these into the settings of one kind of client.

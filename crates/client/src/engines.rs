@@ -11,11 +11,12 @@ use milena_core::record::Record;
 use milena_core::time::Instant;
 
 use crate::client_config::ClientConfig;
-use crate::consumer::{ConsumerRecord, ConsumerRecords, Cursor};
+use crate::consumer::group::GroupControl;
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords, Cursor};
 use crate::error::{Error, Result};
-use crate::group_consumer::GroupControl;
 pub use crate::process::Process;
-use crate::producer::{Delivery, PartitionChoice, Producer};
+use crate::producer::client::{PartitionChoice, Producer};
+use crate::producer::delivery::Delivery;
 
 /// Starts a producer, which may be transactional. `configure` must validate the settings.
 pub fn start_producer(

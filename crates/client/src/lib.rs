@@ -16,7 +16,8 @@
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
-//! use milena::{Compression, Producer, Record};
+//! use milena::producer::Compression;
+//! use milena::{Producer, Record};
 //! use std::time::Duration;
 //!
 //! let producer = Producer::builder("localhost:9092").compression(Compression::Zstd).build()?;
@@ -28,13 +29,14 @@
 //! # }
 //! ```
 //!
-//! Many records at once: [`Deliveries`], [`Producer::send_all`].
+//! Many records at once: [`Deliveries`](producer::Deliveries), [`Producer::send_all`].
 //!
 //! # Consume
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
-//! use milena::{Consumer, StartAt, TopicPartition};
+//! use milena::consumer::StartAt;
+//! use milena::{Consumer, TopicPartition};
 //!
 //! let mut consumer = Consumer::builder("localhost:9092").build()?;
 //! consumer.assign([(TopicPartition::new("orders", 0), StartAt::Beginning)])?;
@@ -70,7 +72,8 @@
 //!
 //! ```no_run
 //! # async fn run(mut consumer: milena::Consumer, producer: milena::Producer) -> milena::Result<()> {
-//! use milena::{Deliveries, Record};
+//! use milena::producer::Deliveries;
+//! use milena::Record;
 //!
 //! let mut waiting = Deliveries::new();
 //! while let Some(records) = consumer.poll().await? {
@@ -90,7 +93,7 @@
 //!
 //! Each builder has methods for common settings, and [`set`](ProducerBuilder::set) for all settings by their Kafka names. `build`
 //! returns an error if a setting is invalid. [`ClientConfig`] contains the settings that several clients of a cluster have in
-//! common. [`properties::read`] reads the files of Java's clients. For a secured cluster, see [`Tls`] and [`Sasl`].
+//! common. [`properties::read`] reads the files of Java's clients. For a secured cluster, see [`Tls`](security::Tls) and [`Sasl`](security::Sasl).
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
@@ -110,7 +113,7 @@
 //! There is one [`Error`] type. Its text is for people, and [`Error::kind`] is for programs.
 //!
 //! ```no_run
-//! # async fn run(producer: milena::Producer, waiting: &mut milena::Deliveries) -> milena::Result<()> {
+//! # async fn run(producer: milena::Producer, waiting: &mut milena::producer::Deliveries) -> milena::Result<()> {
 //! use milena::{ErrorKind, Record};
 //!
 //! match producer.send(Record::to("orders").value("created")).await {
@@ -137,12 +140,12 @@
 //! |---|---|
 //! | `FutureProducer::send(record, timeout).await` | `producer.send(record).await?.await`; the timeouts are settings |
 //! | `BaseProducer::poll` | not needed: the client has its own thread |
-//! | `DeliveryFuture`s of many records | [`Deliveries`] |
+//! | `DeliveryFuture`s of many records | [`Deliveries`](producer::Deliveries) |
 //! | `BaseConsumer`, `StreamConsumer` | [`GroupConsumer`], or [`Consumer`] without a group |
 //! | `StreamConsumer::recv` | [`GroupConsumer::poll`], or `next` of [`GroupConsumer::stream`] |
 //! | `commit_message`, `store_offset_from_message` | [`GroupConsumer::commit_record`], [`GroupConsumer::store`] |
-//! | `init_transactions`, `send_offsets_to_transaction` | [`TransactionalProducer`], [`TransactSession`] |
-//! | `ConsumerContext` | [`RebalanceListener`] |
+//! | `init_transactions`, `send_offsets_to_transaction` | [`TransactionalProducer`], [`TransactSession`](producer::TransactSession) |
+//! | `ConsumerContext` | [`RebalanceListener`](consumer::RebalanceListener) |
 //! | `fetch_metadata`, `fetch_watermarks` | [`Admin::list_topics`], [`Admin::list_offsets`] |
 //! | `ClientConfig::set` | [`ClientConfig::set`]: Kafka's names and defaults. The error of a name of librdkafka says what to do |
 //!
@@ -150,10 +153,17 @@
 //! client selects. See [`ProducerBuilder::key_partitioner`] to keep those of librdkafka.
 #![deny(unsafe_code)]
 
+pub mod admin;
 pub mod blocking;
+pub mod consumer;
 #[doc(hidden)]
 pub mod engines;
+pub mod metadata;
+pub mod metrics;
+pub mod producer;
 pub mod properties;
+pub mod record;
+pub mod security;
 
 /// The sample of README.md compiles.
 #[cfg(doctest)]
@@ -165,71 +175,26 @@ struct Readme;
 #[doc = include_str!("../tests/wrong_uses.md")]
 struct WrongUses;
 
-mod admin;
 mod client_config;
 mod clock;
 mod connection;
-mod consumer;
 mod driver;
 mod error;
-mod group_consumer;
-mod metadata;
 mod meters;
 mod process;
-mod producer;
 mod receive_buffer;
-mod security;
-mod share_consumer;
-mod transact_session;
 mod transport;
 
-pub use admin::{
-    Admin, AdminBuilder, AdminFuture, AdminRequest, AlterOptions, BrokerDescription, ClusterDescription,
-    ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, CreateTopicsOptions,
-    CreatedTopic, DelegationToken, DescribeClusterOptions, DescribeConfigsOptions, DescribeProducersOptions,
-    ElectionType, FeatureMetadata, FeatureUpdate, GroupDescription, GroupListing, GroupProgress,
-    ListOffsetsOptions, LogDirDescription, MemberDescription, NewDelegationToken, NewPartitions, NewTopic,
-    OffsetSpec, PartitionDescription, PartitionProgress, PartitionReassignment, PerItem, ProducerDescription,
-    QuorumInfo, QuorumReplica, QuotaAlteration, QuotaEntity, RaftVoterEndpoint, ReassignmentOptions,
-    ReplicaInfo, ScramAlteration, ScramCredentialInfo, ScramMechanism, SharePartitionOffset,
-    StreamsAssignment, StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
-    TopicDescription, TopicPartitionReplica, TransactionDescription, TransactionFilter, TransactionListing,
-};
+pub use admin::client::{Admin, AdminBuilder};
 pub use client_config::ClientConfig;
-pub use consumer::{
-    Consumer, ConsumerBuilder, ConsumerControl, ConsumerRecord, ConsumerRecords, ConsumerRecordsIter,
-    ConsumerStream,
-};
-pub use error::{Error, ErrorClass, ErrorCode, ErrorKind, Fault, Result};
-pub use group_consumer::{
-    GroupConsumer, GroupConsumerBuilder, GroupControl, GroupStream, PartitionReader, Partitions, Pattern,
-    RebalanceListener,
-};
-pub use metadata::MetadataWatch;
-pub use milena_core::admin::OffsetAndMetadata;
-pub use milena_core::cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo, TopicPartition};
-pub use milena_core::config::{Acks, KeyPartitioner};
-pub use milena_core::consumer::group::{GroupMembershipOperation, GroupMetadata};
-pub use milena_core::consumer::share::{AcknowledgementMode, AcquireMode};
-pub use milena_core::consumer::{IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt};
-pub use milena_core::metadata::{MetadataView, RefreshReason, RefreshReport};
-pub use milena_core::record::{Record, RecordBuf, RecordMetadata, Timestamp};
-pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
-pub use milena_protocol::Uuid;
-pub use milena_protocol::records::{
-    Compression, Header, HeaderIter, HeaderKey, Headers, RecordHeader, TimestampType,
-};
-pub use milena_security::ClientProperties;
-pub use milena_security::acl::{
-    AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
-};
-pub use producer::{
-    BoxError, Deliveries, Delivery, HeaderSink, Partitioner, PreparedOutcome, PreparedTransaction, Producer,
-    ProducerBuilder, ProducerInterceptor, RecordInfo, Serializer, Transaction, TransactionalProducer,
-    TransactionalProducerBuilder, TypedProducer,
-};
-pub use security::{AwsCredentials, AwsCredentialsProvider, Sasl, Tls, Token, TokenProvider};
-pub use share_consumer::{
-    AcknowledgementFailure, ShareConsumer, ShareConsumerBuilder, ShareControl, ShareRecord,
-};
-pub use transact_session::{TransactBatch, TransactSession, TransactionOutcome};
+pub use consumer::group::{GroupConsumer, GroupConsumerBuilder};
+pub use consumer::records::{ConsumerRecord, ConsumerRecords};
+pub use consumer::share::{ShareConsumer, ShareConsumerBuilder, ShareRecord};
+pub use consumer::standalone::{Consumer, ConsumerBuilder};
+pub use error::{BoxError, Error, ErrorClass, ErrorCode, ErrorKind, Fault, Result};
+pub use milena_core::cluster::TopicPartition;
+pub use milena_core::record::Record;
+pub use producer::builder::ProducerBuilder;
+pub use producer::client::Producer;
+pub use producer::delivery::Delivery;
+pub use producer::transactional::{TransactionalProducer, TransactionalProducerBuilder};

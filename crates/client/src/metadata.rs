@@ -1,13 +1,16 @@
-//! Access to the cluster's metadata.
+//! What a client knows about its cluster: brokers, topics and leaders.
+//!
+//! The method `metadata` of each client returns a [`MetadataWatch`]. Its [`MetadataView`] contains the [`Cluster`].
 
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use milena_core::metadata::{
-    AuthenticationWatch, MetadataError, MetadataHandle, MetadataView, RefreshReason, RefreshReport,
-};
+pub use milena_core::cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo};
+use milena_core::metadata::{AuthenticationWatch, MetadataError, MetadataHandle};
+pub use milena_core::metadata::{MetadataView, RefreshReason, RefreshReport};
+pub use milena_protocol::Uuid;
 
 use crate::clock::Clock;
 use crate::error::{Error, Result};

@@ -10,6 +10,7 @@ use milena_core::config::{ConfigError, ProducerConfig, is_security_setting};
 use milena_core::consumer::ConsumerConfig;
 use milena_core::consumer::group::GroupConfig;
 use milena_core::consumer::share::ShareConfig;
+pub use milena_security::ClientProperties;
 
 pub use self::config_providers::ConfigProviders;
 use crate::error::{Error, ErrorKind, Fault, Result};

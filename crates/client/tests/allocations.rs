@@ -10,7 +10,9 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use milena::blocking::wait;
-use milena::{Consumer, Header, OffsetReset, Producer, Record, StartAt, TopicPartition};
+use milena::consumer::{OffsetReset, StartAt};
+use milena::record::Header;
+use milena::{Consumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;

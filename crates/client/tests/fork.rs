@@ -7,8 +7,10 @@ use std::ffi::{c_int, c_uint};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use milena::admin::NewTopic;
 use milena::blocking::wait;
-use milena::{Admin, Consumer, Error, NewTopic, Producer, Record, ShareConsumer, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Admin, Consumer, Error, Producer, Record, ShareConsumer, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 
 unsafe extern "C" {

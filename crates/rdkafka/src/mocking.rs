@@ -7,7 +7,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{Admin, ElectionType, ErrorCode, TopicPartition};
+use milena::admin::ElectionType;
+use milena::{Admin, ErrorCode, TopicPartition};
 use milena_broker::{ClusterError, EmbeddedCluster, FaultGuard, Intercept, InterceptAction};
 use milena_core::admin::{Target, metadata_request};
 use milena_core::client::{CoordinatorKey, CoordinatorType};

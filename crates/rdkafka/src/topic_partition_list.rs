@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-use milena::{OffsetAndMetadata, StartAt, TopicPartition};
+use milena::TopicPartition;
+use milena::consumer::{OffsetAndMetadata, StartAt};
 use milena_core::consumer::group::OffsetsByPartition;
 use parking_lot::Mutex;
 

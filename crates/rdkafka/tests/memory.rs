@@ -11,8 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicIsize, Ordering};
 use std::time::{Duration, Instant};
 
+use milena::admin::NewTopic;
 use milena::blocking::wait;
-use milena::{Admin, Consumer, NewTopic, Producer, Record, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Admin, Consumer, Producer, Record, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 use parking_lot::{Mutex, MutexGuard};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
-use milena::{ConfigAlteration, ConfigResource, ConfigSource};
+use milena::admin::{ConfigAlteration, ConfigResource, ConfigSource};
 use serde::Deserialize;
 use serde_json::json;
 

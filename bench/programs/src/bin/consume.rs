@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
-use milena::{Consumer, ConsumerRecords, OffsetReset, StartAt, TopicPartition};
+use milena::consumer::{OffsetReset, StartAt};
+use milena::{Consumer, ConsumerRecords, TopicPartition};
 use milena_bench_programs::{Usage, on_threads, property};
 
 #[derive(Parser)]

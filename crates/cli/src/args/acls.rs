@@ -1,5 +1,5 @@
 use clap::{ArgGroup, Args, Subcommand};
-use milena::{AclOperation, ResourcePattern, ResourceType};
+use milena::admin::{AclOperation, ResourcePattern, ResourceType};
 
 use super::Properties;
 

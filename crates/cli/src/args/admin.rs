@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use milena::ConfigResource;
+use milena::admin::ConfigResource;
 
 use super::acls::required;
 use super::groups::{TopicSelector, duration};

@@ -1,5 +1,5 @@
 use clap::Args;
-use milena::StartAt;
+use milena::consumer::StartAt;
 
 use super::Properties;
 use super::groups::datetime;

@@ -1,5 +1,5 @@
 use clap::{ArgGroup, Args, Subcommand};
-use milena::QuotaEntity;
+use milena::admin::QuotaEntity;
 
 use super::Properties;
 use super::acls::required;

@@ -1,5 +1,5 @@
 use clap::{Args, Subcommand};
-use milena::ScramMechanism;
+use milena::admin::ScramMechanism;
 
 use super::Properties;
 

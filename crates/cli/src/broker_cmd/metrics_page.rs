@@ -14,7 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use milena::Metrics;
+use milena::metrics::Metrics;
 use milena_broker::TelemetryReceiver;
 use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;

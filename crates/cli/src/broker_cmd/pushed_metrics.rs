@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use milena::{Metric, MetricKind, MetricLabels, Metrics, Uuid};
+use milena::metadata::Uuid;
+use milena::metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_broker::ClientTelemetry;
 
 /// The memory for the metrics of all clients, and for those of one.

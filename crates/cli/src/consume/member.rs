@@ -8,11 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use milena::consumer::{GroupControl, Pattern, RebalanceListener, StartAt};
 use milena::properties::ClientKind;
-use milena::{
-    ConsumerRecords, ErrorKind, GroupConsumer, GroupControl, Pattern, RebalanceListener, StartAt,
-    TopicPartition,
-};
+use milena::{ConsumerRecords, ErrorKind, GroupConsumer, TopicPartition};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 

@@ -13,7 +13,7 @@ mod share_member;
 mod standalone;
 
 use anyhow::bail;
-use milena::StartAt;
+use milena::consumer::StartAt;
 use milena::properties::{ClientKind, clients_of};
 
 use self::printer::Printer;

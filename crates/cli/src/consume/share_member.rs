@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use milena::admin::{ConfigAlteration, ConfigResource};
+use milena::consumer::StartAt;
 use milena::properties::ClientKind;
-use milena::{Admin, ConfigAlteration, ConfigResource, ShareConsumer, ShareRecord, StartAt};
+use milena::{Admin, ShareConsumer, ShareRecord};
 use tokio::time::timeout;
 
 use super::Printer;
@@ -95,7 +97,7 @@ impl ShareMember<'_> {
     /// Applies `-o` to the group. Explains why a new group, or a group that has already started, prints no old records.
     async fn prepare_start(&self) -> anyhow::Result<()> {
         let Self { admin, group, args } = self;
-        let described = admin.describe_share_groups([group]).await.and_then(milena::PerItem::one);
+        let described = admin.describe_share_groups([group]).await.and_then(milena::admin::PerItem::one);
         let topics = args.topics.join(" -t ");
         let advice = format!(
             "for all records, stop its members and run `milena groups reset {group} -t {topics} --to-earliest`"

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::bail;
-use milena::{Consumer, ErrorKind, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, ErrorKind, TopicPartition};
 
 use super::Printer;
 use crate::args::ConsumeArgs;

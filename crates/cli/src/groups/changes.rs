@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
-use milena::{Admin, ErrorCode, OffsetSpec, TopicPartition};
+use milena::admin::OffsetSpec;
+use milena::{Admin, ErrorCode, TopicPartition};
 use serde_json::json;
 
 use super::report;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{Admin, ErrorCode, GroupDescription, GroupListing, GroupProgress, OffsetSpec, TopicPartition};
+use milena::admin::{GroupDescription, GroupListing, GroupProgress, OffsetSpec};
+use milena::{Admin, ErrorCode, TopicPartition};
 
 use crate::offsets::{Offsets, partitions_of};
 

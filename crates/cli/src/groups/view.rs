@@ -5,7 +5,8 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use milena::{Admin, GroupDescription};
+use milena::Admin;
+use milena::admin::GroupDescription;
 use serde_json::{Value, json};
 
 use super::lag::{GroupLag, GroupsSnapshot};

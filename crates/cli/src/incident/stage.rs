@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
-use milena::{Admin, NewTopic, PerItem};
+use milena::Admin;
+use milena::admin::{NewTopic, PerItem};
 use milena_broker::{EmbeddedCluster, FaultGuard};
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;

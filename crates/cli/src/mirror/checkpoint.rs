@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use anyhow::{Context as _, ensure};
-use milena::OffsetAndMetadata;
+use milena::consumer::OffsetAndMetadata;
 use serde::{Deserialize, Serialize};
 
 /// The offsets in the source that were copied, and the offsets that their records have in the target.

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
-use milena::{Admin, OffsetAndMetadata, OffsetSpec, PerItem, TopicPartition};
+use milena::admin::{OffsetSpec, PerItem};
+use milena::consumer::OffsetAndMetadata;
+use milena::{Admin, TopicPartition};
 
 use super::Side;
 use super::range_reader::RangeReader;

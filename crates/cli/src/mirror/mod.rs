@@ -28,8 +28,9 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use anyhow::{Context as _, bail};
+use milena::consumer::StartAt;
 use milena::properties::ClientKind;
-use milena::{Admin, Consumer, StartAt, TopicPartition};
+use milena::{Admin, Consumer, TopicPartition};
 
 use crate::args::{Global, MirrorArgs, Property};
 use crate::client::{self, Scope};
@@ -102,7 +103,7 @@ pub(crate) async fn run(global: &Global, args: &MirrorArgs) -> anyhow::Result<Ou
 async fn mirror(source: &Side<'_>, target: &Side<'_>, args: &MirrorArgs) -> anyhow::Result<Outcome> {
     let (started_at, started_at_millis) = (Instant::now(), now_millis());
     let described = source.admin.describe_topics(BTreeSet::from_iter(&args.topics)).await;
-    let topics = described.and_then(milena::PerItem::all).context("cannot read the source")?;
+    let topics = described.and_then(milena::admin::PerItem::all).context("cannot read the source")?;
     // Read the groups first, so that their offsets are not after the copied records.
     let groups =
         group_offsets::read(&source.admin, args).await.context("cannot read the groups of the source")?;

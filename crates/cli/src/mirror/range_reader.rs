@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use milena::{Consumer, ConsumerRecord, ConsumerRecords, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, ConsumerRecord, ConsumerRecords, TopicPartition};
 
 use crate::offsets::Offsets;
 

@@ -6,7 +6,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use milena::{ConsumerRecord, OffsetSpec, TimestampType, TopicDescription, TopicPartition};
+use milena::admin::{OffsetSpec, TopicDescription};
+use milena::record::TimestampType;
+use milena::{ConsumerRecord, TopicPartition};
 
 use super::Side;
 use super::checkpoint::MirrorCheckpoint;

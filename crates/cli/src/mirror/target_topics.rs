@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use anyhow::{Context as _, ensure};
-use milena::{Admin, ErrorKind, NewTopic, TopicDescription, Uuid};
+use milena::admin::{NewTopic, TopicDescription};
+use milena::metadata::Uuid;
+use milena::{Admin, ErrorKind};
 
 use super::target_limits::TargetLimits;
 use crate::client::retry_while_topic_unknown;

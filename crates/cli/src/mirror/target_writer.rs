@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
+use milena::producer::RecordMetadata;
 use milena::properties::ClientKind;
-use milena::{ConsumerRecord, ErrorKind, Producer, Record, RecordMetadata, TopicPartition};
+use milena::{ConsumerRecord, ErrorKind, Producer, Record, TopicPartition};
 
 use super::checkpoint::MirrorCheckpoint;
 use super::resume::MirroredPartitions;

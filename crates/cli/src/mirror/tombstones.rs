@@ -5,7 +5,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::slice;
 
 use anyhow::Context as _;
-use milena::{ConsumerRecord, OffsetSpec, TopicPartition};
+use milena::admin::OffsetSpec;
+use milena::{ConsumerRecord, TopicPartition};
 
 use super::range_reader::RangeReader;
 use super::resume::MirroredPartitions;

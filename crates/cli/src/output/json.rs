@@ -4,7 +4,8 @@ use std::io::{self, Write};
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::{GeneralPurpose, STANDARD};
-use milena::{ConsumerRecord, TimestampType};
+use milena::ConsumerRecord;
+use milena::record::TimestampType;
 
 /// Writes one object and a newline. The field names are those of `kcat -J`. Bytes that are not UTF-8 are written in
 /// base64, with an additional field: `"payload_encoding":"base64"`.

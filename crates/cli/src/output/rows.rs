@@ -34,7 +34,7 @@ fn cell(value: &Value) -> String {
 }
 
 /// Prints the errors of a call. Returns the other items, and whether the command has failed.
-pub(crate) fn successes<K, T>(results: milena::PerItem<K, T>) -> (Vec<(K, T)>, Outcome) {
+pub(crate) fn successes<K, T>(results: milena::admin::PerItem<K, T>) -> (Vec<(K, T)>, Outcome) {
     let (mut items, mut outcome) = (Vec::new(), Outcome::Done);
     for (key, result) in results {
         match result {

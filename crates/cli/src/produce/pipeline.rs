@@ -4,7 +4,9 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
-use milena::{Delivery, ErrorKind, Header, Producer, Record, RecordMetadata, Transaction};
+use milena::producer::{RecordMetadata, Transaction};
+use milena::record::Header;
+use milena::{Delivery, ErrorKind, Producer, Record};
 
 use super::input_end::InputEnd;
 use super::outstanding::{Outstanding, Pending, Settled};

@@ -11,7 +11,8 @@ mod throttle;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena::{Admin, TopicPartitionReplica};
+use milena::Admin;
+use milena::admin::TopicPartitionReplica;
 use serde_json::json;
 
 use self::plan::{Moves, moves_in_progress, planned_moves};

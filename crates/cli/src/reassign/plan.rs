@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use milena::{Admin, NodeId, TopicPartition};
+use milena::metadata::NodeId;
+use milena::{Admin, TopicPartition};
 use serde::Deserialize;
 
 use crate::args::admin::ReassignArgs;

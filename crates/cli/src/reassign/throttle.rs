@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
-use milena::{Admin, ConfigAlteration, ConfigResource};
+use milena::Admin;
+use milena::admin::{ConfigAlteration, ConfigResource};
 
 use super::plan::Moves;
 

@@ -9,8 +9,9 @@ use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 
+use super::client::Admin;
 use super::request::Versioned;
-use super::{Admin, AdminRequest, PerItem};
+use super::{AdminRequest, PerItem};
 use crate::error::{Error, Result};
 
 impl Admin {
@@ -19,7 +20,7 @@ impl Admin {
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
-    /// use milena::{AclBinding, AclOperation, ResourcePattern};
+    /// use milena::admin::{AclBinding, AclOperation, ResourcePattern};
     ///
     /// let resources = [ResourcePattern::topic("orders-").prefixed(), ResourcePattern::group("billing")];
     /// let acls = resources.map(|resource| AclBinding::allow("User:alice", AclOperation::Read, resource));

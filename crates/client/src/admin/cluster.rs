@@ -11,8 +11,9 @@ use milena_protocol::messages::{
 };
 use milena_security::acl::AclOperation;
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute};
-use super::{Admin, AdminRequest, AlterOptions, Call, DescribeClusterOptions, PerItem, known};
+use super::{AdminRequest, AlterOptions, Call, DescribeClusterOptions, PerItem, known};
 use crate::error::{Error, ErrorKind, Result, Subject};
 
 /// A cluster and its brokers.

@@ -11,8 +11,9 @@ use milena_protocol::messages::{
 };
 use milena_security::Secret;
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, without_input};
-use super::{Admin, AdminRequest, AlterOptions, Call, DescribeConfigsOptions, PerItem};
+use super::{AdminRequest, AlterOptions, Call, DescribeConfigsOptions, PerItem};
 use crate::error::{Error, ErrorKind, Subject};
 
 /// Kafka's `ConfigResource.Type`.
@@ -287,7 +288,7 @@ impl Admin {
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
-    /// use milena::{ConfigAlteration, ConfigResource};
+    /// use milena::admin::{ConfigAlteration, ConfigResource};
     ///
     /// let orders = ConfigAlteration::new(ConfigResource::topic("orders")).set("retention.ms", "86400000").delete("segment.ms");
     /// admin.incremental_alter_configs([orders]).await?.all()?;

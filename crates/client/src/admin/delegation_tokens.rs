@@ -10,7 +10,8 @@ use milena_protocol::messages::{
 };
 use milena_security::SecretBytes;
 
-use super::{Admin, AdminRequest, Call};
+use super::client::Admin;
+use super::{AdminRequest, Call};
 use crate::error::Error;
 
 /// A token to create. By default the client is its owner, and it has the broker's longest lifetime.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use milena_core::cluster::TopicPartition;
 use milena_protocol::ErrorCode;
 
-use super::{Admin, AdminRequest, Call, GroupDescription, PerItem, names};
+use super::client::Admin;
+use super::{AdminRequest, Call, GroupDescription, PerItem, names};
 use crate::error::{ErrorKind, Result};
 
 /// A consumer group or a share group with its offsets.

@@ -15,9 +15,10 @@ use milena_protocol::messages::{
     describe_groups_response,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, broker_subject, group_subject, partitions_in};
 use super::request::check_unique;
-use super::{Admin, AdminRequest, Call, PerItem, names};
+use super::{AdminRequest, Call, PerItem, names};
 use crate::error::{Error, Result, Subject};
 
 /// The protocol type of consumers, and the type of KIP-848 groups.

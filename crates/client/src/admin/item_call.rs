@@ -10,8 +10,9 @@ use milena_core::cluster::{NodeId, TopicPartition};
 use milena_core::network::{Response, SharedRequest};
 use milena_protocol::{DecodeError, Request};
 
+use super::client::Admin;
 use super::options::CallOptions;
-use super::{Admin, AdminRequest, Call, PerItem};
+use super::{AdminRequest, Call, PerItem};
 use crate::error::{Result, Subject};
 
 /// The broker of each item, and the item's name in errors.

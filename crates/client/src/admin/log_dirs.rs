@@ -11,8 +11,9 @@ use milena_protocol::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, of_topic, without_input};
-use super::{Admin, AdminRequest, PerItem, known};
+use super::{AdminRequest, PerItem, known};
 use crate::error::Subject;
 
 /// A log directory of a broker.

@@ -4,8 +4,9 @@ use milena_core::admin::{ItemError, ListOffsetsHandler, OffsetAndTimestamp, by_t
 use milena_core::cluster::TopicPartition;
 use milena_protocol::messages::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, of_topic};
-use super::{Admin, AdminRequest, Call, ListOffsetsOptions, PerItem};
+use super::{AdminRequest, Call, ListOffsetsOptions, PerItem};
 use crate::error::Subject;
 
 /// Selects an offset of a partition.

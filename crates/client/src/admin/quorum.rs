@@ -10,7 +10,8 @@ use milena_protocol::messages::{
     UnregisterControllerRequest,
 };
 
-use super::{Admin, AdminRequest, Call, known};
+use super::client::Admin;
+use super::{AdminRequest, Call, known};
 use crate::error::Error;
 
 /// The state of the log of the cluster's metadata.

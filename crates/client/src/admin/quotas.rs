@@ -9,8 +9,9 @@ use milena_protocol::messages::{
     AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest, OpData,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute};
-use super::{Admin, AdminRequest, AlterOptions, PerItem};
+use super::{AdminRequest, AlterOptions, PerItem};
 use crate::error::{Error, Subject};
 
 /// Kafka's `DescribeClientQuotasRequest.MATCH_TYPE_*`.
@@ -137,7 +138,7 @@ impl Admin {
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
-    /// use milena::{QuotaAlteration, QuotaEntity};
+    /// use milena::admin::{QuotaAlteration, QuotaEntity};
     ///
     /// let alice = QuotaAlteration::new(QuotaEntity::new().user("alice")).set("producer_byte_rate", 10e6);
     /// let others = QuotaAlteration::new(QuotaEntity::new().user(None)).set("producer_byte_rate", 1e6);

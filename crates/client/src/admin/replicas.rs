@@ -11,8 +11,9 @@ use milena_protocol::messages::{
     ListPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, of_topic, without_input};
-use super::{Admin, AdminRequest, Call, PerItem, ReassignmentOptions};
+use super::{AdminRequest, Call, PerItem, ReassignmentOptions};
 use crate::error::{Error, Subject};
 
 /// Which replica an election makes the leader.

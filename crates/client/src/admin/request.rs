@@ -13,7 +13,7 @@ use milena_core::time::Instant;
 use milena_protocol::messages::MetadataResponse;
 use milena_protocol::{ErrorCode, Request};
 
-use super::Admin;
+use super::client::Admin;
 use super::options::CallOptions;
 use crate::error::{Error, ErrorKind, Fault, Result, Subject};
 

@@ -12,8 +12,9 @@ use milena_protocol::messages::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseGroup, ShareGroupDescribeRequest,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
-use super::{Admin, AdminRequest, GroupDescription, MemberDescription, PerItem, known, names};
+use super::{AdminRequest, GroupDescription, MemberDescription, PerItem, known, names};
 use crate::error::Subject;
 
 /// The progress of a share group in a partition.

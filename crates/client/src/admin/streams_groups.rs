@@ -8,8 +8,9 @@ use milena_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, TaskIds, TopicInfo,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
-use super::{Admin, AdminRequest, PerItem, names};
+use super::{AdminRequest, PerItem, names};
 
 /// A group of Kafka Streams with group.protocol=streams.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use milena_protocol::messages::{DescribeTopicPartitionsResponsePartition, Metada
 /// A topic to create.
 ///
 /// ```
-/// let topic = milena::NewTopic::new("orders").partitions(6).replication_factor(3).config("retention.ms", "604800000");
+/// let topic = milena::admin::NewTopic::new("orders").partitions(6).replication_factor(3).config("retention.ms", "604800000");
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewTopic {

@@ -12,12 +12,13 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ErrorCode, Uuid};
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
 use super::request::check_unique;
 use super::topic::described_partition;
 use super::{
-    Admin, AdminRequest, AlterOptions, Call, CreateTopicsOptions, CreatedTopic, NewPartitions, NewTopic,
-    PerItem, TopicDescription, known, names,
+    AdminRequest, AlterOptions, Call, CreateTopicsOptions, CreatedTopic, NewPartitions, NewTopic, PerItem,
+    TopicDescription, known, names,
 };
 use crate::error::{Error, ErrorKind, Result, Subject};
 

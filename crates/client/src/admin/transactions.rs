@@ -11,8 +11,9 @@ use milena_protocol::messages::{
     ProducerState, WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
+use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
-use super::{Admin, AdminRequest, Call, DescribeProducersOptions, PerItem, known, names};
+use super::{AdminRequest, Call, DescribeProducersOptions, PerItem, known, names};
 use crate::error::Subject;
 
 /// Selects transactions. The default selects all of them.

@@ -14,8 +14,9 @@ use milena_security::hash::Hash;
 use milena_security::sasl::Mechanism;
 use milena_security::sasl::scram::{DEFAULT_ITERATIONS, MECHANISM_CODES, random_salt};
 
+use super::client::Admin;
 use super::request::{Call, check_unique};
-use super::{Admin, AdminRequest, PerItem, names};
+use super::{AdminRequest, PerItem, names};
 use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// A SCRAM mechanism. A user can have one credential for each.
@@ -126,7 +127,7 @@ impl Admin {
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin, password: String) -> milena::Result<()> {
-    /// use milena::{ScramAlteration, ScramMechanism};
+    /// use milena::admin::{ScramAlteration, ScramMechanism};
     ///
     /// let billing = ScramAlteration::upsert("billing", ScramMechanism::Sha512, password);
     /// admin.alter_user_scram_credentials([billing]).await?.all()?;

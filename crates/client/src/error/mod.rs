@@ -22,6 +22,10 @@ pub use transactions::ErrorClass;
 /// The result type of this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// Any error of the application's code, such as a [`Serializer`](crate::producer::Serializer) or a
+/// [`TokenProvider`](crate::security::TokenProvider).
+pub type BoxError = Box<dyn StdError + Send + Sync>;
+
 type Cause = Box<dyn StdError + Send + Sync>;
 
 /// Why a call, a record or a partition failed. One pointer, and cheap to clone.
@@ -147,7 +151,7 @@ struct Details {
 }
 
 impl Error {
-    /// Wraps an error of the application, for example in a [`RebalanceListener`](crate::RebalanceListener).
+    /// Wraps an error of the application, for example in a [`RebalanceListener`](crate::consumer::RebalanceListener).
     pub fn other(error: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self::new(ErrorKind::Other, Fault::Caller, error)
     }

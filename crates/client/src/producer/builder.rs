@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::config::{Acks, KeyPartitioner, ProducerConfig};
-use milena_core::producer::{ProducerEngine, ProducerShared};
+use milena_core::producer::ProducerEngine;
 use milena_protocol::records::Compression;
 
-use super::{Closer, Extensions, Partitioner, Producer, ProducerInterceptor};
+use super::client::{Extensions, Producer};
+use super::{Partitioner, ProducerInterceptor};
 use crate::client_config::{ClientConfig, Settings};
 use crate::clock::Clock;
-use crate::driver::{self, DriverHandle};
+use crate::driver;
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::transport::{ChannelBuilder, Connector};
 
@@ -125,18 +126,33 @@ impl<P: From<Producer>> ProducerBuilder<P> {
     pub(super) fn start(self) -> Result<Producer> {
         let (config, channels) = self.settings.finish()?;
         config.validate()?;
-        let producer = Producer::start(config, channels)?;
+        let mut producer = Producer::start(config, channels)?;
         let Extensions { partitioner, interceptors } = &self.extensions;
         if !interceptors.is_empty() {
             producer.shared.accumulator().set_observer(Arc::new(interceptors.clone()));
         }
         let is_extended = partitioner.is_some() || !interceptors.is_empty();
-        let extensions = is_extended.then(|| Arc::new(self.extensions));
-        Ok(Producer { extensions, ..producer })
+        producer.extensions = is_extended.then(|| Arc::new(self.extensions));
+        Ok(producer)
     }
 }
 
 impl Producer {
+    /// Returns a builder with Kafka's defaults. `cluster` is a list of addresses, such as `host:port,host:port`, or a
+    /// [`ClientConfig`].
+    pub fn builder(cluster: impl Into<ClientConfig>) -> ProducerBuilder {
+        ProducerBuilder::new(cluster.into())
+    }
+
+    /// Returns a builder with settings by their Kafka names, such as those of a [properties
+    /// file](crate::properties::read).
+    pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
+        properties: impl IntoIterator<Item = (K, V)>,
+    ) -> ProducerBuilder {
+        let builder = ProducerBuilder::new(ClientConfig::default());
+        crate::properties::set_all(builder, properties, ProducerBuilder::set)
+    }
+
     pub(crate) fn start(config: ProducerConfig, channels: ChannelBuilder<impl Connector>) -> Result<Self> {
         let clock = Arc::new(Clock::new());
         let max_frame = config.client.max_response_size;
@@ -145,12 +161,5 @@ impl Producer {
         let driver =
             driver::spawn("milena-producer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         Ok(Self::new(shared, clock, driver))
-    }
-
-    /// Creates the producer for a running driver.
-    pub(super) fn new(shared: Arc<ProducerShared>, clock: Arc<Clock>, driver: DriverHandle) -> Self {
-        let max_block = shared.config().max_block;
-        let closer = Arc::new(Closer { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
-        Self { shared, clock, driver, max_block, extensions: None, _closer: closer }
     }
 }

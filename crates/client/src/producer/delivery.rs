@@ -80,7 +80,8 @@ impl Drop for Delivery {
 ///
 /// ```no_run
 /// # async fn run(producer: milena::Producer, lines: Vec<String>) -> milena::Result<()> {
-/// use milena::{Deliveries, Record};
+/// use milena::producer::Deliveries;
+/// use milena::Record;
 ///
 /// let mut waiting = Deliveries::new();
 /// for line in &lines {

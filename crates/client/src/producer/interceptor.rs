@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 /// it for tracing and audits.
 ///
 /// ```
-/// use milena::{HeaderSink, Producer, ProducerInterceptor, Record};
+/// use milena::producer::{HeaderSink, ProducerInterceptor};
+/// use milena::{Producer, Record};
 ///
 /// #[derive(Debug)]
 /// struct Origin;

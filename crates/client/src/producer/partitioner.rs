@@ -9,7 +9,9 @@ use milena_core::record::Record;
 /// [`ProducerBuilder::key_partitioner`](crate::ProducerBuilder::key_partitioner) instead.
 ///
 /// ```
-/// use milena::{Partitioner, Producer, Record, TopicInfo};
+/// use milena::metadata::TopicInfo;
+/// use milena::producer::Partitioner;
+/// use milena::{Producer, Record};
 ///
 /// /// All records of the topic go to its first partition, but those of the largest customer.
 /// #[derive(Debug)]

@@ -10,9 +10,11 @@ use milena_core::record::Record;
 use milena_metrics::Metrics;
 use tracing::{Instrument, Span, field};
 
-use super::{Delivery, Producer, ProducerBuilder};
+use super::builder::ProducerBuilder;
+use super::client::Producer;
+use super::delivery::Delivery;
+use crate::consumer::group::GroupControl;
 use crate::error::{Error, ErrorKind, Fault, Result};
-use crate::group_consumer::GroupControl;
 use crate::metadata::MetadataWatch;
 
 /// Starts a [`TransactionalProducer`]. [`ProducerBuilder::transactional`] returns it.
@@ -90,7 +92,7 @@ impl TransactionalProducerBuilder {
 /// ```
 ///
 /// [`Error::class`] says how to continue after an error. To process the records of a consumer exactly once, use a
-/// [`TransactSession`](crate::TransactSession). Without async, wrap the calls in [`blocking::wait`](crate::blocking::wait).
+/// [`TransactSession`](crate::producer::TransactSession). Without async, wrap the calls in [`blocking::wait`](crate::blocking::wait).
 #[derive(Debug)]
 pub struct TransactionalProducer {
     producer: Producer,

@@ -1,15 +1,12 @@
 //! [`TypedProducer`]: serializes values of any type.
 
 use std::cell::RefCell;
-use std::error::Error as StdError;
 
 use milena_core::record::Record;
 
-use super::{Delivery, Producer};
-use crate::error::{Error, ErrorKind, Fault, Result};
-
-/// Any error of a [`Serializer`].
-pub type BoxError = Box<dyn StdError + Send + Sync>;
+use super::client::Producer;
+use super::delivery::Delivery;
+use crate::error::{BoxError, Error, ErrorKind, Fault, Result};
 
 /// Turns values into bytes. A client of a schema registry can implement this.
 pub trait Serializer<T: ?Sized>: Send + Sync {
@@ -24,7 +21,8 @@ pub trait Serializer<T: ?Sized>: Send + Sync {
 ///
 /// ```no_run
 /// # async fn run(producer: milena::Producer) -> milena::Result<()> {
-/// use milena::{BoxError, Record, Serializer};
+/// use milena::producer::Serializer;
+/// use milena::{BoxError, Record};
 ///
 /// struct Text;
 ///
@@ -54,11 +52,14 @@ thread_local! {
 /// The maximum size of a buffer that is kept for the next value.
 const BUFFER_MAX: usize = 1 << 20;
 
-impl<S> TypedProducer<S> {
-    pub(super) fn new(producer: Producer, serializer: S) -> Self {
-        Self { producer, serializer }
+impl Producer {
+    /// Returns a producer that serializes values. It shares the buffer and connections of this one.
+    pub fn typed<S>(&self, serializer: S) -> TypedProducer<S> {
+        TypedProducer { producer: self.clone(), serializer }
     }
+}
 
+impl<S> TypedProducer<S> {
     /// The producer that sends the bytes.
     pub fn producer(&self) -> &Producer {
         &self.producer

@@ -7,7 +7,7 @@ use std::{env, fs};
 use milena_security::Secret;
 use regex_lite::Regex;
 
-use crate::BoxError;
+use crate::error::BoxError;
 use crate::error::{Error, ErrorKind, Fault, Result};
 
 pub(super) const PREFIX: &str = "config.providers";

@@ -8,9 +8,9 @@ use milena_security::{Secret, SecurityError};
 
 use super::SecurityResult;
 use super::token::{AnyProvider, Token};
-use crate::producer::BoxError;
+use crate::error::BoxError;
 
-/// The credentials of an AWS user or role, for [`Sasl::aws_msk_iam`](crate::Sasl::aws_msk_iam). Secrets print as `[hidden]`.
+/// The credentials of an AWS user or role, for [`Sasl::aws_msk_iam`](crate::security::Sasl::aws_msk_iam). Secrets print as `[hidden]`.
 #[derive(Clone, Debug)]
 pub struct AwsCredentials(AwsKeys);
 
@@ -69,12 +69,12 @@ async fn load_default() -> Result<AwsCredentials, BoxError> {
 
 /// The source of a client's AWS credentials. [`AwsCredentials`] and closures that return a future implement it.
 ///
-/// It is called like a [`TokenProvider`](crate::TokenProvider), about every ten minutes.
+/// It is called like a [`TokenProvider`](crate::security::TokenProvider), about every ten minutes.
 pub trait AwsCredentialsProvider: Send + Sync + 'static {
     /// Returns the current credentials.
     ///
     /// # Errors
-    /// See [`TokenProvider::token`](crate::TokenProvider::token).
+    /// See [`TokenProvider::token`](crate::security::TokenProvider::token).
     fn credentials(&self) -> impl Future<Output = Result<AwsCredentials, BoxError>> + Send;
 }
 

@@ -1,18 +1,10 @@
-//! TLS and SASL of a client: their settings, and the part of a login that needs a runtime.
+//! Encryption and logins: [`Tls`] and [`Sasl`].
 //!
-//! The core decides when to log in. `milena_security` has the messages and the cryptography.
-//!
-//! | file | content |
-//! |---|---|
-//! | `tls.rs` | [`Tls`], and certificates that change while a client runs |
-//! | `token.rs` | [`Token`] and [`TokenProvider`] |
-//! | `aws.rs` | credentials for AWS MSK |
-//! | `sasl.rs` | [`Sasl`] |
-//! | `token_cache.rs` | keeps a valid token for all connections of a client |
-//! | `authenticator.rs` | runs a mechanism for one login |
-//! | `values.rs` | reads the values of settings |
-//! | `oauth_settings.rs`, `sasl_settings.rs` | make a [`Sasl`] of Kafka's settings |
-//! | `settings.rs` | combines the settings by name with [`Tls`] and [`Sasl`] |
+//! Pass them to [`ClientConfig::tls`](crate::ClientConfig::tls) and [`ClientConfig::sasl`](crate::ClientConfig::sasl), or use Kafka's
+//! `ssl.*` and `sasl.*` settings.
+
+// The core decides when to log in, and `milena_security` has the messages and the cryptography. This module has the settings
+// (start with `settings.rs`), and the part of a login that needs a runtime (`authenticator.rs`).
 
 mod authenticator;
 mod aws;

@@ -21,7 +21,8 @@ const CACHED_KEYS_MAX: usize = 8;
 /// How a client logs in. Passwords and tokens print as `[hidden]`.
 ///
 /// ```no_run
-/// use milena::{ClientConfig, Sasl, Tls};
+/// use milena::security::{Sasl, Tls};
+/// use milena::ClientConfig;
 ///
 /// let cluster = ClientConfig::new("broker1:9093")
 ///     .tls(Tls::new())
@@ -75,7 +76,7 @@ impl Sasl {
     ///
     /// ```
     /// # async fn ask_identity_provider() -> std::io::Result<(String, std::time::SystemTime)> { Err(std::io::Error::other("")) }
-    /// use milena::{Sasl, Token};
+    /// use milena::security::{Sasl, Token};
     ///
     /// let sasl = Sasl::oauthbearer(|| async {
     ///     let (token, expires_at) = ask_identity_provider().await?;
@@ -95,7 +96,8 @@ impl Sasl {
     /// The IAM access control of AWS MSK. The region is that in the host names of bootstrap.servers, or else `AWS_REGION`.
     ///
     /// ```
-    /// use milena::{AwsCredentials, ClientConfig, Sasl, Tls};
+    /// use milena::security::{AwsCredentials, Sasl, Tls};
+    /// use milena::ClientConfig;
     ///
     /// let cluster = ClientConfig::new("b-1.orders.c2.kafka.eu-west-1.amazonaws.com:9098")
     ///     .tls(Tls::new())

@@ -15,7 +15,8 @@ use crate::error::{Error, Result};
 /// Encrypts the connections and checks the certificates of the brokers.
 ///
 /// ```no_run
-/// use milena::{ClientConfig, Tls};
+/// use milena::security::Tls;
+/// use milena::ClientConfig;
 ///
 /// let tls = Tls::new().ca_file("ca.pem").identity_files("client.pem", "client.key");
 /// let cluster = ClientConfig::new("broker1:9093").tls(tls);

@@ -10,9 +10,9 @@ use milena_security::login::BearerToken;
 use milena_security::{Secret, SecurityError};
 
 use super::SecurityResult;
-use crate::producer::BoxError;
+use crate::error::BoxError;
 
-/// A token for [`Sasl::oauthbearer`](crate::Sasl::oauthbearer). It prints as `[hidden]`.
+/// A token for [`Sasl::oauthbearer`](crate::security::Sasl::oauthbearer). It prints as `[hidden]`.
 #[derive(Clone, Debug)]
 pub struct Token {
     pub(super) bearer: BearerToken,

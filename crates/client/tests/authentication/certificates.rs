@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use milena::{ClientConfig, Consumer, ErrorKind, Producer, Record, StartAt, Tls, TopicPartition};
+use milena::consumer::StartAt;
+use milena::security::Tls;
+use milena::{ClientConfig, Consumer, ErrorKind, Producer, Record, TopicPartition};
 use milena_security::server::CertificateAuthority;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;

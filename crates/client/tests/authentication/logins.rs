@@ -1,8 +1,8 @@
 //! Logins with passwords, and the calls that see a refusal.
 
-use milena::{
-    Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, Sasl, StartAt, TopicPartition,
-};
+use milena::consumer::StartAt;
+use milena::security::Sasl;
+use milena::{Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition};
 use milena_protocol::messages::*;
 use milena_protocol::{ApiKey, Decoder, decode_request_head, encode_response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,6 +1,7 @@
 //! Errors and warnings of `build`.
 
-use milena::{Admin, AwsCredentials, ClientConfig, ErrorKind, Producer, Sasl, Token, properties};
+use milena::security::{AwsCredentials, Sasl, Token};
+use milena::{Admin, ClientConfig, ErrorKind, Producer, properties};
 
 use crate::MARKER;
 use crate::support::*;

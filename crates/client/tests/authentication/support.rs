@@ -4,7 +4,8 @@ use std::io::{self, Write};
 use std::sync::{LazyLock, Mutex, Once};
 use std::time::Duration;
 
-use milena::{ClientConfig, Error, ErrorKind, Producer, Record, Sasl, Tls};
+use milena::security::{Sasl, Tls};
+use milena::{ClientConfig, Error, ErrorKind, Producer, Record};
 use milena_broker::{Broker, BrokerConfig};
 use milena_security::server::CertificateAuthority;
 use tempfile::TempDir;

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use milena::{AwsCredentials, ClientConfig, ErrorKind, Producer, Sasl, Token};
+use milena::security::{AwsCredentials, Sasl, Token};
+use milena::{ClientConfig, ErrorKind, Producer};
 use milena_security::login::BearerToken;
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use milena::{
-    Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, NewTopic, Producer, Record, Sasl, ScramAlteration,
-    ScramMechanism, StartAt, Tls, TopicPartition,
-};
+use milena::admin::{NewTopic, ScramAlteration, ScramMechanism};
+use milena::consumer::StartAt;
+use milena::security::{Sasl, Tls};
+use milena::{Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition};
 use milena_broker::protocol::ApiKey;
 use milena_broker::{
     Broker, BrokerConfig, CertificateAuthority, EmbeddedCluster, Intercept, InterceptAction,

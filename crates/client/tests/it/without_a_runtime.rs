@@ -6,11 +6,13 @@ use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
+use milena::admin::NewTopic;
 use milena::blocking::{self, wait};
-use milena::{
-    Admin, ClientConfig, Consumer, ErrorKind, Header, HeaderSink, NewTopic, Partitioner, Producer,
-    ProducerInterceptor, Record, RecordBuf, RecordInfo, RecordMetadata, StartAt, TopicInfo, TopicPartition,
-};
+use milena::consumer::StartAt;
+use milena::metadata::TopicInfo;
+use milena::producer::{HeaderSink, Partitioner, ProducerInterceptor, RecordInfo, RecordMetadata};
+use milena::record::{Header, RecordBuf};
+use milena::{Admin, ClientConfig, Consumer, ErrorKind, Producer, Record, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;

@@ -5,10 +5,10 @@ mod spans;
 
 use std::time::Duration;
 
-use milena::{
-    Admin, ConfigAlteration, ConfigResource, Consumer, GroupConsumer, Metrics, Producer, Record, StartAt,
-    TopicPartition,
-};
+use milena::admin::{ConfigAlteration, ConfigResource};
+use milena::consumer::StartAt;
+use milena::metrics::Metrics;
+use milena::{Admin, Consumer, GroupConsumer, Producer, Record, TopicPartition};
 use milena_broker::{EmbeddedCluster, TelemetryReceiver};
 use tokio::sync::mpsc;
 use tokio::time::timeout;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use milena::Metric;
+use milena::metrics::Metric;
 use milena_metrics::otlp::telemetry_name;
 
 use super::*;

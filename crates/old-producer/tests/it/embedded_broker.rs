@@ -3,7 +3,8 @@
 use std::error::Error;
 use std::sync::{Arc, Mutex};
 
-use milena::{Consumer, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, TopicPartition};
 use milena_broker::EmbeddedCluster;
 use milena_old_producer::{KeyedMessage, MetadataAttempt, Producer, ProducerConfig};
 

@@ -24,15 +24,17 @@ pub enum OwnedResourceSpecifier {
 }
 
 impl ResourceSpecifier<'_> {
-    pub(super) fn convert(self) -> (OwnedResourceSpecifier, milena::ConfigResource) {
+    pub(super) fn convert(self) -> (OwnedResourceSpecifier, milena::admin::ConfigResource) {
         match self {
             Self::Topic(name) => {
-                (OwnedResourceSpecifier::Topic(name.into()), milena::ConfigResource::topic(name))
+                (OwnedResourceSpecifier::Topic(name.into()), milena::admin::ConfigResource::topic(name))
             }
             Self::Group(id) => {
-                (OwnedResourceSpecifier::Group(id.into()), milena::ConfigResource::Group(id.into()))
+                (OwnedResourceSpecifier::Group(id.into()), milena::admin::ConfigResource::Group(id.into()))
             }
-            Self::Broker(id) => (OwnedResourceSpecifier::Broker(id), milena::ConfigResource::Broker(id)),
+            Self::Broker(id) => {
+                (OwnedResourceSpecifier::Broker(id), milena::admin::ConfigResource::Broker(id))
+            }
         }
     }
 }
@@ -60,13 +62,13 @@ pub struct ConfigEntry {
 }
 
 impl ConfigEntry {
-    pub(super) fn of(entry: milena::ConfigEntry) -> Self {
+    pub(super) fn of(entry: milena::admin::ConfigEntry) -> Self {
         let source = match entry.source {
-            milena::ConfigSource::DynamicTopic => ConfigSource::DynamicTopic,
-            milena::ConfigSource::DynamicBroker => ConfigSource::DynamicBroker,
-            milena::ConfigSource::DynamicDefaultBroker => ConfigSource::DynamicDefaultBroker,
-            milena::ConfigSource::StaticBroker => ConfigSource::StaticBroker,
-            milena::ConfigSource::Default => ConfigSource::Default,
+            milena::admin::ConfigSource::DynamicTopic => ConfigSource::DynamicTopic,
+            milena::admin::ConfigSource::DynamicBroker => ConfigSource::DynamicBroker,
+            milena::admin::ConfigSource::DynamicDefaultBroker => ConfigSource::DynamicDefaultBroker,
+            milena::admin::ConfigSource::StaticBroker => ConfigSource::StaticBroker,
+            milena::admin::ConfigSource::Default => ConfigSource::Default,
             _ => ConfigSource::Unknown,
         };
         Self {

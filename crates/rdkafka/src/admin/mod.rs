@@ -11,7 +11,8 @@ use std::time::Duration;
 pub use configs::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, OwnedResourceSpecifier, ResourceSpecifier,
 };
-use milena::{Admin, AdminRequest, PerItem};
+use milena::Admin;
+use milena::admin::{AdminRequest, PerItem};
 use milena_core::admin::Versioned;
 use milena_protocol::messages::AlterConfigsRequest;
 pub use topics::{NewPartitions, NewTopic, PartitionAssignment, TopicReplication};
@@ -288,7 +289,7 @@ impl<C: ClientContext> AdminClient<C> {
         &self,
         argument: KafkaResult<A>,
         options: &AdminOptions,
-        call: fn(AdminTask, A) -> milena::AdminFuture<T>,
+        call: fn(AdminTask, A) -> milena::admin::AdminFuture<T>,
     ) -> impl Future<Output = KafkaResult<T>> + use<A, C, T> {
         let (client, native) = (Arc::clone(&self.0), &self.0.native);
         let started = argument.and_then(|argument| {

@@ -43,9 +43,9 @@ impl<'a> NewTopic<'a> {
         self
     }
 
-    pub(super) fn convert(&self) -> KafkaResult<milena::NewTopic> {
+    pub(super) fn convert(&self) -> KafkaResult<milena::admin::NewTopic> {
         let Self { name, num_partitions: count, .. } = *self;
-        let topic = milena::NewTopic::new(name).configs(self.config.iter().copied());
+        let topic = milena::admin::NewTopic::new(name).configs(self.config.iter().copied());
         match self.replication {
             TopicReplication::Fixed(factor) => {
                 Ok(topic.partitions(count).replication_factor(factor.try_into().unwrap_or(i16::MAX)))
@@ -83,9 +83,9 @@ impl<'a> NewPartitions<'a> {
         Self { assignment: Some(assignment), ..self }
     }
 
-    pub(super) fn convert(&self) -> KafkaResult<milena::NewPartitions> {
+    pub(super) fn convert(&self) -> KafkaResult<milena::admin::NewPartitions> {
         let Self { topic_name: name, new_partition_count: total, assignment } = *self;
-        let partitions = milena::NewPartitions::new(name, total.try_into().unwrap_or(i32::MAX));
+        let partitions = milena::admin::NewPartitions::new(name, total.try_into().unwrap_or(i32::MAX));
         match assignment {
             None => Ok(partitions),
             Some(brokers) if brokers.len() <= total => Ok(partitions.assignments(to_lists(brokers))),

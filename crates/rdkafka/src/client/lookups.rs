@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use milena::{Admin, AdminRequest, IsolationLevel, MetadataView, OffsetSpec, TopicPartition};
+use milena::admin::{AdminRequest, OffsetSpec};
+use milena::consumer::IsolationLevel;
+use milena::metadata::MetadataView;
+use milena::{Admin, TopicPartition};
 use milena_core::admin::{Target, Versioned, metadata_request};
 use milena_protocol::messages::{DescribeGroupsRequest, MetadataResponse};
 

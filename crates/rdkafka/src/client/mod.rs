@@ -22,7 +22,9 @@ use std::time::{Duration, Instant};
 pub(crate) use events::{ClientEvent, EventQueue};
 #[cfg(not(feature = "tracing"))]
 use log as logger;
-use milena::{Admin, GroupControl, RefreshReason};
+use milena::Admin;
+use milena::consumer::GroupControl;
+use milena::metadata::RefreshReason;
 use milena_core::client::ClientHandle;
 use parking_lot::Mutex;
 pub use tokens::OAuthToken;

@@ -1,6 +1,7 @@
 //! Makes [`Statistics`] of Milena's metadata and metrics. Producers and consumers add their queues.
 
-use milena::{MetadataView, MetadataWatch, Metrics, Node};
+use milena::metadata::{MetadataView, MetadataWatch, Node};
+use milena::metrics::Metrics;
 
 use super::NativeClient;
 use crate::statistics::{Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition};

@@ -7,7 +7,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use milena::{BoxError, Token, TokenProvider};
+use milena::BoxError;
+use milena::security::{Token, TokenProvider};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use milena::{ClientConfig, Sasl, Tls, Token, TokenProvider};
+use milena::ClientConfig;
+use milena::security::{Sasl, Tls, Token, TokenProvider};
 
 use super::NativeClientConfig;
 use crate::error::{KafkaError, KafkaResult};

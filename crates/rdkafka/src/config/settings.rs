@@ -1,6 +1,7 @@
 //! Converts librdkafka's properties into Milena's settings.
 
-use milena::{ClientConfig, Consumer, GroupConsumer, OffsetReset, Producer, engines};
+use milena::consumer::OffsetReset;
+use milena::{ClientConfig, Consumer, GroupConsumer, Producer, engines};
 use milena_core::config::{ConfigError, ProducerConfig};
 
 use super::NativeClientConfig;

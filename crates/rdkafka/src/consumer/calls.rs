@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use milena::{GroupControl, GroupMetadata, OffsetSpec, TopicPartition, engines};
+use milena::admin::OffsetSpec;
+use milena::consumer::{GroupControl, GroupMetadata};
+use milena::{TopicPartition, engines};
 use milena_core::consumer::RecordOrigin;
 use milena_core::producer::{ConsumedOffset, TransactionOffsets};
 

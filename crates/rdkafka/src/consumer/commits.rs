@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use milena::{OffsetAndMetadata, TopicPartition, engines};
+use milena::consumer::OffsetAndMetadata;
+use milena::{TopicPartition, engines};
 use milena_core::consumer::RecordOrigin;
 use milena_core::consumer::group::{OffsetsByPartition, RecordOffsets};
 use tokio::task::JoinHandle;

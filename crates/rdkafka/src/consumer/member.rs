@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena::{ErrorCode, GroupConsumer, GroupControl, GroupMetadata, MetadataWatch, TopicPartition, engines};
+use milena::consumer::{GroupControl, GroupMetadata};
+use milena::metadata::MetadataWatch;
+use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
 use parking_lot::Mutex;
 use regex_lite::Regex;

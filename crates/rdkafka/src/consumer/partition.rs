@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::iter::Peekable;
 
+use milena::ConsumerRecord;
+use milena::consumer::OffsetAndMetadata;
 use milena::engines::FetchedRecords;
-use milena::{ConsumerRecord, OffsetAndMetadata};
 use milena_core::consumer::{FetchedBatches, RecordOrigin, SparseResponses};
 
 use crate::Offset;

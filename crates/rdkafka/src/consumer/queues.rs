@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use milena::{StartAt, TopicPartition, engines};
+use milena::consumer::StartAt;
+use milena::{TopicPartition, engines};
 use milena_core::consumer::{ConsumerHandle, PartitionError, ResponseCompactor, SparseResponses};
 
 use super::partition::{ConsumedPartition, ReadResult};

@@ -127,7 +127,7 @@ impl OwnedHeaders {
         self.0.keys.len() + self.0.values.len()
     }
 
-    pub(super) fn decode(headers: &milena::Headers) -> Self {
+    pub(super) fn decode(headers: &milena::record::Headers) -> Self {
         headers.iter().fold(Self::new_with_capacity(headers.len()), |all, header| {
             all.insert(Header { key: &header.key.to_string_lossy(), value: header.value.as_deref() })
         })

@@ -12,7 +12,9 @@ use std::time::SystemTime;
 
 pub use conversions::{FromBytes, ToBytes};
 pub use headers::{BorrowedHeaders, Header, Headers, HeadersIter, OwnedHeaders};
-use milena::{ConsumerRecord, OffsetAndMetadata, TimestampType, TopicPartition};
+use milena::consumer::OffsetAndMetadata;
+use milena::record::TimestampType;
+use milena::{ConsumerRecord, TopicPartition};
 use milena_core::consumer::RecordOrigin;
 
 use crate::error::KafkaError;

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use milena::{Record, TopicInfo};
+use milena::Record;
+use milena::metadata::TopicInfo;
 use milena_core::producer::{TransactionError, TransactionHandle};
 use parking_lot::Mutex;
 

@@ -10,7 +10,9 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use milena::{Delivery, ErrorCode, ErrorKind, KeyPartitioner, Record, TopicInfo, TopicPartition, engines};
+use milena::metadata::TopicInfo;
+use milena::producer::KeyPartitioner;
+use milena::{Delivery, ErrorCode, ErrorKind, Record, TopicPartition, engines};
 use milena_core::producer::{ProducerShared, TransactionFailure};
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
@@ -222,7 +224,7 @@ impl ProduceQueue {
             (None, _) => self.sticky_partition(topic, record, now),
         };
         let headers = headers.map_or_else(Vec::new, |all| {
-            all.iter().map(|header| milena::Header { key: header.key, value: header.value }).collect()
+            all.iter().map(|header| milena::record::Header { key: header.key, value: header.value }).collect()
         });
         match engines::try_send(&self.producer, Record { partition, headers: &headers, ..*record }, age) {
             Ok(delivery) => {

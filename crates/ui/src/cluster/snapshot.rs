@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use milena::{Cluster, PartitionInfo, TopicInfo};
+use milena::metadata::{Cluster, PartitionInfo, TopicInfo};
 use serde::Serialize;
 use serde_json::{Value, json};
 

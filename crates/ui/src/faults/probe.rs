@@ -6,7 +6,8 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use milena::{Delivery, ErrorCode, NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Delivery, ErrorCode, Producer, Record};
 use serde::Serialize;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use milena::{OffsetSpec, PartitionProgress, TopicPartition};
+use milena::TopicPartition;
+use milena::admin::{OffsetSpec, PartitionProgress};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

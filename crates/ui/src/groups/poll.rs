@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{GroupDescription, OffsetSpec, TopicPartition};
+use milena::TopicPartition;
+use milena::admin::{GroupDescription, OffsetSpec};
 use tokio::time::{Instant, timeout_at};
 
 use super::snapshot::{

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
-use milena::{GroupDescription, TopicPartition};
+use milena::TopicPartition;
+use milena::admin::GroupDescription;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

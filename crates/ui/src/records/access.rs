@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{Consumer, OffsetSpec, PartitionInfo, Producer, StartAt, TopicPartition};
+use milena::admin::OffsetSpec;
+use milena::consumer::StartAt;
+use milena::metadata::PartitionInfo;
+use milena::{Consumer, Producer, TopicPartition};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::HistogramCache;

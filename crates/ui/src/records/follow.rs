@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{OffsetSpec, StartAt, TopicPartition};
+use milena::TopicPartition;
+use milena::admin::OffsetSpec;
+use milena::consumer::StartAt;
 use serde_json::json;
 use tokio::time::{Instant, sleep_until, timeout_at};
 

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
-use milena::{OffsetSpec, StartAt, TopicPartition, Uuid};
+use milena::TopicPartition;
+use milena::admin::OffsetSpec;
+use milena::consumer::StartAt;
+use milena::metadata::Uuid;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

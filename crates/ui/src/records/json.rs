@@ -2,7 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use milena::{ConsumerRecord, TimestampType};
+use milena::ConsumerRecord;
+use milena::record::TimestampType;
 use serde_json::{Value, json};
 
 use super::fields::visit_fields;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use milena::StartAt;
+use milena::consumer::StartAt;
 use parking_lot::Mutex;
 
 use super::merge::ReadDirection;

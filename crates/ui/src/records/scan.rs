@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
-use milena::{Consumer, ConsumerRecord, ConsumerRecords, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, ConsumerRecord, ConsumerRecords, TopicPartition};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena::{Admin, OffsetSpec, PartitionInfo, TopicInfo, TopicPartition};
+use milena::admin::OffsetSpec;
+use milena::metadata::{PartitionInfo, TopicInfo};
+use milena::{Admin, TopicPartition};
 
 use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};

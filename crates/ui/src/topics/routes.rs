@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
-use milena::{NewPartitions, NewTopic, OffsetSpec, PartitionInfo, TopicInfo, TopicPartition};
+use milena::TopicPartition;
+use milena::admin::{NewPartitions, NewTopic, OffsetSpec};
+use milena::metadata::{PartitionInfo, TopicInfo};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use milena::{Admin, ConfigResource, OffsetSpec, TopicInfo, TopicPartition};
+use milena::admin::{ConfigResource, OffsetSpec};
+use milena::metadata::TopicInfo;
+use milena::{Admin, TopicPartition};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};

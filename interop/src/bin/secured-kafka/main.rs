@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kafka::{PACKAGE, PASSWORD, SESSION};
-use milena::{Admin, ClientConfig, Consumer, ErrorKind, NewTopic, Producer, Record, Sasl, Tls};
+use milena::admin::NewTopic;
+use milena::security::{Sasl, Tls};
+use milena::{Admin, ClientConfig, Consumer, ErrorKind, Producer, Record};
 use milena_interop::RealKafka;
 use tokio::time::{interval, timeout};
 
@@ -156,8 +158,9 @@ async fn use_cluster(config: &ClientConfig, topic: &str) -> Result<String> {
     consumer.close(LIMIT).await?;
     ensure!(admin.list_topics().await?.iter().any(|found| *found.name == *topic), "the topic is not listed");
     let refreshes = producer.metadata().take_refreshes();
-    let was_disconnected =
-        refreshes.iter().any(|refresh| matches!(refresh.reason, milena::RefreshReason::Disconnected(_)));
+    let was_disconnected = refreshes
+        .iter()
+        .any(|refresh| matches!(refresh.reason, milena::metadata::RefreshReason::Disconnected(_)));
     Ok(format!(
         "200 records in order, {}",
         if was_disconnected { "with a new connection" } else { "no connection lost" }

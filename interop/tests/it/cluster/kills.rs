@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Admin, Consumer, Producer, Record, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Admin, Consumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 use milena_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};

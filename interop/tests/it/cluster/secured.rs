@@ -1,7 +1,8 @@
 //! Other clients log in to a secured cluster, over TLS with SCRAM and PLAIN.
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{ClientConfig, Sasl, Tls};
+use milena::ClientConfig;
+use milena::security::{Sasl, Tls};
 use milena_broker::EmbeddedCluster;
 use milena_interop::{Client, tools};
 use tempfile::TempDir;

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Consumer, NewTopic, Pattern, Producer, Record};
+use milena::admin::NewTopic;
+use milena::consumer::Pattern;
+use milena::{Consumer, Producer, Record};
 use milena_broker::{BoundedTime, Broker, BrokerConfig};
 use milena_interop::{Output, tools};
 

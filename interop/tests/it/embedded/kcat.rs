@@ -1,7 +1,7 @@
 //! kcat, which uses librdkafka.
 
 use anyhow::{Result, ensure};
-use milena::NewTopic;
+use milena::admin::NewTopic;
 use milena_interop::{Output, tools};
 
 use super::broker;

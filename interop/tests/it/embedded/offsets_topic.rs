@@ -5,10 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use milena::{
-    Admin, Consumer, GroupConsumer, GroupDescription, NewTopic, OffsetAndMetadata, OffsetReset,
-    TopicPartition,
-};
+use milena::admin::{GroupDescription, NewTopic};
+use milena::consumer::{OffsetAndMetadata, OffsetReset};
+use milena::{Admin, Consumer, GroupConsumer, TopicPartition};
 use milena_broker::{BoundedTime, Broker, BrokerConfig};
 use milena_interop::RealKafka;
 use serde_json::json;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use milena::{NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Producer, Record};
 use milena_broker::{Broker, BrokerConfig};
 use milena_interop::tools;
 

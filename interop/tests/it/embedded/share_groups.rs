@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use milena::{Admin, NewTopic};
+use milena::Admin;
+use milena::admin::NewTopic;
 use milena_broker::{Broker, BrokerConfig};
 use milena_interop::tools;
 use tokio::time::{interval, timeout};

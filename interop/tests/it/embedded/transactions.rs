@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
-use milena::NewTopic;
+use milena::admin::NewTopic;
 use milena_broker::{Broker, BrokerConfig};
 use milena_interop::tools;
 use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};

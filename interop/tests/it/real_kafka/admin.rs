@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Admin, Consumer, NewTopic, Producer, Record, TopicDescription};
+use milena::admin::{NewTopic, TopicDescription};
+use milena::{Admin, Consumer, Producer, Record};
 use milena_interop::{milena, tools};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::MetadataResponseTopic;
@@ -117,7 +118,7 @@ async fn describe(admin: &Admin, topics: &[&str]) -> Result<BTreeMap<String, Top
 /// The lines of `TopicCommand --describe`, without the fields that `TopicDescription` does not have.
 fn as_kafka_describes(topic: &TopicDescription) -> Vec<String> {
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
-    let line = |partition: &milena::PartitionDescription| {
+    let line = |partition: &milena::admin::PartitionDescription| {
         let leader = partition.leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
         format!(
             "Topic: {}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}",

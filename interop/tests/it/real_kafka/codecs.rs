@@ -1,7 +1,8 @@
 //! All codecs, from our producer to Kafka's consumer, and from Kafka's producer to our consumer.
 
 use anyhow::{Result, ensure};
-use milena::{NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Producer, Record};
 use milena_interop::tools;
 
 use super::cluster::cluster;

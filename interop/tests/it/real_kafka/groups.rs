@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Result, ensure};
-use milena::{Consumer, GroupControl, NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::consumer::GroupControl;
+use milena::{Consumer, Producer, Record};
 use milena_interop::tools;
 use tokio::time::timeout;
 

@@ -3,7 +3,8 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Producer, Record};
 use milena_interop::milena;
 use tokio::task::spawn_blocking;
 

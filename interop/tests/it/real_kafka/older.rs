@@ -1,7 +1,8 @@
 //! A broker of an older version, which supports other versions of the requests.
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Admin, NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Admin, Producer, Record};
 use milena_interop::{RealKafka, milena};
 
 use super::values;

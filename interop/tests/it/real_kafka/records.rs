@@ -3,7 +3,10 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Consumer, Header, NewTopic, Producer, Record, StartAt, TopicPartition};
+use milena::admin::NewTopic;
+use milena::consumer::StartAt;
+use milena::record::Header;
+use milena::{Consumer, Producer, Record, TopicPartition};
 use milena_interop::tools;
 use milena_protocol::records::TimestampType;
 use tokio::time::timeout;

@@ -1,7 +1,8 @@
 //! Exactly-once delivery while brokers are killed.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use milena::{Delivery, NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Delivery, Producer, Record};
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;

@@ -4,11 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{
-    Admin, ClientConfig, ConfigAlteration, ConfigResource, ConfigSource, Consumer, ElectionType, ErrorCode,
-    FeatureUpdate, IsolationLevel, NewDelegationToken, NewPartitions, NewTopic, OffsetSpec, Producer,
-    RaftVoterEndpoint, Record, Sasl, TopicPartition, TopicPartitionReplica, TransactionFilter, Uuid,
+use milena::admin::{
+    ConfigAlteration, ConfigResource, ConfigSource, ElectionType, FeatureUpdate, NewDelegationToken,
+    NewPartitions, NewTopic, OffsetSpec, RaftVoterEndpoint, TopicPartitionReplica, TransactionFilter,
 };
+use milena::consumer::IsolationLevel;
+use milena::metadata::Uuid;
+use milena::security::Sasl;
+use milena::{Admin, ClientConfig, Consumer, ErrorCode, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 use milena_interop::tools;
 use tokio::time::{Instant, interval};

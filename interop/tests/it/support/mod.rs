@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use milena::{Admin, Consumer, ConsumerRecord, NewTopic, StartAt, TopicPartition};
+use milena::admin::NewTopic;
+use milena::consumer::StartAt;
+use milena::{Admin, Consumer, ConsumerRecord, TopicPartition};
 use milena_protocol::messages::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
 use milena_protocol::{Decoder, Message as _, Request, decode_response_header, encode_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

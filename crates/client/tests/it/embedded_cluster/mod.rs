@@ -5,7 +5,9 @@ mod admin_calls;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use milena::{Admin, Consumer, Delivery, OffsetSpec, Producer, Record, StartAt, TopicPartition};
+use milena::admin::OffsetSpec;
+use milena::consumer::StartAt;
+use milena::{Admin, Consumer, Delivery, Producer, Record, TopicPartition};
 use milena_broker::{ClusterError, EmbeddedCluster};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;

@@ -5,7 +5,10 @@ mod settings;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena::{Admin, Consumer, ErrorKind, Header, NewTopic, Producer, Record, StartAt, TopicPartition};
+use milena::admin::NewTopic;
+use milena::consumer::StartAt;
+use milena::record::Header;
+use milena::{Admin, Consumer, ErrorKind, Producer, Record, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;

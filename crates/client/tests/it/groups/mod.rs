@@ -11,10 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use milena::{
-    Admin, Consumer, ErrorKind, GroupConsumer, GroupControl, NewTopic, PartitionReader, Pattern, Producer,
-    RebalanceListener, Record, StartAt, TopicPartition,
-};
+use milena::admin::NewTopic;
+use milena::consumer::{GroupControl, PartitionReader, Pattern, RebalanceListener, StartAt};
+use milena::{Admin, Consumer, ErrorKind, GroupConsumer, Producer, Record, TopicPartition};
 use milena_broker::{BoundedTime, Broker, BrokerConfig};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;

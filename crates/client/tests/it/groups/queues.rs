@@ -10,7 +10,7 @@ async fn with_queue() -> Result<(Broker, tempfile::TempDir), Box<dyn std::error:
     let (broker, dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let admin = Admin::new(broker.bootstrap())?;
-    let group = milena::ConfigAlteration::new(milena::ConfigResource::Group("q".to_owned()));
+    let group = milena::admin::ConfigAlteration::new(milena::admin::ConfigResource::Group("q".to_owned()));
     admin.incremental_alter_configs([group.set("share.record.lock.duration.ms", "60000")]).await?.all()?;
     admin.alter_share_group_offsets("q", [(first(), 0)]).await?.all()?;
     Ok((broker, dir))

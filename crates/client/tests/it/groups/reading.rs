@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use milena::OffsetAndMetadata;
+use milena::consumer::OffsetAndMetadata;
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::ApiKey;
 use milena_protocol::messages::FetchRequest;

@@ -1,9 +1,8 @@
 //! Transactions, and the loop that consumes, transforms and produces.
 
-use milena::{
-    ErrorClass, GroupConsumerBuilder, IsolationLevel, PreparedOutcome, TransactBatch, TransactSession,
-    TransactionOutcome, TransactionalProducer,
-};
+use milena::consumer::IsolationLevel;
+use milena::producer::{PreparedOutcome, TransactBatch, TransactSession, TransactionOutcome};
+use milena::{ErrorClass, GroupConsumerBuilder, TransactionalProducer};
 use tokio::time::timeout;
 
 use super::*;

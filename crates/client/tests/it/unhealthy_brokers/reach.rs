@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use milena::{Record, RefreshReason};
+use milena::Record;
+use milena::metadata::RefreshReason;
 use milena_broker::EmbeddedCluster;
 use milena_protocol::records::BatchHeader;
 

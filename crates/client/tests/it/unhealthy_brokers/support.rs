@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use milena::{
-    Consumer, Delivery, Producer, ProducerBuilder, Record, RecordMetadata, RefreshReason, StartAt,
-    TopicPartition,
-};
+use milena::consumer::StartAt;
+use milena::metadata::RefreshReason;
+use milena::producer::RecordMetadata;
+use milena::{Consumer, Delivery, Producer, ProducerBuilder, Record, TopicPartition};
 use milena_broker::{EmbeddedCluster, EmbeddedClusterBuilder};
 
 pub(crate) type Error = Box<dyn std::error::Error>;

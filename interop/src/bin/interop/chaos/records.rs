@@ -7,7 +7,8 @@ use std::ops::AddAssign;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::{Consumer, Delivery, Producer, Record, StartAt, TopicPartition};
+use milena::consumer::StartAt;
+use milena::{Consumer, Delivery, Producer, Record, TopicPartition};
 use tokio::sync::watch;
 
 use super::Error;
@@ -108,7 +109,11 @@ pub(crate) async fn send(
 }
 
 impl Sent {
-    fn note(&mut self, number: u64, outcome: milena::Result<milena::RecordMetadata>) -> Result<(), Error> {
+    fn note(
+        &mut self,
+        number: u64,
+        outcome: milena::Result<milena::producer::RecordMetadata>,
+    ) -> Result<(), Error> {
         match outcome {
             Ok(metadata) => {
                 self.acknowledged += 1;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use milena::{Consumer, OffsetReset, Producer, Record, StartAt, TopicPartition, TransactSession};
+use milena::consumer::{OffsetReset, StartAt};
+use milena::producer::TransactSession;
+use milena::{Consumer, Producer, Record, TopicPartition};
 
 use crate::support::{PARTITIONS, exit_with_input};
 

@@ -1,7 +1,8 @@
 //! Milena as a member of the group, in its own process so that it can be killed. `history` describes the output.
 
 use anyhow::Result;
-use milena::{Consumer, GroupControl, OffsetReset, RebalanceListener, TopicPartition};
+use milena::consumer::{GroupControl, OffsetReset, RebalanceListener};
+use milena::{Consumer, TopicPartition};
 
 use crate::support::exit_with_input;
 

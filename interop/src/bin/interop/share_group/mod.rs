@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Admin, ConfigAlteration, ConfigResource, TopicPartition};
+use milena::admin::{ConfigAlteration, ConfigResource};
+use milena::{Admin, TopicPartition};
 use milena_interop::Program;
 use tokio::sync::watch;
 

@@ -6,7 +6,8 @@ mod library;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use milena::{Admin, NewTopic, Producer, Record};
+use milena::admin::NewTopic;
+use milena::{Admin, Producer, Record};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 

@@ -6,10 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use milena::{
-    Admin, ConfigAlteration, ConfigResource, ElectionType, ErrorCode, FeatureUpdate, NewPartitions, NewTopic,
-    QuotaAlteration, QuotaEntity, TopicPartition, Uuid,
+use milena::admin::{
+    ConfigAlteration, ConfigResource, ElectionType, FeatureUpdate, NewPartitions, NewTopic, QuotaAlteration,
+    QuotaEntity,
 };
+use milena::metadata::Uuid;
+use milena::{Admin, ErrorCode, TopicPartition};
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::ApiKey;
 use milena_protocol::messages::*;

@@ -1,10 +1,9 @@
 //! Settings that change while the cluster runs.
 
-use milena::ConfigResource::{self, Broker, BrokerDefaults, BrokerLogger, ClientMetrics, Group};
-use milena::{
-    Admin, ClientConfig, ConfigAlteration, ConfigEntry, ConfigSource, ErrorCode, ErrorKind, OffsetSpec,
-    Producer, Record, Tls,
-};
+use milena::admin::ConfigResource::{self, Broker, BrokerDefaults, BrokerLogger, ClientMetrics, Group};
+use milena::admin::{ConfigAlteration, ConfigEntry, ConfigSource, OffsetSpec};
+use milena::security::Tls;
+use milena::{Admin, ClientConfig, ErrorCode, ErrorKind, Producer, Record};
 use milena_broker::{CertificateAuthority, EmbeddedCluster};
 
 use super::{code, start, t0};

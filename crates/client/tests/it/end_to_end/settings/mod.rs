@@ -1,7 +1,8 @@
 //! The settings of Java's clients. `java-4.4.tsv` has the `ConfigDef`s of producer, consumer and admin client; `-` is no default.
 
+use milena::producer::Acks;
 use milena::properties::ConfigProviders;
-use milena::{Acks, Admin, Consumer, GroupConsumer, Producer, ShareConsumer};
+use milena::{Admin, Consumer, GroupConsumer, Producer, ShareConsumer};
 use milena_broker::EmbeddedCluster;
 use milena_core::config::{CatalogEntry, Support, is_security_setting};
 

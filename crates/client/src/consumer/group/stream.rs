@@ -9,7 +9,8 @@ use futures_core::Stream;
 use milena_core::consumer::group::GroupHandle;
 
 use super::GroupConsumer;
-use crate::consumer::{ConsumerRecord, ConsumerRecords, StreamedRecords};
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
+use crate::consumer::standalone::StreamedRecords;
 use crate::error::Result;
 
 /// A running poll, which returns the consumer when it completes.

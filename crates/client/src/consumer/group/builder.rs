@@ -11,6 +11,7 @@ use super::rebalance_listener::{AnyListener, Callbacks};
 use super::{GroupConsumer, GroupControl, PartitionSource, RebalanceListener};
 use crate::client_config::Settings;
 use crate::clock::Clock;
+use crate::consumer::standalone::ConsumerBuilder;
 use crate::driver;
 use crate::error::Result;
 
@@ -23,8 +24,22 @@ pub struct GroupConsumerBuilder<C = GroupConsumer> {
     consumer: PhantomData<fn() -> C>,
 }
 
+impl ConsumerBuilder {
+    /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
+    pub fn group(self, id: &str) -> GroupConsumerBuilder {
+        self.into_group(id)
+    }
+}
+
+impl<C> ConsumerBuilder<C> {
+    pub(crate) fn into_group<G: From<GroupConsumer>>(self, id: &str) -> GroupConsumerBuilder<G> {
+        let of_group = |consumer| GroupConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+        GroupConsumerBuilder::new(self.settings.map(of_group))
+    }
+}
+
 impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
-    pub(crate) fn new(settings: Settings<GroupConfig>) -> Self {
+    pub(super) fn new(settings: Settings<GroupConfig>) -> Self {
         Self { settings, listener: None, consumer: PhantomData }
     }
 

@@ -1,9 +1,4 @@
 //! [`ShareConsumer`]: a member of a share group.
-//!
-//! | file | what it is |
-//! |---|---|
-//! | `builder.rs` | [`ShareConsumerBuilder`]: the settings |
-//! | `record.rs` | [`ShareRecord`]: a record with its lock and its acknowledgement |
 
 mod builder;
 mod record;

@@ -1,17 +1,8 @@
 //! [`Consumer`]: reads partitions without a group.
-//!
-//! | file | what it is |
-//! |---|---|
-//! | `builder.rs` | [`ConsumerBuilder`]: the settings |
-//! | `control.rs` | [`ConsumerControl`]: pause, seek and close, from other tasks |
-//! | `lookups.rs` | partitions and offsets, for both kinds of consumers |
-//! | `records.rs` | [`ConsumerRecords`] and [`ConsumerRecord`] |
-//! | `stream.rs` | [`ConsumerStream`]: the records one by one |
 
 mod builder;
 mod control;
 mod lookups;
-mod records;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -25,12 +16,11 @@ use milena_core::cluster::{PartitionInfo, TopicPartition};
 use milena_core::consumer::{OffsetAndTimestamp, StartAt};
 use milena_core::metadata::{AuthenticationWatch, MetadataError};
 use milena_metrics::Metrics;
-pub(crate) use records::Cursor;
-pub use records::{ConsumerRecord, ConsumerRecords, ConsumerRecordsIter};
 pub use stream::ConsumerStream;
 pub(crate) use stream::StreamedRecords;
 
 use crate::client_config::ClientConfig;
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::metadata::MetadataWatch;
@@ -39,7 +29,8 @@ use crate::metadata::MetadataWatch;
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
-/// use milena::{Consumer, StartAt, TopicPartition};
+/// use milena::consumer::StartAt;
+/// use milena::{Consumer, TopicPartition};
 ///
 /// let mut consumer = Consumer::builder("localhost:9092").build()?;
 /// consumer.assign([(TopicPartition::new("orders", 0), StartAt::Beginning)])?;
@@ -184,7 +175,8 @@ impl Consumer {
     ///
     /// ```no_run
     /// # async fn run(consumer: milena::Consumer) -> milena::Result<()> {
-    /// use milena::{StartAt, TopicPartition};
+    /// use milena::consumer::StartAt;
+    /// use milena::TopicPartition;
     ///
     /// let orders = TopicPartition::new("orders", 0);
     /// let ends = consumer.offsets_for([(orders.clone(), StartAt::End)]).await?;

@@ -1,67 +1,11 @@
 //! [`Admin`]: manages a cluster.
-//!
-//! | file | what it is |
-//! |---|---|
-//! | `request.rs`, `options.rs` | [`AdminRequest`], a request that is sent when it is awaited, its options, and [`PerItem`] |
-//! | `item_call.rs` | a call with many items, from their brokers, their request and their response |
-//! | `topics.rs`, `topic.rs` | the calls for topics, and their types |
-//! | `offsets.rs`, `replicas.rs`, `log_dirs.rs` | the calls for the logs, leaders and replicas of partitions |
-//! | `configs.rs` | the calls for settings |
-//! | `cluster.rs`, `quorum.rs` | the calls for brokers, features and controllers |
-//! | `groups.rs`, `share_groups.rs`, `streams_groups.rs`, `group_progress.rs` | the calls for groups and their offsets |
-//! | `transactions.rs` | the calls for transactions and producers |
-//! | `acls.rs`, `quotas.rs`, `users.rs`, `delegation_tokens.rs` | the calls for security |
-
-mod acls;
-mod cluster;
-mod configs;
-mod delegation_tokens;
-mod group_progress;
-mod groups;
-mod item_call;
-mod log_dirs;
-mod offsets;
-mod options;
-mod quorum;
-mod quotas;
-mod replicas;
-mod request;
-mod share_groups;
-mod streams_groups;
-mod topic;
-mod topics;
-mod transactions;
-mod users;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use cluster::{BrokerDescription, ClusterDescription, FeatureMetadata, FeatureUpdate};
-pub use configs::{ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
-pub use delegation_tokens::{DelegationToken, NewDelegationToken};
-pub use group_progress::{GroupProgress, PartitionProgress};
-pub use groups::{GroupDescription, GroupListing, MemberDescription};
-pub use log_dirs::{LogDirDescription, ReplicaInfo, TopicPartitionReplica};
 use milena_core::admin::{AdminConfig, AdminEngine, AdminHandle};
 use milena_core::metadata::MetadataTopics;
 use milena_metrics::Metrics;
-pub use offsets::OffsetSpec;
-pub use options::{
-    AlterOptions, CreateTopicsOptions, DescribeClusterOptions, DescribeConfigsOptions,
-    DescribeProducersOptions, ListOffsetsOptions, ReassignmentOptions,
-};
-pub use quorum::{QuorumInfo, QuorumReplica, RaftVoterEndpoint};
-pub use quotas::{QuotaAlteration, QuotaEntity};
-pub use replicas::{ElectionType, PartitionReassignment};
-use request::Call;
-pub use request::{AdminFuture, AdminRequest, PerItem};
-pub use share_groups::SharePartitionOffset;
-pub use streams_groups::{
-    StreamsAssignment, StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
-};
-pub use topic::{CreatedTopic, NewPartitions, NewTopic, PartitionDescription, TopicDescription};
-pub use transactions::{ProducerDescription, TransactionDescription, TransactionFilter, TransactionListing};
-pub use users::{ScramAlteration, ScramCredentialInfo, ScramMechanism};
 
 use crate::client_config::{ClientConfig, Settings};
 use crate::clock::Clock;
@@ -124,7 +68,8 @@ impl AdminBuilder {
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
-/// use milena::{Admin, NewTopic};
+/// use milena::admin::NewTopic;
+/// use milena::Admin;
 /// use std::time::Duration;
 ///
 /// let admin = Admin::new("localhost:9092")?;
@@ -137,15 +82,15 @@ impl AdminBuilder {
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-pub struct Admin(Arc<Client>);
+pub struct Admin(pub(super) Arc<Client>);
 
 #[derive(Debug)]
-struct Client {
-    handle: AdminHandle,
-    clock: Arc<Clock>,
+pub(super) struct Client {
+    pub(super) handle: AdminHandle,
+    pub(super) clock: Arc<Clock>,
     driver: DriverHandle,
-    timeout: Duration,
-    request_timeout: Duration,
+    pub(super) timeout: Duration,
+    pub(super) request_timeout: Duration,
 }
 
 impl Admin {
@@ -194,6 +139,19 @@ impl Admin {
     }
 }
 
+impl ClientConfig {
+    /// Checks that the cluster can be reached and accepts the login, for example when a service starts. Dropping the future has no effect.
+    ///
+    /// # Errors
+    /// A setting is invalid, or each address has failed once. The text contains the last cause.
+    pub async fn check(&self) -> Result<()> {
+        let admin = Admin::new(self)?;
+        let outcome = admin.metadata().first_contact().await;
+        admin.close().await;
+        outcome
+    }
+}
+
 impl Drop for Client {
     fn drop(&mut self) {
         if self.clock.process.is_forked() {
@@ -203,18 +161,10 @@ impl Drop for Client {
     }
 }
 
-fn names<T: AsRef<str>>(topics: impl IntoIterator<Item = T>) -> Vec<String> {
-    topics.into_iter().map(|topic| topic.as_ref().to_owned()).collect()
-}
-
-/// Converts a field that is negative if the broker has no value for it.
-fn known<T: Default + PartialOrd>(value: T) -> Option<T> {
-    (value >= T::default()).then_some(value)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::OffsetSpec;
 
     #[test]
     fn negative_timestamp_selects_the_first_record() {

@@ -4,8 +4,6 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_core::consumer::group::GroupConfig;
-use milena_core::consumer::share::ShareConfig;
 use milena_core::consumer::{ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetReset};
 use milena_core::metadata::AuthenticationWatch;
 
@@ -14,40 +12,20 @@ use crate::client_config::{ClientConfig, Settings};
 use crate::clock::Clock;
 use crate::driver;
 use crate::error::Result;
-use crate::group_consumer::{GroupConsumer, GroupConsumerBuilder};
-use crate::share_consumer::ShareConsumerBuilder;
 
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
 ///
 /// `C` is the type of the consumer: this one, or that of [`milena::blocking`](crate::blocking::Consumer).
 #[derive(Debug)]
 pub struct ConsumerBuilder<C = Consumer> {
-    settings: Settings<ConsumerConfig>,
+    pub(crate) settings: Settings<ConsumerConfig>,
     consumer: PhantomData<fn() -> C>,
-}
-
-impl ConsumerBuilder {
-    /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
-    pub fn group(self, id: &str) -> GroupConsumerBuilder {
-        self.into_group(id)
-    }
-
-    /// Makes the consumer a member of this share group (group.id). It then reads topics as a queue.
-    pub fn share_group(self, id: &str) -> ShareConsumerBuilder {
-        let of_group = |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
-        ShareConsumerBuilder { settings: self.settings.map(of_group) }
-    }
 }
 
 impl<C: From<Consumer>> ConsumerBuilder<C> {
     pub(crate) fn new(cluster: ClientConfig) -> Self {
         let settings = cluster.into_settings(|client| ConsumerConfig { client, ..Default::default() });
         Self { settings, consumer: PhantomData }
-    }
-
-    pub(crate) fn into_group<G: From<GroupConsumer>>(self, id: &str) -> GroupConsumerBuilder<G> {
-        let of_group = |consumer| GroupConfig { group_id: id.to_owned(), consumer, ..Default::default() };
-        GroupConsumerBuilder::new(self.settings.map(of_group))
     }
 
     /// Sets a setting by its Kafka name, such as `fetch.min.bytes`. [`build`](Self::build) returns the first error.

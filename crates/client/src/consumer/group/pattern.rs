@@ -11,8 +11,8 @@ use crate::error::{Error, ErrorKind, Fault, Result};
 /// topic, as in Kafka.
 ///
 /// ```
-/// assert!(milena::Pattern::new("orders-.*").is_ok());
-/// assert!(milena::Pattern::new("orders-(").is_err());
+/// assert!(milena::consumer::Pattern::new("orders-.*").is_ok());
+/// assert!(milena::consumer::Pattern::new("orders-(").is_err());
 /// ```
 #[derive(Clone, Debug)]
 pub struct Pattern(pub(super) TopicSelection);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use milena_core::cluster::TopicPartition;
 
 use super::{GroupConsumer, GroupControl, PollGuard};
-use crate::consumer::{ConsumerRecord, ConsumerRecords};
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// Returns a reader for each partition that is assigned to a [`GroupConsumer`]. Run each reader in its own task, so that a slow

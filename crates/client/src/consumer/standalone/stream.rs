@@ -7,8 +7,8 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use milena_core::consumer::ConsumerHandle;
 
-use super::records::{ConsumerRecord, Cursor};
-use super::{Consumer, ConsumerRecords};
+use super::Consumer;
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords, Cursor};
 use crate::error::Result;
 use crate::process::Process;
 

@@ -15,7 +15,8 @@ use milena_core::metrics::SensorId;
 use milena_metrics::Metrics;
 
 use crate::clock::Clock;
-use crate::consumer::{ConsumerControl, ConsumerRecord, check_start};
+use crate::consumer::records::ConsumerRecord;
+use crate::consumer::standalone::{ConsumerControl, check_start};
 use crate::error::{Error, Result};
 use crate::metadata::unless_refused;
 use crate::meters::Meter;
@@ -38,7 +39,7 @@ impl AsRef<Self> for GroupControl {
 
 impl GroupControl {
     /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
-    /// [`Transaction`](crate::Transaction), so that the next polls return its records again.
+    /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again.
     pub fn rewind(&self) {
         if self.clock.process.is_forked() {
             return;

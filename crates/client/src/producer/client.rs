@@ -1,29 +1,9 @@
 //! [`Producer`]: `send` queues a record, and its [`Delivery`] returns the record's partition and offset.
-//!
-//! | file | what it is |
-//! |---|---|
-//! | `builder.rs` | [`ProducerBuilder`]: the settings |
-//! | `delivery.rs` | [`Delivery`] and [`Deliveries`] |
-//! | `interceptor.rs` | [`ProducerInterceptor`]: code of the program that is called for every record |
-//! | `partitioner.rs` | [`Partitioner`]: code of the program that chooses partitions |
-//! | `transactional.rs` | [`TransactionalProducer`] and [`Transaction`] |
-//! | `typed.rs` | [`TypedProducer`] and [`Serializer`] |
-
-mod builder;
-mod delivery;
-mod interceptor;
-mod partitioner;
-mod transactional;
-mod typed;
 
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-pub use builder::ProducerBuilder;
-pub use delivery::{Deliveries, Delivery};
-use interceptor::Interceptors;
-pub use interceptor::{HeaderSink, ProducerInterceptor, RecordInfo};
 use milena_core::cluster::{PartitionInfo, TopicInfo};
 use milena_core::metadata::MetadataWait;
 use milena_core::metrics::SensorId;
@@ -32,16 +12,12 @@ use milena_core::producer::{
 };
 use milena_core::record::Record;
 use milena_core::time::Instant;
-pub use partitioner::Partitioner;
-pub use transactional::{
-    PreparedOutcome, PreparedTransaction, Transaction, TransactionalProducer, TransactionalProducerBuilder,
-};
-pub use typed::{BoxError, Serializer, TypedProducer};
-
 use milena_metrics::Metrics;
 use milena_protocol::records::Headers;
 
-use crate::client_config::ClientConfig;
+use super::delivery::{Deliveries, Delivery};
+use super::interceptor::Interceptors;
+use super::partitioner::Partitioner;
 use crate::clock::Clock;
 use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Fault, Result};
@@ -71,19 +47,19 @@ use crate::meters::Meter;
 pub struct Producer {
     pub(crate) shared: Arc<ProducerShared>,
     pub(crate) clock: Arc<Clock>,
-    driver: DriverHandle,
+    pub(super) driver: DriverHandle,
     max_block: Duration,
     /// None for most producers, so that they need only one check.
-    extensions: Option<Arc<Extensions>>,
+    pub(super) extensions: Option<Arc<Extensions>>,
     /// Closes the producer when its last clone is dropped.
     _closer: Arc<Closer>,
 }
 
 /// The program's partitioner and interceptors.
 #[derive(Clone, Debug, Default)]
-struct Extensions {
-    partitioner: Option<Arc<dyn Partitioner>>,
-    interceptors: Interceptors,
+pub(super) struct Extensions {
+    pub(super) partitioner: Option<Arc<dyn Partitioner>>,
+    pub(super) interceptors: Interceptors,
 }
 
 /// The answer of the program's partitioner for one record. The partitioner may have state, so it is asked only once.
@@ -123,19 +99,11 @@ impl Drop for Closer {
 }
 
 impl Producer {
-    /// Returns a builder with Kafka's defaults. `cluster` is a list of addresses, such as `host:port,host:port`, or a
-    /// [`ClientConfig`].
-    pub fn builder(cluster: impl Into<ClientConfig>) -> ProducerBuilder {
-        ProducerBuilder::new(cluster.into())
-    }
-
-    /// Returns a builder with settings by their Kafka names, such as those of a [properties
-    /// file](crate::properties::read).
-    pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
-        properties: impl IntoIterator<Item = (K, V)>,
-    ) -> ProducerBuilder {
-        let builder = ProducerBuilder::new(ClientConfig::default());
-        crate::properties::set_all(builder, properties, ProducerBuilder::set)
+    /// Creates the producer for a running driver.
+    pub(super) fn new(shared: Arc<ProducerShared>, clock: Arc<Clock>, driver: DriverHandle) -> Self {
+        let max_block = shared.config().max_block;
+        let closer = Arc::new(Closer { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
+        Self { shared, clock, driver, max_block, extensions: None, _closer: closer }
     }
 
     /// Queues a record, and returns a future of its delivery. Copies the record's bytes.
@@ -305,11 +273,6 @@ impl Producer {
     /// Returns the metadata of the cluster that this producer has.
     pub fn metadata(&self) -> MetadataWatch {
         MetadataWatch::new(self.shared.metadata().clone(), Arc::clone(&self.clock))
-    }
-
-    /// Returns a producer that serializes values. It shares the buffer and connections of this one.
-    pub fn typed<S>(&self, serializer: S) -> TypedProducer<S> {
-        TypedProducer::new(self.clone(), serializer)
     }
 
     /// The fast path of `send`, for a known topic and an open batch with room. None if `send` needs the slow path.

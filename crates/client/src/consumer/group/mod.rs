@@ -1,13 +1,4 @@
 //! [`GroupConsumer`]: a member of a consumer group.
-//!
-//! | file | what it is |
-//! |---|---|
-//! | `builder.rs` | [`GroupConsumerBuilder`]: the settings |
-//! | `control.rs` | [`GroupControl`]: commit, pause, seek and close, from other tasks |
-//! | `partitions.rs` | [`Partitions`]: reads each partition in its own task |
-//! | `pattern.rs` | [`Pattern`]: a regular expression for the names of topics |
-//! | `stream.rs` | [`GroupStream`]: the records one by one |
-//! | `rebalance_listener.rs` | [`RebalanceListener`]: callbacks for a rebalance |
 
 mod builder;
 mod control;
@@ -37,7 +28,8 @@ pub use rebalance_listener::RebalanceListener;
 pub use stream::GroupStream;
 
 use crate::client_config::Settings;
-use crate::consumer::{ConsumerRecord, ConsumerRecords, check_start};
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
+use crate::consumer::standalone::check_start;
 use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::metadata::MetadataWatch;

@@ -13,17 +13,19 @@ use milena_core::producer::TransactionError;
 use milena_core::record::Record;
 use tracing::Instrument;
 
-use crate::consumer::{ConsumerRecord, ConsumerRecords};
+use super::transactional::{Transaction, TransactionalProducer};
+use crate::consumer::group::{GroupConsumer, GroupControl};
+use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::error::{Error, ErrorKind, Fault, Result};
-use crate::group_consumer::{GroupConsumer, GroupControl};
-use crate::producer::{Transaction, TransactionalProducer};
 
 /// Reads records, and commits their results together with their offsets. Consumers with `isolation.level=read_committed` get the
 /// results of each record once, whichever process or broker fails.
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
-/// use milena::{Consumer, IsolationLevel, Producer, Record, TransactSession};
+/// use milena::consumer::IsolationLevel;
+/// use milena::producer::TransactSession;
+/// use milena::{Consumer, Producer, Record};
 ///
 /// let consumer = Consumer::builder("localhost:9092").isolation_level(IsolationLevel::ReadCommitted);
 /// let mut consumer = consumer.group("billing").auto_commit(false).build()?;

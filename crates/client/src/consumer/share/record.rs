@@ -9,7 +9,7 @@ use milena_core::consumer::RecordOrigin;
 use milena_core::consumer::share::{AcknowledgeType, LockedRecord};
 
 use super::ShareControl;
-use crate::consumer::ConsumerRecord;
+use crate::consumer::records::ConsumerRecord;
 use crate::error::Result;
 
 /// A record that the leader of its partition has locked for this member. It has all fields of a [`ConsumerRecord`].

@@ -7,13 +7,22 @@ use milena_core::consumer::share::{AcknowledgementMode, AcquireMode, ShareConfig
 use super::{ShareConsumer, ShareControl};
 use crate::client_config::Settings;
 use crate::clock::Clock;
+use crate::consumer::standalone::ConsumerBuilder;
 use crate::driver;
 use crate::error::Result;
 
 /// Collects the settings of a [`ShareConsumer`].
 #[derive(Debug)]
 pub struct ShareConsumerBuilder {
-    pub(crate) settings: Settings<ShareConfig>,
+    pub(super) settings: Settings<ShareConfig>,
+}
+
+impl ConsumerBuilder {
+    /// Makes the consumer a member of this share group (group.id). It then reads topics as a queue.
+    pub fn share_group(self, id: &str) -> ShareConsumerBuilder {
+        let of_group = |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+        ShareConsumerBuilder { settings: self.settings.map(of_group) }
+    }
 }
 
 impl ShareConsumerBuilder {

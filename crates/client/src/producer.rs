@@ -1,0 +1,29 @@
+//! The settings, results and extensions of a [`Producer`](crate::Producer), and transactions.
+//!
+//! | to | use |
+//! |---|---|
+//! | wait for many records | [`Deliveries`] |
+//! | choose partitions | [`KeyPartitioner`], [`Partitioner`] |
+//! | send typed keys and values | [`TypedProducer`], [`Serializer`] |
+//! | see each record, or add headers | [`ProducerInterceptor`] |
+//! | write records atomically | [`Transaction`] |
+//! | read, process and write exactly once | [`TransactSession`] |
+
+pub(crate) mod builder;
+pub(crate) mod client;
+pub(crate) mod delivery;
+mod interceptor;
+mod partitioner;
+mod transact_session;
+pub(crate) mod transactional;
+mod typed;
+
+pub use delivery::Deliveries;
+pub use interceptor::{HeaderSink, ProducerInterceptor, RecordInfo};
+pub use milena_core::config::{Acks, KeyPartitioner};
+pub use milena_core::record::RecordMetadata;
+pub use milena_protocol::records::Compression;
+pub use partitioner::Partitioner;
+pub use transact_session::{TransactBatch, TransactSession, TransactionOutcome};
+pub use transactional::{PreparedOutcome, PreparedTransaction, Transaction};
+pub use typed::{Serializer, TypedProducer};
