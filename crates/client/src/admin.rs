@@ -38,7 +38,7 @@ pub use cluster::{BrokerDescription, ClusterDescription, FeatureMetadata, Featur
 pub use configs::{ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
 pub use delegation_tokens::{DelegationToken, NewDelegationToken};
 pub use group_progress::{GroupProgress, PartitionProgress};
-pub use groups::{GroupDescription, GroupListing, MemberDescription};
+pub use groups::{GroupDescription, GroupListing, GroupState, GroupType, MemberDescription};
 pub use log_dirs::{LogDirDescription, ReplicaInfo, TopicPartitionReplica};
 pub use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,

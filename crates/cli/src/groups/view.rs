@@ -83,7 +83,7 @@ fn render(snapshot: &GroupsSnapshot, detail: Detail, is_json: bool) -> String {
         let listed = snapshot
             .only_listed
             .iter()
-            .map(|group| json!({ "group": group.group_id, "type": group.group_type, "state": group.state }));
+            .map(|group| json!({ "group": group.group_id, "type": group.group_type.as_str(), "state": group.state.as_str() }));
         let objects = snapshot.groups.iter().map(|group| as_json(group, detail)).chain(listed);
         return objects.map(|object| object.to_string() + "\n").collect();
     }
@@ -92,12 +92,18 @@ fn render(snapshot: &GroupsSnapshot, detail: Detail, is_json: bool) -> String {
     }
     let described = snapshot.groups.iter().map(|group| {
         let GroupDescription { group_id, group_type, state, members, .. } = &group.description;
-        [text(group_id), text(group_type), text(state), members.len().to_string(), total(group)]
+        [
+            text(group_id),
+            text(group_type.as_str()),
+            text(state.as_str()),
+            members.len().to_string(),
+            total(group),
+        ]
     });
     let listed = snapshot
         .only_listed
         .iter()
-        .map(|group| [&*group.group_id, &group.group_type, &group.state, "", ""].map(text));
+        .map(|group| [&*group.group_id, group.group_type.as_str(), group.state.as_str(), "", ""].map(text));
     table(
         [("GROUP", Left), ("TYPE", Left), ("STATE", Left), ("MEMBERS", Right), ("LAG", Right)],
         described.chain(listed),
@@ -157,9 +163,9 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
     } = &group.description;
     let mut object = json!({
         "group": group_id,
-        "type": group_type,
+        "type": group_type.as_str(),
         "protocol_type": protocol_type,
-        "state": state,
+        "state": state.as_str(),
         "assignor": assignor,
         "epoch": group_epoch,
         "member_count": members.len(),

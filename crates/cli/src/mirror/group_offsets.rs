@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
-use milena::admin::{OffsetSpec, PerItem};
+use milena::admin::{GroupType, OffsetSpec, PerItem};
 use milena::consumer::OffsetAndMetadata;
 use milena::{Admin, TopicPartition};
 
@@ -26,7 +26,7 @@ pub(super) async fn read(source: &Admin, args: &MirrorArgs) -> anyhow::Result<Of
     let mut names: BTreeSet<_> = named.iter().cloned().collect();
     if named.is_empty() {
         let listed = source.list_groups().await?.all()?.into_iter().flatten();
-        names.extend(listed.filter(|group| group.group_type != "share").map(|group| group.group_id));
+        names.extend(listed.filter(|group| group.group_type != GroupType::Share).map(|group| group.group_id));
     }
     names.remove(&args.checkpoint_group);
     let topics: BTreeSet<_> = args.topics.iter().map(String::as_str).collect();

@@ -6,7 +6,7 @@ use milena_core::cluster::TopicPartition;
 use milena_protocol::ErrorCode;
 
 use super::client::Admin;
-use super::{AdminRequest, Call, GroupDescription, PerItem, names};
+use super::{AdminRequest, Call, GroupDescription, GroupType, PerItem, names};
 use crate::error::{ErrorKind, Result};
 
 /// A consumer group or a share group with its offsets.
@@ -32,7 +32,7 @@ pub struct PartitionProgress {
 impl GroupDescription {
     /// Whether this is a share group (KIP-932). Its offsets have their own calls.
     pub fn is_share_group(&self) -> bool {
-        self.group_type == "share"
+        self.group_type == GroupType::Share
     }
 }
 

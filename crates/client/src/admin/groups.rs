@@ -1,6 +1,7 @@
 //! The calls of an [`Admin`] for groups and their offsets.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use milena_core::admin::{
     AdminApiHandler, AlterGroupOffsetsHandler, AnyDescribedGroup, DeleteGroupOffsetsHandler,
@@ -21,9 +22,81 @@ use super::request::check_unique;
 use super::{AdminRequest, Call, PerItem, names};
 use crate::error::{Error, Result, Subject};
 
-/// The protocol type of consumers, and the type of KIP-848 groups.
+/// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
-const CLASSIC: &str = "classic";
+
+/// Defines an enum whose variants brokers send by their names.
+macro_rules! named_enum {
+    ($(#[$doc:meta])* $type:ident { $($(#[$variant_doc:meta])* $variant:ident = $name:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub enum $type {
+            $($(#[$variant_doc])* $variant,)*
+            /// A name that this client does not know.
+            Unknown(String),
+        }
+
+        impl $type {
+            /// Returns Kafka's name. `Display` prints the same.
+            pub fn as_str(&self) -> &str {
+                match self {
+                    $(Self::$variant => $name,)*
+                    Self::Unknown(name) => name,
+                }
+            }
+
+            pub(super) fn from_name(name: String) -> Self {
+                match name.as_str() {
+                    $($name => Self::$variant,)*
+                    _ => Self::Unknown(name),
+                }
+            }
+        }
+
+        impl fmt::Display for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.pad(self.as_str())
+            }
+        }
+    };
+}
+
+named_enum! {
+    /// The protocol of a group.
+    GroupType {
+        /// The members join with JoinGroup, and one of them assigns the partitions.
+        Classic = "classic",
+        /// The coordinator assigns the partitions (KIP-848).
+        Consumer = "consumer",
+        /// The members read topics as a queue (KIP-932).
+        Share = "share",
+        /// A group of Kafka Streams (KIP-1071).
+        Streams = "streams",
+    }
+}
+
+named_enum! {
+    /// The state of a group.
+    GroupState {
+        /// It has no members.
+        Empty = "Empty",
+        /// A classic group waits until its members have joined.
+        PreparingRebalance = "PreparingRebalance",
+        /// A classic group waits for the assignment of its leader.
+        CompletingRebalance = "CompletingRebalance",
+        /// The coordinator computes a new assignment.
+        Assigning = "Assigning",
+        /// Some members do not have their new assignment yet.
+        Reconciling = "Reconciling",
+        /// All members have their assignment.
+        Stable = "Stable",
+        /// A streams group lacks topics.
+        NotReady = "NotReady",
+        /// It is being deleted.
+        Dead = "Dead",
+    }
+}
 
 /// A group in the list of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,12 +104,12 @@ const CLASSIC: &str = "classic";
 pub struct GroupListing {
     /// The name of the group.
     pub group_id: String,
-    /// `classic`, `consumer` (KIP-848), `share` or `streams`.
-    pub group_type: String,
+    /// Its protocol.
+    pub group_type: GroupType,
     /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
     pub protocol_type: String,
-    /// Kafka's name of the state, such as `Stable` or `Empty`. Brokers before Kafka 2.6 leave it empty.
-    pub state: String,
+    /// Its state. With brokers before Kafka 2.6, it is `Unknown` with an empty name.
+    pub state: GroupState,
 }
 
 /// A classic, KIP-848 or share group with its members.
@@ -45,12 +118,12 @@ pub struct GroupListing {
 pub struct GroupDescription {
     /// The name of the group.
     pub group_id: String,
-    /// `classic`, `consumer` (KIP-848) or `share`.
-    pub group_type: String,
+    /// Its protocol.
+    pub group_type: GroupType,
     /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
     pub protocol_type: String,
-    /// Kafka's name of the state, such as `Stable` or `Empty`.
-    pub state: String,
+    /// Its state.
+    pub state: GroupState,
     /// The assignor. It may be empty unless the group is stable.
     pub assignor: String,
     /// The epoch of a KIP-848 group.
@@ -246,13 +319,16 @@ fn remove_members(
 
 fn listing(group: ListedGroup) -> GroupListing {
     // Brokers before Kafka 3.8 do not return the type.
-    let group_type =
-        if group.group_type.is_empty() { CLASSIC.to_owned() } else { group.group_type.to_lowercase() };
+    let group_type = if group.group_type.is_empty() {
+        GroupType::Classic
+    } else {
+        GroupType::from_name(group.group_type.to_lowercase())
+    };
     GroupListing {
         group_id: group.group_id,
         group_type,
         protocol_type: group.protocol_type,
-        state: group.group_state,
+        state: GroupState::from_name(group.group_state),
     }
 }
 
@@ -274,9 +350,9 @@ fn classic_group(group: describe_groups_response::DescribedGroup) -> GroupDescri
     });
     GroupDescription {
         group_id: group.group_id,
-        group_type: CLASSIC.to_owned(),
+        group_type: GroupType::Classic,
         protocol_type: group.protocol_type,
-        state: group.group_state,
+        state: GroupState::from_name(group.group_state),
         assignor: group.protocol_data,
         group_epoch: None,
         members: members.collect(),
@@ -295,9 +371,9 @@ fn consumer_group(group: consumer_group_describe_response::DescribedGroup) -> Gr
     });
     GroupDescription {
         group_id: group.group_id,
-        group_type: CONSUMER.to_owned(),
+        group_type: GroupType::Consumer,
         protocol_type: CONSUMER.to_owned(),
-        state: group.group_state,
+        state: GroupState::from_name(group.group_state),
         assignor: group.assignor_name,
         group_epoch: Some(group.group_epoch),
         members: members.collect(),

@@ -14,7 +14,9 @@ use milena_protocol::messages::{
 
 use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
-use super::{AdminRequest, GroupDescription, MemberDescription, PerItem, known, names};
+use super::{
+    AdminRequest, GroupDescription, GroupState, GroupType, MemberDescription, PerItem, known, names,
+};
 use crate::error::Subject;
 
 /// The progress of a share group in a partition.
@@ -151,9 +153,9 @@ fn share_group(group: DescribedGroup) -> Result<GroupDescription, ItemError> {
     });
     Ok(GroupDescription {
         group_id: group.group_id,
-        group_type: "share".to_owned(),
+        group_type: GroupType::Share,
         protocol_type: "share".to_owned(),
-        state: group.group_state,
+        state: GroupState::from_name(group.group_state),
         assignor: group.assignor_name,
         group_epoch: Some(group.group_epoch),
         members: members.collect(),

@@ -10,14 +10,14 @@ use milena_protocol::messages::streams_group_describe_response::{
 
 use super::client::Admin;
 use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
-use super::{AdminRequest, PerItem, names};
+use super::{AdminRequest, GroupState, PerItem, names};
 
 /// A group of Kafka Streams with group.protocol=streams.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamsGroupDescription {
-    /// Kafka's name of the state, such as `Stable` or `NotReady`.
-    pub state: String,
+    /// Its state.
+    pub state: GroupState,
     /// The epoch of the group.
     pub group_epoch: i32,
     /// The epoch of its topology, if it has one.
@@ -123,7 +123,7 @@ fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemE
         target_assignment: tasks(member.target_assignment),
     });
     Ok(StreamsGroupDescription {
-        state: group.group_state,
+        state: GroupState::from_name(group.group_state),
         group_epoch: group.group_epoch,
         topology_epoch,
         subtopologies: subtopologies.collect(),

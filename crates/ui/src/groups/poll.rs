@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena::TopicPartition;
-use milena::admin::{GroupDescription, OffsetSpec};
+use milena::admin::{GroupDescription, GroupState, GroupType, OffsetSpec};
 use tokio::time::{Instant, timeout_at};
 
 use super::snapshot::{
@@ -68,11 +68,12 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
             snapshot.silent_brokers.push(broker);
         }
         outcome = outcome.and(listed.map(|groups| {
-            snapshot.streams_groups += groups.iter().filter(|group| group.group_type == "streams").count();
-            let consumers = groups
-                .into_iter()
-                .filter(|group| ["classic", "consumer", "share"].contains(&group.group_type.as_str()));
-            names.extend(consumers.map(|group| (group.state == "Empty", group.group_id)));
+            snapshot.streams_groups +=
+                groups.iter().filter(|group| group.group_type == GroupType::Streams).count();
+            let consumers = groups.into_iter().filter(|group| {
+                matches!(group.group_type, GroupType::Classic | GroupType::Consumer | GroupType::Share)
+            });
+            names.extend(consumers.map(|group| (group.state == GroupState::Empty, group.group_id)));
         }));
     }
     // Groups whose pages are open come first, then those with members.

@@ -111,8 +111,8 @@ impl GroupLag {
     pub(super) fn row(&self, topic: Option<&str>) -> Value {
         json!({
             "name": self.description.group_id,
-            "type": self.description.group_type,
-            "state": self.description.state,
+            "type": self.description.group_type.as_str(),
+            "state": self.description.state.as_str(),
             "members": self.description.members.len(),
             "lag": self.lag(topic),
             "uncommitted": self.uncommitted(),

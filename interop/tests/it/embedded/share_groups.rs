@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use milena::Admin;
-use milena::admin::NewTopic;
+use milena::admin::{GroupState, NewTopic};
 use milena_broker::{Broker, BrokerConfig};
 use milena_interop::tools;
 use tokio::time::{interval, timeout};
@@ -27,7 +27,7 @@ impl KafkaTools {
         self.on_broker(&format!("{command} {arguments}"), &[expected])?;
         let (admin, mut ticks) = (Admin::new(&self.bootstrap)?, interval(Duration::from_millis(20)));
         let emptied = async {
-            while admin.describe_share_groups(["queue"]).await?.one()?.state != "Empty" {
+            while admin.describe_share_groups(["queue"]).await?.one()?.state != GroupState::Empty {
                 ticks.tick().await;
             }
             Ok(())

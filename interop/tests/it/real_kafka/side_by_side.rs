@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use milena::admin::{
-    ConfigAlteration, ConfigResource, ConfigSource, ElectionType, FeatureUpdate, NewDelegationToken,
-    NewPartitions, NewTopic, OffsetSpec, RaftVoterEndpoint, TopicPartitionReplica, TransactionFilter,
+    ConfigAlteration, ConfigResource, ConfigSource, ElectionType, FeatureUpdate, GroupState,
+    NewDelegationToken, NewPartitions, NewTopic, OffsetSpec, RaftVoterEndpoint, TopicPartitionReplica,
+    TransactionFilter,
 };
 use milena::consumer::IsolationLevel;
 use milena::metadata::Uuid;
@@ -284,7 +285,7 @@ async fn kafka_changes_the_offsets_of_a_share_group() -> Result<()> {
         Ok(start().await? == Some(0))
     })
     .await?;
-    assert_eq!(admin.describe_share_groups(["queue"]).await?.one()?.state, "Empty");
+    assert_eq!(admin.describe_share_groups(["queue"]).await?.one()?.state, GroupState::Empty);
     assert_eq!(
         code(admin.describe_streams_groups(["queue"]).await?.one()),
         Some(ErrorCode::GROUP_ID_NOT_FOUND)

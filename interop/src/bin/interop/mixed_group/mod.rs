@@ -16,6 +16,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use milena::Admin;
+use milena::admin::GroupType;
 use tokio::sync::watch;
 
 use self::members::Members;
@@ -112,7 +113,7 @@ impl<'a> Case<'a> {
     /// Checks that the coordinator has a group of this protocol, with commits of at least `end`.
     async fn check_coordinator(&self, protocol: &str, end: i64) -> Result<()> {
         let group = self.admin.describe_groups([&self.name]).await?.all()?.remove(0);
-        let is_consumer_group = group.group_type.eq_ignore_ascii_case("consumer");
+        let is_consumer_group = group.group_type == GroupType::Consumer;
         ensure!(is_consumer_group == (protocol == "consumer"), "wrong type of group: {group:?}");
         let offsets = self.admin.list_group_offsets([&self.name]).await?.all()?.remove(0);
         let complete = offsets.values().filter(|committed| committed.offset >= end).count();
