@@ -141,6 +141,9 @@ impl ConsumerCore {
     pub(super) fn pop(&self, split: Option<&TopicPartition>) -> Option<ReadResult> {
         self.has_polled.store(true, Ordering::Relaxed);
         let mut queues = self.queues.lock();
+        if queues.is_leaving() {
+            return None;
+        }
         if let Some(name) = split {
             return Some(queues.pop(name)?.0);
         }
@@ -230,6 +233,7 @@ impl ConsumerCore {
         }
         *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
         self.group().select(Some(selection));
+        self.queues.lock().set_leaving(false);
         self.note_poll();
         Ok(())
     }
@@ -239,6 +243,7 @@ impl ConsumerCore {
             return;
         }
         if self.is_managed() {
+            self.queues.lock().set_leaving(true);
             self.subscription.lock().clear();
             self.group().select(None);
         }
@@ -274,6 +279,7 @@ impl ConsumerCore {
             .partitions
             .extend(added.iter().map(|&(name, start)| (name.clone(), ConsumedPartition::new(start))));
         if !is_managed {
+            queues.set_leaving(false);
             core.assign(
                 queues
                     .partitions

@@ -35,6 +35,8 @@ pub(super) struct FetchQueues {
     compactor: ResponseCompactor,
     stores_offsets: bool,
     reports_ends: bool,
+    /// After `unsubscribe`, programs poll only for the revocation. A record that such a poll returned would be committed unhandled.
+    is_leaving: bool,
 }
 
 /// Converts queued.min.messages into bytes, with the average size of the fetched records.
@@ -82,6 +84,19 @@ impl FetchQueues {
             compactor: ResponseCompactor::default(),
             stores_offsets: client.config.flag("enable.auto.offset.store"),
             reports_ends,
+            is_leaving: false,
+        }
+    }
+
+    /// Whether polls return no records, because the program has unsubscribed.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
+    pub(super) fn set_leaving(&mut self, is_leaving: bool) {
+        if std::mem::replace(&mut self.is_leaving, is_leaving) && !is_leaving {
+            self.main.wake_by_ref();
+            self.split.values().for_each(|(notifier, _)| notifier.notify());
         }
     }
 

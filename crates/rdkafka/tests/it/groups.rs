@@ -273,6 +273,21 @@ fn rdkafka_61_message_of_an_earlier_ownership_is_refused() {
 }
 
 #[test]
+fn rdkafka_63_no_message_arrives_after_unsubscribe() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer = member::<Recorder>(&cluster, "t", &[]);
+    assert_eq!(next_offset(&consumer), 0);
+    consumer.unsubscribe();
+    assert_eventually(|| {
+        assert!(consumer.poll(Duration::ZERO).is_none());
+        consumer.assignment().unwrap().count() == 0
+    });
+    consumer.subscribe(&["t"]).unwrap();
+    assert_eq!(next_offset(&consumer), 1);
+}
+
+#[test]
 fn rdkafka_61_transaction_refuses_a_deleted_topics_offset() {
     use rdkafka::producer::Producer;
 
