@@ -163,4 +163,10 @@ pub trait Engine: Send {
     fn metrics(&self) -> Option<&Arc<ClientMetrics>> {
         None
     }
+
+    /// Checks that the state is consistent. Tests and the simulation call it after each [`poll`](Self::poll). The driver does not.
+    ///
+    /// # Panics
+    /// If an invariant is broken.
+    fn check_invariants(&self) {}
 }

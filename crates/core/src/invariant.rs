@@ -1,8 +1,13 @@
 //! [`bug!`]: marks a case that cannot occur, so that a reader can tell it from a normal one, and tests notice it.
+//!
+//! Invariants of a whole state are in [`Engine::check_invariants`](crate::engine::Engine::check_invariants).
 
 use std::fmt::Arguments;
 use std::panic::Location;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+/// `check_invariants` skips a state with more partitions. It runs after each turn, and would make the work of large tests quadratic.
+pub(crate) const CHECKED_PARTITIONS_MAX: usize = 200;
 
 /// Reports a broken invariant, with a message like that of `format!`.
 ///

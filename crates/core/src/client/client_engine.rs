@@ -9,6 +9,7 @@ use super::telemetry::TelemetryManager;
 use super::{ClientCore, ClientHandle, RequestManager, Turn};
 use crate::config::ClientConfig;
 use crate::engine::{Command, Engine, Event};
+use crate::invariant::bug;
 use crate::metadata::{Metadata, MetadataTopics};
 use crate::metrics::{ClientMetrics, MetricsRole, Sensors};
 use crate::network::NetworkClient;
@@ -95,7 +96,10 @@ impl<S> ClientEngine<S> {
         now: Instant,
         call: impl FnOnce(&mut PolledManager<S>, &mut Turn<'_, S>) -> T,
     ) -> Option<T> {
-        let manager = self.managers.get_mut(place)?;
+        let Some(manager) = self.managers.get_mut(place) else {
+            bug!("request manager {place} does not exist");
+            return None;
+        };
         self.client.set_caller(u8::try_from(place).unwrap_or(u8::MAX));
         let mut turn = Turn { state: &mut self.state, client: &mut self.client, now, poll_again: false };
         let returned = call(manager, &mut turn);
@@ -156,10 +160,10 @@ impl<S> ClientEngine<S> {
 impl<S: Send> Engine for ClientEngine<S> {
     fn handle_event(&mut self, event: Event, now: Instant) {
         match event {
-            Event::JobEnded(job) => {
-                let job = (job as Box<dyn Any>).downcast::<OwnedJob>();
-                self.jobs.extend(job.map(|job| *job));
-            }
+            Event::JobEnded(job) => match (job as Box<dyn Any>).downcast::<OwnedJob>() {
+                Ok(job) => self.jobs.push_back(*job),
+                Err(_) => bug!("a job of another engine has ended"),
+            },
             event => self.client.handle_event(event, now),
         }
     }
@@ -211,5 +215,10 @@ impl<S: Send> Engine for ClientEngine<S> {
 
     fn is_closed(&self) -> bool {
         self.is_closed
+    }
+
+    fn check_invariants(&self) {
+        self.client.network.check_invariants();
+        self.managers.iter().for_each(|polled| polled.manager.check_invariants(&self.state));
     }
 }

@@ -33,6 +33,9 @@ pub trait RequestManager<S>: Send + Debug {
     fn close(&mut self, _turn: &mut Turn<'_, S>) -> bool {
         true
     }
+
+    /// This manager's part of [`Engine::check_invariants`](crate::engine::Engine::check_invariants).
+    fn check_invariants(&self, _state: &S) {}
 }
 
 /// The arguments of a call to a manager.

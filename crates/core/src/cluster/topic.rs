@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use milena_protocol::Uuid;
 
 use super::NodeId;
+use crate::invariant::bug;
 use crate::time::Instant;
 use crate::work;
 
@@ -68,7 +69,9 @@ impl TopicInfo {
 
     /// Changes the leader of one partition. Does not read the others, because a dead broker may have led thousands of partitions.
     pub(crate) fn set_leader(&mut self, partition: i32, leader: Option<NodeId>, epoch: i32) {
-        let Some(known) = self.partition_mut(partition) else { return };
+        let Some(known) = self.partition_mut(partition) else {
+            return bug!("{}-{partition} gets a leader, but is not known", self.name);
+        };
         known.leader = leader;
         known.leader_epoch = Some(epoch);
         match (self.available.binary_search(&partition), leader) {

@@ -36,6 +36,7 @@ use crate::authentication::AuthenticationFailure;
 use crate::cluster::{Cluster, Node};
 use crate::config::ClientConfig;
 use crate::engine::DRIVER_LOST;
+use crate::invariant::bug;
 use crate::network::NodeId;
 use crate::signal::Signal;
 use crate::time::Instant;
@@ -606,7 +607,8 @@ impl Metadata {
 }
 
 fn set_leader(cluster: &mut Cluster, topic: &str, partition: i32, leader: Option<NodeId>, epoch: i32) {
-    if let Some(topic) = cluster.topic_mut(topic) {
-        topic.set_leader(partition, leader, epoch);
+    match cluster.topic_mut(topic) {
+        Some(topic) => topic.set_leader(partition, leader, epoch),
+        None => bug!("topic `{topic}` gets a leader, but is not known"),
     }
 }

@@ -19,6 +19,7 @@ use crate::authentication::AuthenticationFailure;
 use crate::backoff::ExponentialBackoff;
 use crate::cluster::Node;
 use crate::config::ClientConfig;
+use crate::invariant::bug;
 use crate::time::Instant;
 
 /// The reason if a handshake waits too long for the SASL mechanism.
@@ -452,6 +453,14 @@ impl ClusterConnectionStates {
         self.nodes.get_mut(&node)
     }
 
+    /// Returns a connection that the caller knows to exist. `None` is reported as a bug.
+    pub(super) fn expected_mut(&mut self, node: NodeLane) -> Option<&mut NodeConnection> {
+        self.nodes.get_mut(&node).or_else(|| {
+            bug!("{node:?} is in use, but was removed");
+            None
+        })
+    }
+
     /// All connections, sorted by node id.
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeLane, &NodeConnection)> + Clone {
         self.nodes.iter().map(|(id, node)| (*id, node))
@@ -519,5 +528,46 @@ impl ClusterConnectionStates {
     /// The node of a socket. `None` if the socket was closed.
     pub(super) fn node_of(&self, connection: ConnectionId) -> Option<NodeLane> {
         self.by_connection.get(&connection).copied()
+    }
+
+    /// Returns the node of a socket with its connection. `None` if the socket was closed.
+    pub(super) fn of_socket(&mut self, connection: ConnectionId) -> Option<(NodeLane, &mut NodeConnection)> {
+        let node = self.node_of(connection)?;
+        Some((node, self.expected_mut(node)?))
+    }
+
+    /// Panics if a node's sockets or requests do not match its state, or if a socket has no owner that would close it.
+    pub(super) fn check_invariants(&self) {
+        let mut sockets = BTreeMap::new();
+        for (node, connection) in self.iter() {
+            let NodeConnection { state, channel, backup, race, .. } = connection;
+            let (is_ready, is_connecting) =
+                (*state == ConnectionState::Ready, *state == ConnectionState::Connecting);
+            let is_in_setup = is_connecting || *state == ConnectionState::CheckingApiVersions;
+            let mut requests = channel.iter().flat_map(|channel| channel.in_flight.iter());
+            assert_eq!(
+                channel.is_some(),
+                is_ready || (is_in_setup && !is_connecting),
+                "{node:?}, {state:?}: its socket"
+            );
+            assert!(is_connecting || race.is_empty(), "{node:?} is {state:?}, but opens sockets");
+            assert!(is_ready || backup.is_none(), "{node:?} is {state:?}, but has a backup connection");
+            assert!(
+                is_ready || requests.all(InFlightRequest::is_handshake),
+                "{node:?} has requests too early"
+            );
+            assert!(
+                !is_in_setup || connection.setup_deadline < Instant::FAR_FUTURE,
+                "{node:?} has no timeout"
+            );
+            let open = channel.iter().map(|channel| channel.id).chain(race.sockets());
+            sockets.extend(
+                open.chain(backup.iter().filter_map(BackupConnection::connection)).map(|id| (id, node)),
+            );
+        }
+        assert_eq!(
+            sockets, self.by_connection,
+            "the sockets of the nodes, and those whose events are handled"
+        );
     }
 }

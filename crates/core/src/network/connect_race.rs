@@ -71,9 +71,9 @@ impl ConnectRace {
         self.attempts.is_empty()
     }
 
-    /// Whether this socket is connecting.
-    pub(super) fn is_opening(&self, connection: ConnectionId) -> bool {
-        self.attempts.iter().any(|(attempt, _)| *attempt == connection)
+    /// The sockets that are connecting.
+    pub(super) fn sockets(&self) -> impl Iterator<Item = ConnectionId> {
+        self.attempts.iter().map(|(connection, _)| *connection)
     }
 
     /// When to call [`next`](Self::next), or [`next_retry`](Self::next_retry) if all addresses were tried.

@@ -13,6 +13,8 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
 
+use crate::invariant::bug;
+
 /// The unused buffers may take 1/4 of buffer.memory, so that they do not keep much memory after a burst of large batches.
 const SPARE_SHARE: usize = 4;
 
@@ -243,7 +245,10 @@ impl BufferPool {
         while let Some(front) = state.next_waiter(self.share) {
             let (needed, account) = (front.needed, front.account);
             if !state.may_hold(needed, account, self.share) {
-                let Some(front) = state.waiters.pop_front() else { break };
+                let Some(front) = state.waiters.pop_front() else {
+                    bug!("the next waiter is not in the queue");
+                    break;
+                };
                 if front.movable {
                     wakers.extend(front.resolve(WaiterState::Again));
                 } else {
@@ -320,6 +325,9 @@ impl PoolState {
     fn discharge(&mut self, bytes: usize, account: QueueId) {
         self.free += as_i64(bytes);
         let held = &mut self.account(account).bytes;
+        if *held < bytes {
+            bug!("{account:?} returns {bytes} bytes, but has only {held}");
+        }
         let ends = *held > 0 && *held <= bytes;
         *held = held.saturating_sub(bytes);
         self.accounts_in_use -= usize::from(ends);
@@ -633,8 +641,11 @@ impl SpareBuffers {
         let mut surplus = Vec::new();
         while self.bytes > limit {
             let filled = self.by_charge.values_mut().filter(|of_size| !of_size.buffers.is_empty());
-            let Some(oldest) = filled.min_by_key(|of_size| of_size.wanted_at) else { break };
-            let Some(buffer) = oldest.buffers.pop() else { break };
+            let oldest = filled.min_by_key(|of_size| of_size.wanted_at);
+            let Some(buffer) = oldest.and_then(|oldest| oldest.buffers.pop()) else {
+                bug!("{} spare bytes are in no buffer", self.bytes);
+                break;
+            };
             self.bytes -= buffer.capacity();
             surplus.push(buffer);
         }

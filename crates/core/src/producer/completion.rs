@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use super::ProduceError;
 use super::unseen_failures::{Undelivered, UnseenFailures};
 use crate::cluster::TopicPartition;
+use crate::invariant::bug;
 use crate::metrics::{ClientMetrics, SensorId};
 use crate::record::RecordMetadata;
 
@@ -282,7 +283,10 @@ impl Delivery {
 /// The batch that record `index` was moved to, and its index there.
 fn piece_of(pieces: &[Piece], index: u32) -> Option<(&Arc<BatchCompletion>, u32)> {
     let after = pieces.partition_point(|piece| piece.first <= index);
-    let piece = pieces.get(after.checked_sub(1)?)?;
+    let Some(piece) = pieces[..after].last() else {
+        bug!("record {index} is in no piece of its split batch");
+        return None;
+    };
     Some((&piece.completion, piece.base + (index - piece.first)))
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_protocol::records::{BatchBuilder, RecordBatches, RecordsError, Seal};
+use milena_protocol::records::{BatchBuilder, RecordBatch, RecordBatches, RecordsError, Seal};
 
 use super::buffer_pool::{BufferPool, Reservation};
 use super::completion::{Completer, Outcome, Piece};
@@ -73,12 +73,9 @@ impl OpenBatch {
     }
 
     fn cut_records(&self, limit: BatchLimit) -> Result<Vec<(BatchBuilder, Placement)>, RecordsError> {
-        let bytes = Bytes::from(self.builder.clone().seal(Seal::default()));
-        let batch =
-            RecordBatches::new(bytes).next().ok_or(RecordsError::Malformed { what: "no batch" })??;
         let mut parts: Vec<(BatchBuilder, Placement)> = Vec::new();
         let mut size = limit.bytes;
-        for (index, record) in (0..).zip(batch.records(usize::MAX)?) {
+        for (index, record) in (0..).zip(self.decode()?.records(usize::MAX)?) {
             let record = record?;
             if parts.last().is_none_or(|(last, _)| last.len() + last.size_of(&record) > size) {
                 if parts.len() >= 2 {
@@ -132,12 +129,9 @@ impl OpenBatch {
 
     /// Builds the two parts, and the list of where each record went.
     fn split_records(&self) -> Result<([BatchBuilder; 2], Vec<Run>), RecordsError> {
-        let bytes = Bytes::from(self.builder.clone().seal(Seal::default()));
-        let batch =
-            RecordBatches::new(bytes).next().ok_or(RecordsError::Malformed { what: "no batch" })??;
         let mut parts = [BatchBuilder::new(Vec::new()), BatchBuilder::new(Vec::new())];
         let mut runs: Vec<Run> = Vec::new();
-        for (first, record) in (0..).zip(batch.records(usize::MAX)?) {
+        for (first, record) in (0..).zip(self.decode()?.records(usize::MAX)?) {
             let moves = self.placement.is_movable(first);
             let base = parts[usize::from(moves)].append_record(&record?);
             if runs.last().is_none_or(|last| last.moves != moves) {
@@ -145,6 +139,11 @@ impl OpenBatch {
             }
         }
         Ok((parts, runs))
+    }
+
+    fn decode(&self) -> Result<RecordBatch, RecordsError> {
+        let bytes = Bytes::from(self.builder.clone().seal(Seal::default()));
+        RecordBatches::new(bytes).next().ok_or(RecordsError::Malformed { what: "no batch" })?
     }
 }
 

@@ -11,6 +11,7 @@ use super::partition_queue::PartitionQueue;
 use super::partition_sequence::PartitionSequence;
 use super::producer_batch::ProducerBatch;
 use super::producer_state::ProducerState;
+use crate::invariant::bug;
 use crate::network::{NodeId, RequestToken};
 use crate::time::Instant;
 
@@ -75,15 +76,23 @@ impl Partitions {
         self.0.get_mut(id.index())?.as_mut()
     }
 
+    /// Returns an active partition, or one with a batch. Its topic cannot have been freed, so `None` is reported as a bug.
+    pub(crate) fn expected(&self, id: QueueId) -> Option<&PartitionState> {
+        self.get(id).or_else(|| missing(id))
+    }
+
+    /// Like [`expected`](Self::expected).
+    pub(crate) fn expected_mut(&mut self, id: QueueId) -> Option<&mut PartitionState> {
+        self.get_mut(id).or_else(|| missing(id))
+    }
+
     /// Adds a partition with records.
     pub(crate) fn add(&mut self, queue: Arc<PartitionQueue>) {
         let place = queue.id.index();
         if self.0.len() <= place {
             self.0.resize_with(place + 1, || None);
         }
-        if let Some(slot) = self.0.get_mut(place) {
-            slot.get_or_insert_with(|| PartitionState::new(queue));
-        }
+        self.0[place].get_or_insert_with(|| PartitionState::new(queue));
     }
 
     pub(crate) fn remove(&mut self, id: QueueId) -> Option<PartitionState> {
@@ -93,6 +102,11 @@ impl Partitions {
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut PartitionState> {
         self.0.iter_mut().flatten()
     }
+}
+
+fn missing<T>(id: QueueId) -> Option<T> {
+    bug!("{id:?} is in use, but has no partition");
+    None
 }
 
 impl PartitionState {

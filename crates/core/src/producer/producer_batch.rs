@@ -13,6 +13,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::buffer_pool::{BufferPool, QueueId, Reservation};
 use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece};
 use super::open_batch::OpenBatch;
+use crate::invariant::bug;
 use crate::time::Instant;
 
 /// Id and epoch of an idempotent producer (KIP-98).
@@ -221,7 +222,10 @@ impl ProducerBatch {
                 let resealed = reseal(&bytes, producer_id, producer_epoch, base_sequence, out)?;
                 Bytes::from_owner(pool.force(resealed.len(), self.account).hold(resealed))
             }
-            Body::Nothing => Bytes::new(),
+            Body::Nothing => {
+                bug!("a batch is sealed after its split");
+                Bytes::new()
+            }
         };
         self.body = Body::Sealed { bytes: sealed.clone(), sequence: self.sequence };
         Ok(sealed)

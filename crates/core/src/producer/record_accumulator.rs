@@ -240,7 +240,10 @@ impl RecordAccumulator {
         from: &PartitionQueue,
         is_usable: impl Fn(i32) -> bool,
     ) -> bool {
-        let Some(queues) = self.queues.lock().known_topic(&topic.name).cloned() else { return false };
+        let Some(queues) = self.queues.lock().known_topic(&topic.name).cloned() else {
+            bug!("{from:?} is active, but its topic was freed");
+            return false;
+        };
         let mut moved = false;
         loop {
             let to = queues.partitioner.partition(topic);
@@ -353,15 +356,16 @@ impl RecordAccumulator {
                 appended
             }
         };
-        let delivery = state
-            .open
-            .as_ref()
-            .map(|batch| Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp));
+        let Some(batch) = &state.open else {
+            bug!("{queue:?} has accepted a record without an open batch");
+            return Err(AppendError::Closed);
+        };
+        let delivery = Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
         let switch = sticky && self.count_sticky(&mut state, appended);
         drop(state);
 
         self.appended(queues, topic, partition, switch, changed || appended.became_ready);
-        delivery.map(Append::Appended).ok_or(AppendError::Closed)
+        Ok(Append::Appended(delivery))
     }
 
     /// Returns the record's partition, and whether the sticky partitioner chose it. None when the topic has

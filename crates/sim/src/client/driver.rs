@@ -39,6 +39,7 @@ pub(crate) async fn run_client(sim: Arc<Sim>, id: u32, mut engine: impl Engine, 
             return;
         }
         engine.poll(now(&sim));
+        engine.check_invariants();
         while let Some(command) = engine.poll_command() {
             wire.execute_command(command);
         }

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::authentication::{AuthenticationFailure, SaslBytes, SaslCommand};
 use crate::engine::{Command, Event};
+use crate::invariant::bug;
 use crate::network::handshake::{HandshakeAction, HandshakeError, HandshakeInput, frame_token};
 use crate::network::{OutboundRequest, Response};
 use crate::time::Instant;
@@ -101,7 +102,7 @@ impl NetworkClient {
 
     /// Lets a connect or a second connection that is under way use the host's current addresses.
     fn follow_addresses(&mut self, node: NodeLane, addresses: &[SocketAddr], now: Instant) {
-        let (Some(state), Some(first)) = (self.nodes.get_mut(node), addresses.first()) else { return };
+        let (Some(state), Some(first)) = (self.nodes.expected_mut(node), addresses.first()) else { return };
         if state.state == ConnectionState::Connecting && state.race.update(addresses) {
             self.begin_attempt(node, now);
         } else if state.backup.is_some() && state.last_address.is_some_and(|last| !addresses.contains(&last))
@@ -114,7 +115,7 @@ impl NetworkClient {
     /// Handles a failed attempt: tries the next address immediately. After the last one, waits for the backoff and looks the name up again
     /// (connections_16).
     pub(super) fn connect_failed(&mut self, node: NodeLane, reason: &str, now: Instant) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         state.connect_failed();
         if state.race.has_untried() {
             self.begin_attempt(node, now);
@@ -124,9 +125,8 @@ impl NetworkClient {
     }
 
     fn handle_connected(&mut self, connection: ConnectionId, now: Instant) {
-        let Some(node) = self.nodes.node_of(connection) else { return };
         let timeout = self.handshake_timeout();
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let handshake = state.new_handshake(&self.security);
         if let Some(backup) = state.backup.as_mut().filter(|backup| backup.is_opening(connection)) {
             backup.opened(connection, handshake, now + timeout);
@@ -135,14 +135,13 @@ impl NetworkClient {
             state.opened(timeout, now);
             others.into_iter().for_each(|other| self.drop_connection(other));
         } else {
-            return;
+            return bug!("{connection:?} has connected, but {node:?} does not wait for it");
         }
         self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 
     fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
-        let Some(node) = self.nodes.node_of(connection) else { return };
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         state.last_used = now;
         let Some(channel) = state.channel_mut(connection) else { return };
         if let Some(written) = channel.in_flight.take_written() {
@@ -156,18 +155,16 @@ impl NetworkClient {
     }
 
     fn handle_progressed(&mut self, connection: ConnectionId, now: Instant) {
-        let node = self.nodes.node_of(connection).filter(|node| self.is_main(*node, connection));
-        let Some((node, state)) = node.and_then(|node| Some((node, self.nodes.get_mut(node)?))) else {
-            return;
-        };
-        state.record_progress(now);
-        self.clear_suspicion(node);
-        self.drop_backup(node);
+        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
+        if state.channel.as_ref().is_some_and(|main| main.id == connection) {
+            state.record_progress(now);
+            self.clear_suspicion(node);
+            self.drop_backup(node);
+        }
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
-        let Some(node) = self.nodes.node_of(connection) else { return };
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         let body = match channel.in_flight.next_to_answer() {
             None => Err("received a response without a request".to_owned()),
@@ -181,7 +178,9 @@ impl NetworkClient {
                 return self.end_channel(node, connection, cause, &reason, now);
             }
         };
-        let Some(request) = channel.in_flight.take_answered() else { return };
+        let Some(request) = channel.in_flight.take_answered() else {
+            return bug!("{node:?} has lost the request of a response");
+        };
         let response = response_to(&request, body, self.max_response_size);
         if !request.is_handshake() && !self.is_main(node, connection) {
             self.backup_won(node, now);
@@ -213,7 +212,7 @@ impl NetworkClient {
         if !self.is_main(node, connection) {
             return;
         }
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         state.answered(request, self.suspicion_floor, now);
         // A completed handshake request is not enough: a broker that answers may still fail the handshake.
         if !request.is_handshake() {
@@ -234,9 +233,8 @@ impl NetworkClient {
     }
 
     fn handle_disconnected(&mut self, connection: ConnectionId, reason: &str, now: Instant) {
-        let Some(node) = self.nodes.node_of(connection) else { return };
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        if state.race.is_opening(connection) {
+        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
+        if state.race.sockets().any(|opening| opening == connection) {
             let others = state.race.lost(connection);
             self.metrics.note_end(connection, reason);
             self.drop_connection(connection);
@@ -345,7 +343,7 @@ impl NetworkClient {
     /// Handles the end of a handshake. A backup connection stays unused until it has to replace the silent one.
     fn handshake_done(&mut self, node: NodeLane, connection: ConnectionId, now: Instant) {
         let is_main = self.is_main(node, connection);
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         if let Some(channel) = state.channel_mut(connection) {
             let can_renew = channel
                 .handshake
@@ -420,8 +418,8 @@ impl NetworkClient {
     /// Logs in again, or closes the connection if its session is too short for that. No request is in flight.
     pub(super) fn renew_session(&mut self, node: NodeLane, now: Instant) {
         let deadline = now + self.handshake_timeout();
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        let Some(channel) = &mut state.channel else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        let Some(channel) = &mut state.channel else { return bug!("{node:?} has a session, but no socket") };
         if channel.handshake.session_lifetime() < Some(RENEWABLE_LIFETIME_MIN) {
             return self.disconnect(node, DisconnectCause::Dropped, "the SASL session ends", now);
         }
@@ -437,7 +435,7 @@ impl NetworkClient {
     fn handle_hang_up(&mut self, node: NodeLane, connection: ConnectionId, reason: &str, now: Instant) {
         let may_lack_login =
             self.security.mechanism.is_none() && !self.was_bootstrapped && self.is_main(node, connection);
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         let was_checked = std::mem::take(&mut state.may_require_sasl);
         if state.state == ConnectionState::CheckingApiVersions {
             let explained = state.note_hang_up(reason, self.security.has_tls);

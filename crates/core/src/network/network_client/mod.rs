@@ -33,6 +33,7 @@ use crate::authentication::AuthenticationFailure;
 use crate::cluster::{Cluster, Node};
 use crate::config::ClientConfig;
 use crate::engine::Command;
+use crate::invariant::bug;
 use crate::metrics::ClientMetrics;
 use crate::time::Instant;
 
@@ -212,7 +213,7 @@ impl NetworkClient {
         let unlisted = self.nodes.iter().filter(|(node, state)| is_open(state) && self.is_unlisted(node.id));
         let unlisted: Vec<NodeId> = unlisted.map(|(node, _)| node.id).collect();
         for id in self.nodes.ids() {
-            let Some(state) = self.nodes.get_mut(id) else { continue };
+            let Some(state) = self.nodes.expected_mut(id) else { continue };
             match cluster.node(id.id) {
                 Some(node) if node.host == state.node.host && node.port == state.node.port => {
                     (state.retiring, state.is_unlisted) = (false, false);
@@ -290,7 +291,7 @@ impl NetworkClient {
     }
 
     fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         match state.begin(&self.backoffs, &mut self.rng, now) {
             Attempt::Resolve => self.resolve(node),
             Attempt::Connect(address) => self.connect(node, address, ConnectRace::began),
@@ -298,7 +299,7 @@ impl NetworkClient {
     }
 
     fn resolve(&mut self, node: NodeLane) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         state.is_resolving = true;
         let (host, port) = (Arc::clone(&state.node.host), state.node.port);
         self.commands.push_back(Command::Resolve { node: node.id, host, port });
@@ -313,7 +314,7 @@ impl NetworkClient {
 
     /// Tries an address of the host again in parallel, because none of them has responded.
     fn retry_address(&mut self, node: NodeLane, now: Instant) {
-        let next = self.nodes.get_mut(node).and_then(|state| state.race.next_retry(now));
+        let next = self.nodes.expected_mut(node).and_then(|state| state.race.next_retry(now));
         let Some((address, before)) = next else { return };
         if let Some(before) = before {
             self.drop_connection(before);
@@ -328,7 +329,7 @@ impl NetworkClient {
         address: SocketAddr,
         began: impl Fn(&mut ConnectRace, ConnectionId, SocketAddr),
     ) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         self.last_connection += 1;
         let connection = ConnectionId(self.last_connection);
         began(&mut state.race, connection, address);
@@ -524,6 +525,8 @@ impl NetworkClient {
                 {
                     state.last_used = now;
                     self.commands.push_back(channel.transmit(in_flight, frame));
+                } else {
+                    bug!("{node:?} has API versions, but no socket");
                 }
             }
             Err(failure) => {
@@ -577,6 +580,22 @@ impl NetworkClient {
         if self.is_suspected(node) {
             let reason = "it does not respond, and its requests were sent to other brokers";
             self.disconnect(node.into(), DisconnectCause::Abandoned, reason, now);
+        }
+    }
+
+    /// Checks the connections, and that no request would get two results. For tests and the simulation.
+    ///
+    /// # Panics
+    /// If an invariant is broken.
+    pub fn check_invariants(&self) {
+        self.nodes.check_invariants();
+        let channels = self.nodes.iter().filter_map(|(_, state)| state.channel.as_ref());
+        let mut tokens: Vec<_> = self.aborted.iter().chain(&self.completed).map(|done| done.token).collect();
+        for request in channels.flat_map(|channel| channel.in_flight.iter()) {
+            if let Purpose::Client(token) = request.purpose {
+                assert!(!tokens.contains(&token), "{token:?} is in flight twice, or has a result too");
+                tokens.push(token);
+            }
         }
     }
 

@@ -8,6 +8,7 @@ use super::{
     NodeStateChange, Purpose, RequestFailure, StateChange, next_correlation,
 };
 use crate::engine::Command;
+use crate::invariant::bug;
 use crate::network::Response;
 use crate::network::backup_connection::BackupConnection;
 use crate::network::channel::{InFlightRequest, InFlightRequests, Repeatable};
@@ -83,7 +84,7 @@ impl NetworkClient {
 
     fn suspect(&mut self, node: NodeLane, silent: Duration, now: Instant) {
         let was_suspected = self.is_suspected(node.id);
-        let Some(state) = self.nodes.get_mut(node) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
         state.suspected_since.get_or_insert(now);
         if !was_suspected {
             self.suspicion_changes += 1;
@@ -112,7 +113,7 @@ impl NetworkClient {
 
     /// Logs a warning that the node cannot be reached, if one is due.
     fn warn_of_outage(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.get_mut(node).filter(|state| now >= state.outage.warn_at()) else {
+        let Some(state) = self.nodes.expected_mut(node).filter(|state| now >= state.outage.warn_at()) else {
             return;
         };
         match state.unavailability(now) {
@@ -193,8 +194,8 @@ impl NetworkClient {
 
     pub(super) fn open_backup(&mut self, node: NodeLane, now: Instant) {
         self.drop_backup(node);
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        let Some(address) = state.last_address else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        let Some(address) = state.last_address else { return bug!("{node:?} is open, but has no address") };
         self.last_connection += 1;
         let connection = ConnectionId(self.last_connection);
         state.backup = Some(BackupConnection::new(connection, now));
@@ -205,9 +206,13 @@ impl NetworkClient {
 
     /// Sends the requests in flight on the silent connection also on the backup connection, in the same order.
     fn repeat_on_backup(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        let (Some(silent), Some(backup)) = (&mut state.channel, &mut state.backup) else { return };
-        let Some(channel) = backup.ready_channel() else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        let (Some(silent), Some(backup)) = (&mut state.channel, &mut state.backup) else {
+            return bug!("{node:?} lacks one of its two connections");
+        };
+        let Some(channel) = backup.ready_channel() else {
+            return bug!("the backup of {node:?} is not ready");
+        };
         let connection = channel.id;
         let mut requests = Vec::with_capacity(silent.in_flight.len());
         for request in silent.in_flight.iter() {
@@ -247,8 +252,10 @@ impl NetworkClient {
 
     /// Replaces the silent connection by its backup connection, which has responded first. All its requests continue there.
     pub(super) fn backup_won(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.get_mut(node) else { return };
-        let Some(channel) = state.backup.take().and_then(BackupConnection::into_channel) else { return };
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        let Some(channel) = state.backup.take().and_then(BackupConnection::into_channel) else {
+            return bug!("{node:?} has a response on a backup connection that is not open");
+        };
         let silent = state.channel.replace(channel);
         state.take_up_handshake(now);
         tracing::info!(node = node.id, address = %state.address, "replaced a connection that did not respond");

@@ -11,6 +11,7 @@ use milena_protocol::{Message, VersionRange};
 
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic, Settings};
 use crate::config::Acks;
+use crate::invariant::bug;
 use crate::network::{ClientRequest, NetworkClient, NodeId};
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
@@ -98,7 +99,7 @@ impl Sender {
         else {
             return;
         };
-        let mut partitions = queue.partitions.iter().filter_map(|id| self.partitions.get(*id));
+        let mut partitions = queue.partitions.iter().filter_map(|id| self.partitions.expected(*id));
         if can_send || queue.drained_at.is_none() {
             queue.drained_at = Some(now);
         }
@@ -110,7 +111,10 @@ impl Sender {
     /// Takes one batch of each partition of the node, as far as the `SizeLimits` allow. Skips blocked partitions. The first batch is taken
     /// whatever its size. The next call starts with the next partition, or with the first one that had no space.
     fn drain(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) -> Vec<Drained> {
-        let Some(queue) = self.routes.nodes.get(&node) else { return Vec::new() };
+        let Some(queue) = self.routes.nodes.get(&node) else {
+            bug!("broker {node} is ready, but has no partitions");
+            return Vec::new();
+        };
         let count = queue.partitions.len();
         let start = queue.next;
         let mut drained: Vec<Drained> = Vec::with_capacity(count);
@@ -129,12 +133,9 @@ impl Sender {
         work::count(count);
         for step in 0..count {
             let place = (start + step) % count;
-            let Some(id) =
-                self.routes.nodes.get(&node).and_then(|queue| queue.partitions.get(place)).copied()
-            else {
-                continue;
-            };
-            let Some(topic) = self.partitions.get(id).map(|partition| &partition.queue.topic) else {
+            // Draining does not change the routes.
+            let id = self.routes.nodes[&node].partitions[place];
+            let Some(topic) = self.partitions.expected(id).map(|partition| &partition.queue.topic) else {
                 continue;
             };
             let topic_address = Some(Arc::as_ptr(topic).addr());
@@ -167,7 +168,7 @@ impl Sender {
 
     /// The number of these partitions that probably have batch.size to send.
     fn count_full(&self, ids: &[QueueId]) -> usize {
-        let partitions = ids.iter().filter_map(|id| self.partitions.get(*id));
+        let partitions = ids.iter().filter_map(|id| self.partitions.expected(*id));
         partitions.filter(|partition| partition.queue.is_full() || !partition.waiting.is_empty()).count()
     }
 
@@ -180,7 +181,7 @@ impl Sender {
         turn: &mut ProducerTurn<'_>,
     ) -> Result<Option<(ProducerBatch, Bytes)>, NoRoom> {
         let Self { settings, accumulator, .. } = self;
-        let Some(partition) = self.partitions.get_mut(id) else { return Ok(None) };
+        let Some(partition) = self.partitions.expected_mut(id) else { return Ok(None) };
         if partition.blocked(settings.idempotent, settings.in_order, turn.now).is_some() {
             return Ok(None);
         }
@@ -201,7 +202,10 @@ impl Sender {
             Some((_, first)) if !room.fits(first.size(), first.records) => return Err(NoRoom),
             Some((place, _)) => match partition.waiting.remove(place) {
                 Some(first) => first,
-                None => return Ok(None),
+                None => {
+                    bug!("{:?} has lost its next batch", partition.queue);
+                    return Ok(None);
+                }
             },
             // Queued batches must be compressed first.
             None if settings.compression != Compression::None => return Ok(None),
@@ -262,7 +266,7 @@ impl Sender {
         }
         let batches = drained.len();
         for Drained { queue, mut batch, .. } in drained {
-            let Some(partition) = self.partitions.get_mut(queue) else { continue };
+            let Some(partition) = self.partitions.expected_mut(queue) else { continue };
             let Some(token) = sent else {
                 partition.requeue(batch);
                 continue;
@@ -287,7 +291,9 @@ impl Sender {
         let mut places: HashMap<&str, usize, FixedState> = HashMap::default();
         let mut versions = ProduceRequest::VERSIONS;
         for Drained { queue: id, bytes, .. } in drained {
-            let Some(PartitionState { queue, topic_id, .. }) = self.partitions.get(*id) else { continue };
+            let Some(PartitionState { queue, topic_id, .. }) = self.partitions.expected(*id) else {
+                continue;
+            };
             if topic_id.is_zero() {
                 versions.max = versions.max.min(LAST_VERSION_WITH_NAMES);
             }
@@ -359,7 +365,7 @@ impl Sender {
         };
         let mut ready = false;
         let ids = queue.map_or(&[][..], |queue| &queue.partitions);
-        for partition in ids.iter().filter_map(|id| self.partitions.get(*id)) {
+        for partition in ids.iter().filter_map(|id| self.partitions.expected(*id)) {
             work::count(1);
             match partition.blocked(settings.idempotent, settings.in_order, now) {
                 Some(Blocked::UntilEvent) => {}
@@ -424,7 +430,9 @@ impl Sender {
     /// Starts to compress a batch of each partition of the node, up to the maximum number of jobs.
     pub(super) fn compress(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) {
         let Self { settings, routes, partitions, accumulator, .. } = self;
-        let Some(queue) = routes.nodes.get_mut(&node) else { return };
+        let Some(queue) = routes.nodes.get_mut(&node) else {
+            return bug!("broker {node} is ready, but has no partitions");
+        };
         if settings.compression == Compression::None {
             return;
         }
@@ -438,7 +446,7 @@ impl Sender {
             let place = queue.next_compressed % queue.partitions.len();
             queue.next_compressed = place + 1;
             let id = queue.partitions[place];
-            let Some(partition) = partitions.get_mut(id) else { continue };
+            let Some(partition) = partitions.expected_mut(id) else { continue };
             let is_ahead = partition.compressing || !partition.waiting.is_empty();
             let is_blocked = partition.blocked(settings.idempotent, settings.in_order, turn.now).is_some();
             if is_ahead || is_blocked || partition.queue.oldest().is_none() {
@@ -474,7 +482,7 @@ impl Sender {
     fn handle_compressed_batch(&mut self, batch: BatchCompression) {
         let index = batch.queue;
         let (completer, created_at, result) = batch.finish();
-        let Some(partition) = self.partitions.get_mut(index) else { return };
+        let Some(partition) = self.partitions.expected_mut(index) else { return };
         partition.compressing = false;
         match result {
             Ok((batch, memory)) => {

@@ -21,10 +21,10 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
 use super::buffer_pool::QueueId;
-use super::completion::{Completer, Outcome};
+use super::completion::Outcome;
 use super::idempotence_manager::NOT_AUTHORIZED;
 use super::partition_queue::PartitionQueue;
-use super::partition_state::{InFlightBatch, PartitionState, Partitions};
+use super::partition_state::{IDEMPOTENT_IN_FLIGHT_MAX, InFlightBatch, PartitionState, Partitions};
 use super::producer_state::ProducerState;
 use super::size_limits::SizeLimits;
 use super::{AppendError, ProduceError, RecordAccumulator};
@@ -33,6 +33,7 @@ use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::config::{Acks, ProducerConfig};
 use crate::engine::Job;
+use crate::invariant::{CHECKED_PARTITIONS_MAX, bug};
 use crate::metadata::Metadata;
 use crate::network::{NetworkClient, NodeId, NodeStateChange, RequestToken};
 use crate::time::Instant;
@@ -81,6 +82,14 @@ struct InFlightProduce {
     topics: Vec<SentTopic>,
     /// The number of its batches that were not taken back.
     batches: usize,
+}
+
+/// Notes that a batch no longer waits for the response to its request.
+fn take_out_of_request(requests: &mut BTreeMap<RequestToken, InFlightProduce>, token: RequestToken) {
+    match requests.get_mut(&token) {
+        Some(request) => request.batches -= 1,
+        None => bug!("{token:?} has ended, but its batch is still in flight"),
+    }
 }
 
 /// The partitions of a topic in a request.
@@ -219,7 +228,7 @@ impl Sender {
     fn retire_idle(&mut self, now: Instant) {
         let Self { partitions, settings, .. } = self;
         let mut try_retire = |id: &QueueId| {
-            let Some(partition) = partitions.get_mut(*id) else { return true };
+            let Some(partition) = partitions.expected_mut(*id) else { return true };
             if !partition.is_idle() {
                 partition.idle_since = None;
                 return false;
@@ -285,8 +294,9 @@ impl RequestManager<ProducerState> for Sender {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ProducerTurn<'_>) {
-        if let Some(request) = self.in_flight.remove(&completion.token) {
-            self.handle_produce(completion.token, &request, completion.result, turn);
+        match self.in_flight.remove(&completion.token) {
+            Some(request) => self.handle_produce(completion.token, &request, completion.result, turn),
+            None => bug!("the Sender has not sent {:?}", completion.token),
         }
     }
 
@@ -298,8 +308,9 @@ impl RequestManager<ProducerState> for Sender {
 
     /// Handles the result of a compression job. A producer has no other jobs.
     fn handle_job(&mut self, job: Box<dyn Job>, _: &mut ProducerTurn<'_>) {
-        if let Ok(job) = (job as Box<dyn Any>).downcast() {
-            self.handle_compressed(*job);
+        match (job as Box<dyn Any>).downcast() {
+            Ok(job) => self.handle_compressed(*job),
+            Err(_) => bug!("the Sender's job is no compression"),
         }
     }
 
@@ -307,6 +318,37 @@ impl RequestManager<ProducerState> for Sender {
     fn close(&mut self, _: &mut ProducerTurn<'_>) -> bool {
         self.is_draining = true;
         self.accumulator.incomplete_batches() == 0
+    }
+
+    fn check_invariants(&self, _: &ProducerState) {
+        if self.active.len() > CHECKED_PARTITIONS_MAX {
+            return;
+        }
+        self.routes.check_invariants(&self.active, &self.partitions);
+        let mut batches: BTreeMap<RequestToken, usize> = BTreeMap::new();
+        for partition in self.active.iter().filter_map(|id| self.partitions.expected(*id)) {
+            let PartitionState { queue, waiting, in_flight, .. } = partition;
+            assert!(waiting.iter().is_sorted_by(|a, b| a.order < b.order), "{queue:?}: batches out of order");
+            let expires_at =
+                waiting.iter().map(|batch| batch.created_at + self.settings.delivery_timeout).min();
+            assert!(
+                expires_at.is_none_or(|at| self.next_expiry <= at),
+                "{queue:?}: a batch expires unnoticed"
+            );
+            for sent in in_flight {
+                let node = self.in_flight.get(&sent.token).map(|request| request.node);
+                assert_eq!(node, Some(sent.node), "{queue:?}: the request of a batch in flight");
+                assert_eq!(sent.batch.sequence.is_some(), self.settings.idempotent, "{queue:?}: a sequence");
+                *batches.entry(sent.token).or_default() += 1;
+            }
+            if self.settings.idempotent {
+                assert!(in_flight.len() <= IDEMPOTENT_IN_FLIGHT_MAX, "{queue:?}: too many batches in flight");
+                assert!(in_flight.iter().is_sorted_by(|a, b| a.node == b.node), "{queue:?}: two leaders");
+            }
+        }
+        for (token, request) in &self.in_flight {
+            assert_eq!(request.batches, batches.get(token).copied().unwrap_or(0), "the batches of {token:?}");
+        }
     }
 }
 
@@ -332,7 +374,7 @@ impl Sender {
         let mut next = Instant::FAR_FUTURE;
         work::count(self.active.len());
         for id in self.active.clone() {
-            let Some(partition) = self.partitions.get_mut(id) else { continue };
+            let Some(partition) = self.partitions.expected_mut(id) else { continue };
             let leader = partition.leader;
             let wait_reason = || wait_reason_of(leader, &client.metadata, &client.network, now);
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
@@ -376,7 +418,7 @@ impl Sender {
         turn: &mut ProducerTurn<'_>,
     ) {
         for id in &self.active {
-            let Some(partition) = self.partitions.get_mut(*id) else { continue };
+            let Some(partition) = self.partitions.expected_mut(*id) else { continue };
             expire_partition(partition, error, Duration::ZERO, turn.now);
             partition.resolve(turn.state);
         }
@@ -437,23 +479,18 @@ fn expire_partition(
             place += 1;
             continue;
         }
-        if let Some(batch) = partition.waiting.remove(place) {
-            batch.complete(Outcome::Failed(error(&partition.queue, batch.last_error.clone())));
-            partition.sequence.lost(&batch);
-        }
+        batch.complete(Outcome::Failed(error(&partition.queue, batch.last_error.clone())));
+        partition.sequence.lost(batch);
+        partition.waiting.remove(place);
     }
     if now.as_nanos() >= u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX) {
         let before = Instant::from_nanos((now - (Instant::ORIGIN + timeout)).as_nanos() as u64);
         while let Some(batch) = partition.queue.take_older(before) {
-            fail(&batch.completer, error(&partition.queue, None));
+            batch.completer.complete(Outcome::Failed(error(&partition.queue, None)));
         }
     }
     let waiting = partition.waiting.iter().map(|batch| batch.created_at).min();
     waiting.into_iter().chain(partition.queue.oldest()).min()
-}
-
-fn fail(completer: &Completer, error: ProduceError) {
-    completer.complete(Outcome::Failed(error));
 }
 
 fn timed_out(queue: &PartitionQueue, timeout: Duration, cause: Option<Arc<str>>) -> ProduceError {

@@ -14,6 +14,7 @@ use rand::rngs::SmallRng;
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic};
 use crate::cluster::Node;
 use crate::config::Acks;
+use crate::invariant::bug;
 use crate::metadata::{LeaderHint, Metadata, RefreshReason};
 use crate::metrics::{SensorId, Traffic};
 use crate::network::{NodeId, RequestFailure, RequestToken, Response};
@@ -195,6 +196,7 @@ impl Sender {
         Ok(())
     }
 
+    /// `None` if the batch was taken back. Its topic may even have been freed since then.
     fn take_in_flight(&mut self, queue: QueueId, token: RequestToken) -> Option<InFlightBatch> {
         self.partitions.get_mut(queue)?.take_in_flight(token)
     }
@@ -208,7 +210,7 @@ impl Sender {
         nodes: &[Node],
         metadata: &mut Metadata,
     ) {
-        let Some(partition) = self.partitions.get(queue) else { return };
+        let Some(partition) = self.partitions.expected(queue) else { return };
         let leader = &answer.current_leader;
         if !answer.error_code.is_invalid_metadata() || leader.leader_epoch < 0 {
             return;
@@ -235,7 +237,7 @@ impl Sender {
         let InFlightBatch { node, mut batch, .. } = in_flight;
         // A broker may still read an earlier copy of the batch (transactions_22).
         turn.state.transaction.needs_new_epoch |= batch.may_be_written;
-        let Some(partition) = self.partitions.get_mut(id) else { return };
+        let Some(partition) = self.partitions.expected_mut(id) else { return };
         let answer = match answer {
             Answer::Error(mut answer) if answer.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
                 if batch.may_be_written {
@@ -269,7 +271,7 @@ impl Sender {
                 self.routes.are_stale = true;
             }
         }
-        if let Some(partition) = self.partitions.get_mut(id) {
+        if let Some(partition) = self.partitions.expected_mut(id) {
             partition.resolve(turn.state);
         }
     }
@@ -278,7 +280,7 @@ impl Sender {
     /// requests the current leader from other brokers.
     fn dispute(&mut self, id: QueueId, node: NodeId, turn: &mut ProducerTurn<'_>) -> bool {
         let metadata = &mut turn.client.metadata;
-        let Some(partition) = self.partitions.get_mut(id) else { return false };
+        let Some(partition) = self.partitions.expected_mut(id) else { return false };
         let leader = partition.leader;
         let disputed = !partition.sequence.is_lack_confirmed(node, leader, metadata, turn.now);
         if disputed {
@@ -307,7 +309,7 @@ impl Sender {
             Answer::Unknown { .. }
                 if batch.size() > limit.bytes && batch.can_split() && batch.left_behind.is_empty() =>
             {
-                let ratio = self.partitions.get(id).map_or(1.0, |partition| partition.compression_ratio);
+                let ratio = self.partitions.expected(id).map_or(1.0, |partition| partition.compression_ratio);
                 Verdict::Shrink(limit.before_compression(ratio).bytes)
             }
             // The size may be the cause, which must not use up `retries`.
@@ -318,7 +320,10 @@ impl Sender {
             }
             Answer::Unknown { cause } => fail(ProduceError::Disconnected { topic, partition, cause }),
             Answer::Unusable { cause } => fail(ProduceError::Unusable { topic, partition, cause }),
-            Answer::Written { .. } => Verdict::Retry,
+            Answer::Written { .. } => {
+                bug!("a written batch of {topic}-{partition} gets a verdict");
+                Verdict::Retry
+            }
         }
     }
 
@@ -330,7 +335,7 @@ impl Sender {
         state: &ProducerState,
     ) -> Verdict {
         let code = answer.error_code;
-        let Some(partition) = self.partitions.get(id) else { return Verdict::Retry };
+        let Some(partition) = self.partitions.expected(id) else { return Verdict::Retry };
         let is_first = partition.is_first(batch);
         if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
             && batch.is_piece_in_doubt
@@ -415,7 +420,7 @@ impl Sender {
         turn: &mut ProducerTurn<'_>,
     ) {
         let now = turn.now;
-        let Some(partition) = self.partitions.get_mut(id) else { return };
+        let Some(partition) = self.partitions.expected_mut(id) else { return };
         // The clone gives all batches of a request the same jitter, see `handle_produce`.
         let mut rng = self.rng.clone();
         match verdict {
@@ -464,7 +469,10 @@ impl Sender {
                     self.accumulator.pool(),
                 ) {
                     Ok(valid) => partition.requeue(valid),
-                    Err(_) => batch.complete(Outcome::Refused { code, records }),
+                    Err(error) => {
+                        bug!("cannot remove the invalid records from a batch: {error}");
+                        batch.complete(Outcome::Refused { code, records });
+                    }
                 }
             }
             Verdict::Fail(outcome) => {
@@ -481,7 +489,7 @@ impl Sender {
 
     /// Limits the size of later batches. The broker's limit applies to all partitions of the topic (accumulator_66).
     fn lower_max_batch(&mut self, id: QueueId, bytes: usize, now: Instant) {
-        let Some(queue) = self.partitions.get(id).map(|partition| Arc::clone(&partition.queue)) else {
+        let Some(queue) = self.partitions.expected(id).map(|partition| Arc::clone(&partition.queue)) else {
             return;
         };
         if queue.lower_max_batch(bytes, now) && bytes >= self.settings.batch_size {
@@ -499,7 +507,7 @@ impl Sender {
         target: usize,
         turn: &ProducerTurn<'_>,
     ) {
-        let Some(partition) = self.partitions.get_mut(id) else { return };
+        let Some(partition) = self.partitions.expected_mut(id) else { return };
         turn.client.network.metrics().lock().client().record(SensorId::BatchSplits, 1.0);
         let (size, pool) = (batch.size(), self.accumulator.pool());
         let sealed = batch.seal(pool, turn.state.is_transactional());

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ProducerTurn, Sender};
+use super::{ProducerTurn, Sender, take_out_of_request};
 use crate::cluster::Cluster;
 use crate::config::Acks;
 use crate::metadata::RefreshReason;
 use crate::network::{ConnectionState, NetworkClient, NodeId};
 use crate::producer::buffer_pool::QueueId;
-use crate::producer::partition_state::PartitionState;
+use crate::producer::partition_state::{PartitionState, Partitions};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_state::ProducerState;
 use crate::producer::{BuiltInPartitioner, PartitionLoad};
@@ -68,6 +68,24 @@ impl Routes {
             self.routed += ids.len();
         }
     }
+
+    /// Panics unless each active partition has exactly one route, which leads to its leader.
+    pub(super) fn check_invariants(&self, active: &[QueueId], partitions: &Partitions) {
+        let with_leader = self.nodes.iter().map(|(node, queue)| (Some(*node), &queue.partitions));
+        let mut unrouted: BTreeSet<QueueId> = active.iter().copied().collect();
+        assert_eq!((unrouted.len(), self.routed), (active.len(), active.len()), "the active partitions");
+        for (node, ids) in with_leader.chain([(None, &self.leaderless)]) {
+            for id in ids {
+                assert!(unrouted.remove(id), "{id:?} has a route, but is not active or has another one");
+                assert_eq!(
+                    partitions.get(*id).map(|partition| partition.leader),
+                    Some(node),
+                    "the leader of {id:?}"
+                );
+            }
+        }
+        assert!(unrouted.is_empty(), "active partitions without a route: {unrouted:?}");
+    }
 }
 
 impl Sender {
@@ -95,7 +113,7 @@ impl Sender {
             return;
         }
         let mut unknown_topics: Vec<&Arc<str>> = Vec::new();
-        for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.get(*id)) {
+        for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.expected(*id)) {
             let topic = &partition.queue.topic;
             if metadata.cluster().topic(topic).is_none() && !unknown_topics.contains(&topic) {
                 unknown_topics.push(topic);
@@ -119,7 +137,7 @@ impl Sender {
         routes.version += 1;
         work::count(new.len());
         for id in new {
-            let Some(partition) = partitions.get_mut(*id) else { continue };
+            let Some(partition) = partitions.expected_mut(*id) else { continue };
             let topic = cluster.topic(&partition.queue.topic);
             if let Some(topic) = topic {
                 partition.set_topic_id(topic.id);
@@ -168,7 +186,7 @@ impl Sender {
         let (mut partitions, mut batches) = (0, 0);
         work::count(self.active.len());
         for id in &self.active {
-            let Some(partition) = self.partitions.get_mut(*id) else { continue };
+            let Some(partition) = self.partitions.expected_mut(*id) else { continue };
             if !partition.has_moved() || !may_take_back(partition, self.settings.retries) {
                 continue;
             }
@@ -176,9 +194,7 @@ impl Sender {
             for in_flight in std::mem::take(&mut partition.in_flight) {
                 work::count(1);
                 batches += 1;
-                if let Some(request) = self.in_flight.get_mut(&in_flight.token) {
-                    request.batches -= 1;
-                }
+                take_out_of_request(&mut self.in_flight, in_flight.token);
                 let mut batch = in_flight.batch;
                 // A batch that has expired in flight has already failed. The following batches will show whether it is written.
                 if !batch.is_complete() {
@@ -246,7 +262,7 @@ impl Sender {
         let Some(cluster) = self.routes.cluster.clone() else { return false };
         let mut rescued = false;
         for id in self.suspected_memory.partitions.keys() {
-            let Some(partition) = self.partitions.get(*id) else { continue };
+            let Some(partition) = self.partitions.expected(*id) else { continue };
             if let Some(topic) = cluster.topic(&partition.queue.topic) {
                 // If no broker responds, leave all records in place. Moving them would only create small batches.
                 let leader = |id| topic.partition(id).and_then(|partition| partition.leader);
@@ -270,7 +286,7 @@ impl Sender {
             }
         };
         work::count(self.active.len());
-        let active = self.active.iter().filter_map(|id| Some((*id, self.partitions.get(*id)?)));
+        let active = self.active.iter().filter_map(|id| Some((*id, self.partitions.expected(*id)?)));
         active.filter_map(|(id, partition)| Some((id, why(partition)?.into()))).collect()
     }
 }
@@ -339,7 +355,7 @@ impl Sender {
     /// The queue lengths of the topics whose partitioner is in use, or of all topics.
     fn queue_lengths(&self, of_all: bool) -> BTreeMap<Arc<str>, BTreeMap<i32, u64>> {
         let mut lengths: BTreeMap<Arc<str>, BTreeMap<i32, u64>> = BTreeMap::new();
-        let active = self.active.iter().filter_map(|id| self.partitions.get(*id));
+        let active = self.active.iter().filter_map(|id| self.partitions.expected(*id));
         for partition in active.filter(|partition| of_all || partition.queue.partitioner.is_in_use()) {
             work::count(1);
             let waiting: usize = partition.waiting.iter().map(ProducerBatch::size).sum();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 
-use super::{ProducerTurn, Sender};
+use super::{ProducerTurn, Sender, take_out_of_request};
 use crate::cluster::TopicPartition;
 use crate::producer::completion::Outcome;
 use crate::producer::partition_sequence::PartitionSequence;
@@ -41,7 +41,7 @@ impl Sender {
 
     /// Starts a new sequence with a new epoch. Within a transaction, a broken sequence stays broken: a new epoch would lose its records.
     fn check_sequence(&mut self, id: QueueId, state: &mut ProducerState) {
-        let (Some(partition), Some(identity)) = (self.partitions.get_mut(id), state.identity()) else {
+        let (Some(partition), Some(identity)) = (self.partitions.expected_mut(id), state.identity()) else {
             return;
         };
         if partition.sequence.is_older_than(identity) {
@@ -62,7 +62,7 @@ impl Sender {
 
     /// Below TV2, holds the batches of a partition until the coordinator has added it (transactions_04).
     fn check_addition(&mut self, id: QueueId, state: &mut ProducerState, now: Instant) {
-        let Some(partition) = self.partitions.get_mut(id) else { return };
+        let Some(partition) = self.partitions.expected_mut(id) else { return };
         partition.awaits_addition = !state.settings.is_v2 && !state.transaction.partitions.contains(&id);
         if !partition.awaits_addition {
             return;
@@ -80,7 +80,7 @@ impl Sender {
     }
 
     fn time_out_records(&mut self, id: QueueId, state: &mut ProducerState) {
-        let Some(partition) = self.partitions.get(id) else { return };
+        let Some(partition) = self.partitions.expected(id) else { return };
         let waited_for = match partition.leader {
             _ if partition.awaits_addition => "the transaction coordinator".into(),
             Some(leader) => format!("broker {leader}").into(),
@@ -105,19 +105,17 @@ impl Sender {
         fails_all: bool,
         state: &mut ProducerState,
     ) {
-        let Some(partition) = self.partitions.get_mut(id) else { return };
+        let Some(partition) = self.partitions.expected_mut(id) else { return };
         while let Some(sent) = partition.in_flight.pop_front_if(|sent| fails_all || sent.batch.is_complete())
         {
             state.transaction.needs_new_epoch = true;
             sent.batch.complete(Outcome::Failed(error.clone()));
-            if let Some(request) = self.in_flight.get_mut(&sent.token) {
-                request.batches -= 1;
-            }
+            take_out_of_request(&mut self.in_flight, sent.token);
         }
     }
 
     fn fail_queued(&mut self, id: QueueId, error: &ProduceError, state: &mut ProducerState) {
-        let Some(partition) = self.partitions.get_mut(id) else { return };
+        let Some(partition) = self.partitions.expected_mut(id) else { return };
         for batch in partition.waiting.drain(..) {
             state.transaction.needs_new_epoch |= batch.sequence.is_some();
             batch.complete(Outcome::Failed(error.clone()));

@@ -236,4 +236,8 @@ impl Engine for Bare {
     fn is_closed(&self) -> bool {
         false
     }
+
+    fn check_invariants(&self) {
+        self.network.check_invariants();
+    }
 }

@@ -92,6 +92,7 @@ impl<E: Engine> Harness<E> {
         self.turns_at_this_moment += 1;
         assert!(self.turns_at_this_moment < TURNS_AT_ONE_MOMENT_MAX, "the engine loops at {:?}", self.now);
         self.engine.poll(self.now);
+        self.engine.check_invariants();
         while let Some(command) = self.engine.poll_command() {
             self.execute_command(command);
         }
