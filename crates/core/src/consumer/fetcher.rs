@@ -521,6 +521,10 @@ impl RequestManager<ConsumerState> for Fetcher {
             self.nodes.retain(|id, node| cluster.node(*id).is_some() || !node.session.is_empty());
         }
     }
+
+    fn check_invariants(&self, state: &ConsumerState) {
+        state.buffer.check_invariants();
+    }
 }
 
 fn node_of(endpoint: NodeEndpoint) -> Option<Node> {

@@ -12,6 +12,8 @@
 //! | `positions.rs` | the positions, and which records are handled |
 //! | `unsaved_starts.rs` | the start positions that a transaction must commit |
 
+use crate::invariant::CHECKED_PARTITIONS_MAX;
+
 mod assignment;
 mod buffered_partition;
 mod filling;
@@ -153,6 +155,31 @@ impl FetchBuffer {
             let readers = state.partitions.values_mut().filter_map(|buffered| buffered.reader.waker.take());
             state.wakers.extend(readers.chain(state.reader.waker.take()));
         });
+    }
+
+    /// Panics if the counted memory differs from the queued records, or if the shared reader would not find a partition's records.
+    pub(super) fn check_invariants(&self) {
+        let state = self.state.lock();
+        if state.partitions.len() > CHECKED_PARTITIONS_MAX {
+            return;
+        }
+        let ready: BTreeSet<&TopicPartition> = state.reader.ready.iter().collect();
+        let mut memory: BTreeMap<NodeId, usize> = BTreeMap::new();
+        for (partition, buffered) in &state.partitions {
+            let mut bytes = 0;
+            for (node, fetched) in buffered.unread.queue.iter().flatten() {
+                bytes += fetched.size;
+                *memory.entry(*node).or_default() += fetched.memory();
+            }
+            assert_eq!(buffered.unread.bytes, bytes, "the unread bytes of {partition}");
+            let is_held = state.is_transactional && buffered.unsaved_start(&self.config).is_some();
+            let has_records = buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
+            let needs_turn = buffered.reader.is_listed || (has_records && !state.is_split);
+            assert!(!needs_turn || ready.contains(partition), "{partition} is missing in the reader's list");
+        }
+        for (node, share) in &state.nodes {
+            assert_eq!(share.bytes, memory.get(node).copied().unwrap_or(0), "the memory of broker {node}");
+        }
     }
 }
 
