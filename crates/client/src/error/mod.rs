@@ -8,6 +8,8 @@
 
 mod from_core;
 mod send_all;
+#[cfg(test)]
+mod table_tests;
 mod transactions;
 
 use std::error::Error as StdError;
