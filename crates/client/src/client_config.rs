@@ -149,7 +149,7 @@ impl<C: SetByName> Settings<C> {
     /// Returns the settings for the core and for the driver. Reads the certificates.
     pub(crate) fn finish(mut self) -> Result<(C, ChannelBuilder)> {
         self.error.map_or(Ok(()), Err)?;
-        let security = self.security.finish().map_err(Error::of_security)?;
+        let security = self.security.finish().map_err(Error::config)?;
         for (key, value) in security.core_settings() {
             self.config.set_by_name(key, value)?;
         }

@@ -24,7 +24,7 @@ use tokio::time::sleep_until;
 
 use crate::clock::Clock;
 use crate::connection::{self, Outgoing};
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::meters::DriverMeter;
 use crate::security::SaslExchange;
 use crate::transport::{ChannelBuilder, Connector};
@@ -68,7 +68,13 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     channels: ChannelBuilder<C>,
     max_frame: usize,
 ) -> Result<DriverHandle> {
-    let failed = |error| Error::of_driver(&error);
+    let failed = |error: std::io::Error| {
+        Error::new(
+            ErrorKind::System,
+            Fault::Environment,
+            format!("cannot start the client's driver: {error}"),
+        )
+    };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = OwnRuntime(Some(runtime.map_err(failed)?));
     if let Some(metrics) = engine.metrics() {

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use milena_core::cluster::TopicPartition;
 use milena_core::config::{ConfigError, ProducerConfig};
-use milena_core::consumer::group::{CommitMode, CommitScope, GroupHandle, MembershipError, RecordOffsets};
-use milena_core::consumer::{FetchedBatches, PartitionError, RecordOrigin};
+use milena_core::consumer::group::{CommitMode, CommitScope, GroupHandle, RecordOffsets};
+use milena_core::consumer::{FetchedBatches, RecordOrigin};
 use milena_core::producer::ProducerShared;
 use milena_core::record::Record;
 use milena_core::time::Instant;
@@ -13,7 +12,7 @@ use milena_core::time::Instant;
 use crate::client_config::ClientConfig;
 use crate::consumer::group::GroupControl;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, Cursor};
-use crate::error::{Error, Result};
+use crate::error::Result;
 pub use crate::process::Process;
 use crate::producer::client::{PartitionChoice, Producer};
 use crate::producer::delivery::Delivery;
@@ -62,22 +61,12 @@ pub fn commit(
 ) -> impl Future<Output = Result<()>> + Send + use<> {
     let pending = control.handle.commit(CommitScope::Records(offsets), CommitMode::Sync, now(control));
     let control = control.clone();
-    async move { control.commit_outcome(control.unless_refused(pending).await?) }
+    async move { control.unless_refused(pending).await? }
 }
 
 /// Returns the topic and the assignment from which a record was read.
 pub fn record_origin(record: &ConsumerRecord) -> RecordOrigin {
     record.origin
-}
-
-/// Converts the error of a partition.
-pub fn partition_error(partition: &TopicPartition, error: PartitionError) -> Error {
-    Error::of_partition(partition, error)
-}
-
-/// Converts the error of a member.
-pub fn membership_error(control: &GroupControl, error: MembershipError) -> Error {
-    control.error_of(error)
 }
 
 /// Owns the batches of a fetch, and decodes their records.

@@ -112,6 +112,13 @@
 //!
 //! There is one [`Error`] type. Its text is for people, and [`Error::kind`] is for programs.
 //!
+//! ```
+//! # use milena::{ErrorKind, Producer};
+//! let error = Producer::builder("localhost:9092").set("linger.mss", "5").build().unwrap_err();
+//! assert_eq!(error.kind(), ErrorKind::Config);
+//! assert_eq!(error.to_string(), "unknown setting `linger.mss`; did you mean `linger.ms`?");
+//! ```
+//!
 //! ```no_run
 //! # async fn run(producer: milena::Producer, waiting: &mut milena::producer::Deliveries) -> milena::Result<()> {
 //! use milena::{ErrorKind, Record};

@@ -13,7 +13,8 @@ pub use milena_core::metadata::{MetadataView, RefreshReason, RefreshReport};
 pub use milena_protocol::Uuid;
 
 use crate::clock::Clock;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::process::fork_error;
 
 /// The current metadata of a client, and its changes.
 #[derive(Clone, Debug)]
@@ -61,14 +62,14 @@ impl MetadataWatch {
     /// Waits until TLS or the login fails at all brokers, and returns the error. Dropping the future has no effect.
     pub async fn authentication_failed(&self) -> Error {
         if self.clock.process.is_forked() {
-            return Error::of_fork(false);
+            return fork_error(false);
         }
         let mut watch = AuthenticationWatch::new(&self.handle);
         let failure = match self.handle.authentication_failure() {
             Some(failure) => failure,
             None => poll_fn(|cx| watch.poll_failure(cx)).await,
         };
-        Error::of_authentication(&failure)
+        Error::from(failure)
     }
 
     /// Waits until any broker has answered.
@@ -87,10 +88,13 @@ impl MetadataWatch {
                 return Ok(());
             }
             if let Some(failure) = self.handle.authentication_failure() {
-                return Err(Error::of_authentication(&failure));
+                return Err(Error::from(failure));
             }
             if view.connection_failures.len() >= view.cluster.nodes().len() {
-                return Err(Error::unreachable(view.connection_failures.values()));
+                let failures: Vec<&str> =
+                    view.connection_failures.values().map(|failure| &**failure).collect();
+                let text = format!("no broker can be reached: {}", failures.join("; "));
+                return Err(Error::new(ErrorKind::Unreachable, Fault::Environment, text).retriable(true));
             }
             changed.await;
         }
@@ -122,7 +126,7 @@ pub(crate) async fn unless_refused<T>(metadata: &MetadataHandle, call: impl Futu
             return Poll::Ready(Ok(outcome));
         }
         let watch = watch.get_or_insert_with(|| AuthenticationWatch::new(metadata));
-        watch.poll_failure(cx).map(|failure| Err(Error::of_authentication(&failure)))
+        watch.poll_failure(cx).map(|failure| Err(Error::from(failure)))
     })
     .await
 }

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// The number of forks between the first process with a client and this one.
 static FORKS: AtomicU32 = AtomicU32::new(0);
@@ -35,8 +35,15 @@ impl Process {
     /// A fatal error that names the fork.
     #[inline]
     pub fn check(self) -> Result<()> {
-        if self.is_forked() { Err(Error::of_fork(false)) } else { Ok(()) }
+        if self.is_forked() { Err(fork_error(false)) } else { Ok(()) }
     }
+}
+
+/// The error of a client or a delivery in the child of a `fork`. The parent may still send a record that was queued.
+#[cold]
+pub(crate) fn fork_error(maybe_written: bool) -> Error {
+    let text = "the client was created before a fork, and works only in the parent process: create a new client after the fork";
+    Error::new(ErrorKind::Closed, Fault::Caller, text).fatal(true).with_maybe_written(maybe_written)
 }
 
 #[cfg(unix)]

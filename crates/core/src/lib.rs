@@ -18,6 +18,7 @@ pub mod cluster;
 pub mod config;
 pub mod consumer;
 pub mod engine;
+pub mod error;
 mod invariant;
 pub mod metadata;
 pub mod metrics;

@@ -77,7 +77,7 @@ impl Admin {
             Error::check_response(response.error_code, None)?;
             let view = call.admin.0.handle.metadata().view();
             let results = elections(response).into_iter().map(|(at, result)| {
-                (at.clone(), result.map_err(|error| Error::of_item(Subject::Partition(at), error, &view)))
+                (at.clone(), result.map_err(|error| Subject::Partition(at).into_error(error, &view)))
             });
             Ok(PerItem(results.collect()))
         })

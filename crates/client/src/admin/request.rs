@@ -60,13 +60,8 @@ impl Call {
         request: Versioned<R>,
         policy: RetryPolicy,
     ) -> impl Future<Output = Result<R::Response>> + Send + use<R> {
-        let handle = self.admin.0.handle.clone();
-        let response = handle.submit(target, request, self.deadline, policy);
-        async move {
-            let response = response.await;
-            let response = response.map_err(|error| Error::of_request(error, &handle.metadata().view()))?;
-            Ok(response.decode::<R>()?)
-        }
+        let response = self.admin.0.handle.submit(target, request, self.deadline, policy);
+        async move { Ok(response.await?.decode::<R>()?) }
     }
 
     /// Sends a request to any broker, and repeats it after a lost response.
@@ -109,13 +104,12 @@ impl Call {
         let pending = check_unique(&keys)
             .map(|()| handle.submit_items(handler, keys.clone(), self.started_at, self.deadline));
         async move {
-            let results = pending?.await;
+            let results = pending?.await?;
             let view = handle.metadata().view();
-            let results =
-                results.map_err(|error| Error::of_request(error, &view))?.into_iter().map(|(key, result)| {
-                    let result = result.map_err(|error| Error::of_item(subject(key.clone()), error, &view));
-                    (key, result)
-                });
+            let results = results.into_iter().map(|(key, result)| {
+                let result = result.map_err(|error| subject(key.clone()).into_error(error, &view));
+                (key, result)
+            });
             Ok(PerItem::in_order(keys, results))
         }
     }

@@ -13,7 +13,7 @@ use milena_protocol::records::{
     AnyRecordBatch, AnyRecords, Headers, NO_TIMESTAMP, Record as DecodedRecord, RecordsError, TimestampType,
 };
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Fault, Result};
 
 /// Records of one partition, in order. Iterating decodes them.
 ///
@@ -118,7 +118,7 @@ impl ConsumerRecord {
             let (partition, offset) =
                 (TopicPartition::new(Arc::clone(&self.topic), self.partition), self.offset);
             let text = format!("cannot deserialize the record at offset {offset} of {partition}: {error}");
-            Error::of_record(&partition, offset, text)
+            unusable_record(&partition, offset, text)
         })
     }
 
@@ -128,7 +128,7 @@ impl ConsumerRecord {
             let text = format!(
                 "the {what} of the record at offset {offset} of {topic}-{partition} is not valid UTF-8: {error}"
             );
-            Error::of_record(&TopicPartition::new(Arc::clone(topic), *partition), *offset, text)
+            unusable_record(&TopicPartition::new(Arc::clone(topic), *partition), *offset, text)
         })
     }
 }
@@ -307,6 +307,11 @@ impl Cursor {
             }
         }
     }
+}
+
+/// The error of a record whose key or value the application cannot use.
+fn unusable_record(partition: &TopicPartition, offset: i64, text: String) -> Error {
+    Error::new(ErrorKind::Corrupt, Fault::Caller, text).at(partition).at_offset(offset)
 }
 
 #[cfg(test)]

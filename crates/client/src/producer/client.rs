@@ -23,6 +23,7 @@ use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::metadata::MetadataWatch;
 use crate::meters::Meter;
+use crate::process::fork_error;
 
 /// Sends records to Kafka.
 ///
@@ -193,13 +194,13 @@ impl Producer {
     ///
     /// # Errors
     /// A record was not queued, and the later ones were not tried. The records before it are queued, and will be sent:
-    /// [`Error::take_deliveries`] returns their deliveries, and [`Error::maybe_written`] is true if there are any.
+    /// [`Deliveries::take_from`] returns their deliveries, and [`Error::maybe_written`] is true if there are any.
     pub async fn send_all<'a>(&self, records: impl IntoIterator<Item = Record<'a>>) -> Result<Deliveries> {
         let mut deliveries = Deliveries::new();
         for record in records {
             match self.send(record).await {
                 Ok(delivery) => deliveries.push(delivery),
-                Err(error) => return Err(error.after_queued(deliveries)),
+                Err(error) => return Err(deliveries.into_error(error)),
             }
         }
         Ok(deliveries)
@@ -225,10 +226,10 @@ impl Producer {
     /// one. Records that have failed before this call do not count: their [`Delivery`] or [`close`](Self::close) returns the error.
     pub async fn flush(&self) -> Result<()> {
         if self.clock.process.is_forked() {
-            return Err(Error::of_fork(true));
+            return Err(fork_error(true));
         }
         let _timer = self.meter().time(SensorId::FlushTime);
-        self.shared.flush().await.map_err(Error::of_undelivered)
+        self.shared.flush().await.map_err(Error::from)
     }
 
     /// Closes the producer: refuses new records, sends the queued ones for at most `timeout`, and fails the rest. Callers that
@@ -239,7 +240,7 @@ impl Producer {
     /// and the first error.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         if self.clock.process.is_forked() {
-            return Err(Error::of_fork(true));
+            return Err(fork_error(true));
         }
         self.shared.begin_close(self.clock.now() + timeout);
         let flush = self.shared.flush();
@@ -250,7 +251,7 @@ impl Producer {
             let maybe_written = one.maybe_written || other.maybe_written;
             Undelivered { maybe_written, ..std::cmp::max_by_key(one, other, |failed| failed.records) }
         });
-        failed.map_or(Ok(()), |failed| Err(Error::of_undelivered(failed)))
+        failed.map_or(Ok(()), |failed| Err(Error::from(failed)))
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.

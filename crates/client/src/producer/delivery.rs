@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
@@ -10,7 +11,7 @@ use milena_core::producer;
 use milena_core::record::RecordMetadata;
 
 use crate::error::{Error, Result};
-use crate::process::Process;
+use crate::process::{Process, fork_error};
 
 /// The future result of a queued record. Any executor can poll it.
 ///
@@ -42,7 +43,7 @@ impl Delivery {
     #[inline]
     pub fn result(&mut self) -> Option<Result<RecordMetadata>> {
         if self.1.is_forked() {
-            return Some(Err(Error::of_fork(true)));
+            return Some(Err(fork_error(true)));
         }
         let outcome = self.0.result()?;
         Some(outcome.map_err(|error| self.failed(&error)))
@@ -59,7 +60,7 @@ impl Future for Delivery {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if self.1.is_forked() {
-            return Poll::Ready(Err(Error::of_fork(true)));
+            return Poll::Ready(Err(fork_error(true)));
         }
         let outcome = ready!(Pin::new(&mut self.0).poll(cx));
         Poll::Ready(outcome.map_err(|error| self.failed(&error)))
@@ -100,10 +101,37 @@ impl Drop for Delivery {
 #[must_use = "the records are queued, not delivered: await `all`"]
 pub struct Deliveries(VecDeque<Delivery>);
 
+/// The error of a `send_all` that has queued only its first records.
+#[derive(Debug, thiserror::Error)]
+#[error("only the first {queued} records were queued: {error}")]
+struct PartlyQueued {
+    queued: usize,
+    error: Error,
+    deliveries: Mutex<Option<Deliveries>>,
+}
+
 impl Deliveries {
     /// An empty set.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// After an error of [`Producer::send_all`](crate::Producer::send_all): returns the deliveries of the records that were queued
+    /// before the refused one. Their number is the index of that record.
+    ///
+    /// None if no record was queued, and after the first call with this error or a clone of it.
+    pub fn take_from(error: &Error) -> Option<Self> {
+        error.cause_as::<PartlyQueued>()?.deliveries.lock().ok()?.take()
+    }
+
+    /// Adds these deliveries to the error of the record after them.
+    pub(super) fn into_error(self, error: Error) -> Error {
+        if self.is_empty() {
+            return error;
+        }
+        let cause =
+            PartlyQueued { queued: self.len(), error: error.clone(), deliveries: Mutex::new(Some(self)) };
+        error.with_text(cause).with_maybe_written(true)
     }
 
     /// Adds a delivery at the end.

@@ -92,7 +92,7 @@ impl TransactSession {
         for outcome in self.rounds.begin(polled)? {
             match outcome {
                 Ok(fetched) => records.push(ConsumerRecords::new(fetched)),
-                Err((partition, error)) => self.next_error = Some(Error::of_partition(&partition, error)),
+                Err(error) => self.next_error = Some(error),
             }
         }
         Ok(Some(TransactBatch {

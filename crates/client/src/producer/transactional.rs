@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use milena_core::cluster::PartitionInfo;
 use milena_core::metrics::SensorId;
-use milena_core::producer::{ProducerIdentity, TransactionHandle};
+use milena_core::producer::{ProducerIdentity, TransactionFailure, TransactionHandle};
 use milena_core::record::Record;
 use milena_metrics::Metrics;
 use tracing::{Instrument, Span, field};
@@ -257,7 +257,7 @@ impl<'a> Transaction<'a> {
         self.producer.clock.process.check()?;
         self.handle.check_open()?;
         self.producer.send(record).await.map_err(|error| {
-            self.handle.fail(error.to_transaction_failure());
+            self.handle.fail(TransactionFailure::of_unqueued(&error));
             error.into_abortable()
         })
     }

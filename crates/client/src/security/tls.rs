@@ -97,7 +97,7 @@ impl Tls {
     pub fn replace_identity(&self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Result<()> {
         let identity = [chain.into(), key.into()].map(Secret::new);
         let settings = self.settings_with(Some(&identity));
-        self.check_own_config(&settings).and_then(|()| settings.identity()).map_err(Error::of_security)?;
+        self.check_own_config(&settings).and_then(|()| settings.identity()).map_err(Error::config)?;
         self.replacement.store(Some(Arc::new(identity)));
         Ok(())
     }

@@ -250,7 +250,7 @@ fn accumulator_81_refused_send_all_keeps_its_deliveries() -> TestResult {
         let records = [0, 1, 9, 2].map(|partition| Record::to("t").partition(partition).value("v"));
         let error = wait(producer.send_all(records)).expect_err("there is no partition 9");
         assert_eq!((error.kind(), error.maybe_written()), (ErrorKind::UnknownPartition, true), "{error}");
-        let queued = error.take_deliveries().ok_or("no deliveries")?;
+        let queued = milena::producer::Deliveries::take_from(&error).ok_or("no deliveries")?;
         assert_eq!(queued.len(), 2);
         wait(queued.all())?;
         Ok(())

@@ -10,9 +10,9 @@ use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
 use super::lookups::{build_lookup, parse_lookup};
-use super::{AdminApiHandler, AdminError, ItemError, ItemResults, RequestForm, Slot};
+use super::{AdminApiHandler, ItemError, ItemResults, RequestForm};
 use crate::backoff::ExponentialBackoff;
-use crate::client::{ClientCore, Completion, Target, UnsentRequest};
+use crate::client::{ClientCore, Completion, Slot, Target, UnsentRequest};
 use crate::cluster::NodeId;
 use crate::metadata::RefreshReason;
 use crate::network::{RequestFailure, RequestToken, Response};
@@ -41,7 +41,6 @@ pub(super) trait AnyApiDriver: Debug + Send {
     fn poll(&mut self, client: &mut ClientCore, now: Instant) -> Option<Instant>;
     /// Handles a completion, if the request belongs to this call.
     fn handle_completion(&mut self, completion: &Completion, now: Instant);
-    fn fail(&self, error: AdminError);
 }
 
 /// Finds the broker of each item, sends one request per broker, and repeats only the items that have failed. Kafka: `AdminApiDriver`.
@@ -359,10 +358,6 @@ impl<H: AdminApiHandler> AnyApiDriver for AdminApiDriver<H> {
             batch.source = completion.node.map(|node| node.id);
         }
         self.complete_batch(completion.token, completion.result.as_ref(), now);
-    }
-
-    fn fail(&self, error: AdminError) {
-        self.slot.complete(Err(error));
     }
 }
 

@@ -22,7 +22,6 @@ mod config;
 mod groups;
 mod lookups;
 mod offsets;
-mod pending;
 mod requests;
 mod retry;
 
@@ -35,28 +34,7 @@ pub use offsets::{
     AlterGroupOffsetsHandler, DeleteGroupOffsetsHandler, ListGroupOffsetsHandler, ListOffsetsHandler,
     OffsetAndMetadata, OffsetAndTimestamp,
 };
-pub(crate) use pending::Slot;
-pub use pending::{Pending, PendingResponse};
-pub use requests::{AdminEngine, AdminHandle};
+pub use requests::{AdminEngine, AdminHandle, PendingResponse};
 pub use retry::{RetryPolicy, Verdict};
 
 pub use crate::client::Target;
-use crate::engine::DRIVER_LOST;
-use crate::network::RequestFailure;
-
-/// Why a request has no answer.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum AdminError {
-    /// The request has failed and the retry policy does not allow a retry, or its deadline has passed.
-    #[error(transparent)]
-    Request(#[from] RequestFailure),
-    /// The maximum number of requests is waiting. Try again when some of them are complete.
-    #[error("{0} requests are waiting already")]
-    QueueFull(usize),
-    /// The client is closed.
-    #[error("the client is closed")]
-    Closed,
-    /// The client's driver has panicked: a bug in the client.
-    #[error("{}", DRIVER_LOST)]
-    DriverLost,
-}

@@ -1,19 +1,20 @@
 //! [`AdminEngine`]: sends the requests of an admin client.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::api_driver::{AdminApiDriver, AnyApiDriver};
-use super::pending::Slot;
-use super::{AdminApiHandler, AdminError, ItemResults, Pending, PendingResponse, RetryPolicy, Verdict};
+use super::{AdminApiHandler, ItemResults, RetryPolicy, Verdict};
 use crate::backoff::ExponentialBackoff;
-use crate::client::{ClientEngine, ClientHandle, Completion, RequestManager, Target, Turn, UnsentRequest};
+use crate::client::{
+    CallQueue, CallReceiver, ClientEngine, ClientHandle, Completion, Pending, RequestManager, Slot, Target,
+    Turn, UnsentRequest,
+};
 use crate::config::ClientConfig;
+use crate::error::Error;
 use crate::metadata::{MetadataHandle, MetadataTopics};
 use crate::metrics::MetricsRole;
-use crate::network::{NodeStateChange, OutboundRequest, RequestToken};
+use crate::network::{NodeStateChange, OutboundRequest, RequestToken, Response};
 use crate::signal::Signal;
 use crate::time::Instant;
 
@@ -23,27 +24,20 @@ const REQUESTS_MAX: usize = 10_000;
 /// Maximum number of requests in flight to one broker. A simple consumer sends requests for many partitions to the same leader.
 const IN_FLIGHT_MAX: usize = 100;
 
-#[derive(Debug)]
-struct Submission {
-    target: Target,
-    request: UnsentRequest,
-    call: Call,
-}
+/// The response to a request of any API.
+pub type PendingResponse = Pending<Response>;
 
-#[derive(Debug, Default)]
-struct Queue {
-    submissions: VecDeque<Submission>,
-    api_drivers: Vec<Box<dyn AnyApiDriver>>,
-    /// The number of requests, queued and in flight.
-    requests: usize,
-    /// The error for new requests, after the engine has ended.
-    refusal: Option<AdminError>,
+/// A call that the driver has not seen yet.
+#[derive(Debug)]
+enum Submission {
+    Request(Target, UnsentRequest, Call),
+    Items(Box<dyn AnyApiDriver>),
 }
 
 /// The callers' side of an [`AdminEngine`]. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct AdminHandle {
-    queue: Arc<Mutex<Queue>>,
+    queue: Arc<CallQueue<Submission>>,
     client: ClientHandle,
     backoff: ExponentialBackoff,
     max_retries: u32,
@@ -63,14 +57,14 @@ impl AdminHandle {
         deadline: Instant,
         policy: RetryPolicy,
     ) -> PendingResponse {
-        self.enqueue(|queue, slot| {
+        self.queue.submit(|slot| {
             let retries_lost = policy.retries_lost();
             let request = UnsentRequest {
                 retries_lost,
                 max_retries: self.max_retries,
                 ..UnsentRequest::new(request, deadline)
             };
-            queue.submissions.push_back(Submission { target, request, call: Call { policy, slot } });
+            Some(Submission::Request(target, request, Call { policy, slot }))
         })
     }
 
@@ -83,33 +77,11 @@ impl AdminHandle {
         deadline: Instant,
     ) -> Pending<ItemResults<H::Key, H::Value>> {
         keys.sort();
-        self.enqueue(|queue, slot| {
-            queue.api_drivers.push(Box::new(AdminApiDriver::new(
-                handler,
-                keys,
-                self.backoff,
-                self.max_retries,
-                now,
-                deadline,
-                slot,
-            )));
+        self.queue.submit(|slot| {
+            let driver =
+                AdminApiDriver::new(handler, keys, self.backoff, self.max_retries, now, deadline, slot);
+            Some(Submission::Items(Box::new(driver)))
         })
-    }
-
-    fn enqueue<T>(&self, add: impl FnOnce(&mut Queue, Slot<T>)) -> Pending<T> {
-        let (slot, pending) = Slot::new();
-        let mut queue = self.queue.lock();
-        if let Some(refusal) = &queue.refusal {
-            slot.complete(Err(refusal.clone()));
-        } else if queue.requests >= REQUESTS_MAX {
-            slot.complete(Err(AdminError::QueueFull(REQUESTS_MAX)));
-        } else {
-            queue.requests += 1;
-            add(&mut queue, slot);
-        }
-        drop(queue);
-        self.client.signal().notify();
-        pending
     }
 
     /// The metadata of the cluster. The engine refreshes it.
@@ -127,9 +99,9 @@ impl AdminHandle {
         self.client.signal()
     }
 
-    /// Ends the engine. Requests without a response fail with [`AdminError::Closed`].
+    /// Ends the engine. Requests without a response fail.
     pub fn close(&self) {
-        self.queue.lock().refusal.get_or_insert(AdminError::Closed);
+        self.queue.close();
         // Only the last telemetry push delays the close, and it has its own timeout.
         self.client.begin_close(Instant::FAR_FUTURE);
     }
@@ -150,9 +122,8 @@ impl AdminEngine {
         config.allow_auto_create_topics = Some(false);
         config.max_in_flight = IN_FLIGHT_MAX;
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
-        let queue = Arc::<Mutex<Queue>>::default();
-        let requests =
-            AdminRequests { queue: Arc::clone(&queue), calls: BTreeMap::new(), api_drivers: Vec::new() };
+        let (queue, submissions) = CallQueue::bounded(client.signal(), REQUESTS_MAX);
+        let requests = AdminRequests { submissions, calls: BTreeMap::new(), api_drivers: Vec::new() };
         let backoff = ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max);
         let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
         (engine, AdminHandle { queue, client, backoff, max_retries: u32::MAX })
@@ -163,13 +134,13 @@ impl AdminEngine {
 #[derive(Debug)]
 struct Call {
     policy: RetryPolicy,
-    slot: Slot,
+    slot: Slot<Response>,
 }
 
 /// Passes the callers' requests to the client core, and returns the results.
 #[derive(Debug)]
 struct AdminRequests {
-    queue: Arc<Mutex<Queue>>,
+    submissions: CallReceiver<Submission>,
     /// At most [`REQUESTS_MAX`].
     calls: BTreeMap<RequestToken, Call>,
     api_drivers: Vec<Box<dyn AnyApiDriver>>,
@@ -177,24 +148,22 @@ struct AdminRequests {
 
 impl RequestManager<()> for AdminRequests {
     fn poll(&mut self, turn: &mut Turn<'_, ()>) -> Instant {
-        let mut queue = self.queue.lock();
         let is_abandoned = |_: &RequestToken, call: &mut Call| call.slot.is_abandoned();
         for (token, _) in self.calls.extract_if(.., is_abandoned) {
-            queue.requests -= 1;
             turn.client.cancel(token);
         }
-        for Submission { target, request, call } in queue.submissions.drain(..) {
-            self.calls.insert(turn.client.submit(target, request, turn.now), call);
+        for submission in self.submissions.drain() {
+            match submission {
+                Submission::Request(target, request, call) => {
+                    self.calls.insert(turn.client.submit(target, request, turn.now), call);
+                }
+                Submission::Items(driver) => self.api_drivers.push(driver),
+            }
         }
-        self.api_drivers.append(&mut queue.api_drivers);
-        drop(queue);
         let mut poll_at = Instant::FAR_FUTURE;
         self.api_drivers.retain_mut(|driver| {
             let next_at = driver.poll(turn.client, turn.now);
-            match next_at {
-                Some(at) => poll_at = poll_at.min(at),
-                None => self.queue.lock().requests -= 1,
-            }
+            poll_at = next_at.map_or(poll_at, |at| poll_at.min(at));
             next_at.is_some()
         });
         poll_at
@@ -218,25 +187,9 @@ impl RequestManager<()> for AdminRequests {
         {
             return turn.client.retry(completion, code, turn.now);
         }
-        if let Some(call) = self.calls.remove(&token) {
-            self.queue.lock().requests -= 1;
-            call.slot.complete(completion.result.map_err(AdminError::from));
-        }
-    }
-}
-
-impl Drop for AdminRequests {
-    /// All requests without a response fail, and new ones too. If [`AdminHandle::close`] was not called before, the driver has panicked.
-    fn drop(&mut self) {
-        let mut queue = self.queue.lock();
-        let refusal = queue.refusal.get_or_insert(AdminError::DriverLost).clone();
-        let unsent = std::mem::take(&mut queue.submissions);
-        self.api_drivers.append(&mut queue.api_drivers);
-        drop(queue);
-        self.api_drivers.iter().for_each(|driver| driver.fail(refusal.clone()));
-        let calls = std::mem::take(&mut self.calls).into_values();
-        for Call { slot, .. } in calls.chain(unsent.into_iter().map(|submission| submission.call)) {
-            slot.complete(Err(refusal.clone()));
+        if let Some(mut call) = self.calls.remove(&token) {
+            let cluster = turn.client.metadata.cluster();
+            call.slot.complete(completion.result.map_err(|failure| Error::from_failure(failure, cluster)));
         }
     }
 }

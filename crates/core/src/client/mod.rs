@@ -18,6 +18,7 @@
 //! | `throttle.rs` | throttle_time_ms |
 
 mod caller_timeouts;
+pub(crate) mod calls;
 mod client_core;
 mod client_engine;
 mod client_handle;
@@ -30,6 +31,8 @@ mod telemetry;
 mod throttle;
 mod unsent_requests;
 
+pub use calls::Pending;
+pub(crate) use calls::{CallQueue, CallReceiver, Slot};
 pub use client_core::ClientCore;
 pub use client_engine::ClientEngine;
 pub use client_handle::ClientHandle;

@@ -1,16 +1,15 @@
-//! [`ConsumerHandle`]: the application's handle of a consumer, and the mailbox for its driver.
+//! [`ConsumerHandle`]: the application's handle of a consumer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
-use super::{FetchBuffer, FetchOutcome, LeaderRequestError, StartAt};
-use crate::admin::{AdminError, OffsetAndTimestamp, Pending, Slot};
-use crate::client::ClientHandle;
+use super::{FetchBuffer, FetchOutcome, FetchedBatches, StartAt};
+use crate::admin::OffsetAndTimestamp;
+use crate::client::{CallQueue, ClientHandle, Pending, Slot};
 use crate::cluster::TopicPartition;
+use crate::error::Result;
 use crate::metadata::MetadataHandle;
 use crate::time::Instant;
 
@@ -22,7 +21,7 @@ pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub type Offsets = BTreeMap<TopicPartition, OffsetAndTimestamp>;
 
 /// The future result of [`ConsumerHandle::find_offsets`].
-pub type PendingOffsets = Pending<Result<Offsets, LeaderRequestError>>;
+pub type PendingOffsets = Pending<Offsets>;
 
 /// A call that waits for offsets.
 #[derive(Debug)]
@@ -31,39 +30,14 @@ pub(super) struct OffsetsCall {
     /// Whether a timestamp after the last record gives the end of the log, instead of no offset.
     pub(super) falls_back_to_end: bool,
     pub(super) deadline: Instant,
-    pub(super) slot: Slot<Result<Offsets, LeaderRequestError>>,
-}
-
-/// Calls that the driver has not processed yet.
-#[derive(Debug, Default)]
-struct ConsumerMail {
-    calls: Vec<OffsetsCall>,
-    /// The error for new calls, if they are refused.
-    refusal: Option<AdminError>,
-}
-
-/// Passes the application's requests to the [`OffsetsManager`](super::OffsetsManager).
-#[derive(Debug, Default)]
-pub(super) struct Mailbox(Mutex<ConsumerMail>);
-
-impl Mailbox {
-    pub(super) fn take(&self) -> Vec<OffsetsCall> {
-        std::mem::take(&mut self.0.lock().calls)
-    }
-
-    /// Refuses new calls. Returns the calls that the driver has not processed, and the error for them.
-    pub(super) fn refuse(&self, refusal: AdminError) -> (Vec<OffsetsCall>, AdminError) {
-        let mut mail = self.0.lock();
-        let refusal = mail.refusal.get_or_insert(refusal).clone();
-        (std::mem::take(&mut mail.calls), refusal)
-    }
+    pub(super) slot: Slot<Offsets>,
 }
 
 /// The application's handle of a consumer. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ConsumerHandle {
     pub(super) client: ClientHandle,
-    pub(super) mailbox: Arc<Mailbox>,
+    pub(super) calls: Arc<CallQueue<OffsetsCall>>,
     pub(super) buffer: Arc<FetchBuffer>,
 }
 
@@ -100,15 +74,7 @@ impl ConsumerHandle {
         falls_back_to_end: bool,
         deadline: Instant,
     ) -> PendingOffsets {
-        let (slot, pending) = Slot::new();
-        let mut mail = self.mailbox.0.lock();
-        match &mail.refusal {
-            Some(refusal) => slot.complete(Err(refusal.clone())),
-            None => mail.calls.push(OffsetsCall { starts, falls_back_to_end, deadline, slot }),
-        }
-        drop(mail);
-        self.client.signal().notify();
-        pending
+        self.calls.submit(|slot| Some(OffsetsCall { starts, falls_back_to_end, deadline, slot }))
     }
 
     /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, pause and records.
@@ -146,7 +112,7 @@ impl ConsumerHandle {
         self.buffer.limit_unread(bytes.max(1));
     }
 
-    /// Makes polls return [`EndReached`](super::PartitionError::EndReached) each time a partition has no more records.
+    /// Makes [`poll_outcome`](Self::poll_outcome) return [`FetchOutcome::EndReached`] each time a partition has no more records.
     pub fn report_ends(&self) {
         self.buffer.report_ends();
     }
@@ -193,18 +159,36 @@ impl ConsumerHandle {
 
     /// Returns the next batches of any partition, or the error that ended the reading of one. None if no partition is being
     /// read, or the client has ended.
-    pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
+    ///
+    /// The driver retries after an authorization error, and if the committed offset is unavailable. Most other errors need a seek.
+    pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Result<FetchedBatches>>> {
+        self.poll_batches(None, cx)
+    }
+
+    /// Like [`poll_next`](Self::poll_next), and also returns the ends of partitions.
+    pub fn poll_outcome(&self, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
         self.poll_take(None, cx)
     }
 
     /// Like [`poll_next`](Self::poll_next). `of` selects one partition.
-    pub(super) fn poll_take(
+    pub(super) fn poll_batches(
         &self,
         of: Option<&TopicPartition>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<FetchOutcome>> {
+    ) -> Poll<Option<Result<FetchedBatches>>> {
+        while let Some(outcome) = ready!(self.poll_take(of, cx)) {
+            match outcome {
+                FetchOutcome::Batches(fetched) => return Poll::Ready(Some(Ok(fetched))),
+                FetchOutcome::Failed(_, error) => return Poll::Ready(Some(Err(error))),
+                FetchOutcome::EndReached(..) => {}
+            }
+        }
+        Poll::Ready(None)
+    }
+
+    fn poll_take(&self, of: Option<&TopicPartition>, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
         let mut next = self.buffer.poll_take(of, self.client.signal(), cx);
-        if let Poll::Ready(Some(Ok(fetched))) = &mut next {
+        if let Poll::Ready(Some(FetchOutcome::Batches(fetched))) = &mut next {
             fetched.origin.buffer = Some(Arc::<FetchBuffer>::downgrade(&self.buffer));
             fetched.record_consumed(&mut self.client.metrics().lock());
         }
@@ -214,7 +198,7 @@ impl ConsumerHandle {
     /// Ends the driver. Calls without an answer fail. Before that, the driver asks the brokers to close its fetch sessions, for
     /// at most a second.
     pub fn close(&self, now: Instant) {
-        drop(self.mailbox.refuse(AdminError::Closed));
+        self.calls.close();
         self.client.begin_close(now + CLOSE_TIMEOUT);
     }
 }

@@ -12,8 +12,9 @@ use milena_protocol::records::{
 use parking_lot::Mutex;
 
 use super::shared_response::{COPIED_SLICE_MAX, SharedResponse};
-use super::{BatchOrigin, ConsumerConfig, FetchPosition, PartitionError, RecordOrigin};
+use super::{BatchOrigin, ConsumerConfig, FetchPosition, RecordOrigin};
 use crate::cluster::TopicPartition;
+use crate::error::Error;
 
 /// The maximum size of a decompressed batch in bytes.
 pub const DECOMPRESSED_MAX: usize = 256 << 20;
@@ -159,7 +160,7 @@ impl FetchedBatches {
         topic_id: Uuid,
         from: FetchPosition,
         data: PartitionData,
-    ) -> (Self, Option<PartitionError>) {
+    ) -> (Self, Option<Error>) {
         let mut aborted = data.aborted_transactions.unwrap_or_default();
         aborted.sort_by_key(|transaction| transaction.first_offset);
         let mut fetched = Self {
@@ -172,8 +173,8 @@ impl FetchedBatches {
         fetched.batches.shrink_to_fit();
         let bytes: usize = fetched.batches.iter().map(|batch| batch.bytes().len()).sum();
         fetched.memory = bytes + size_of_val(&fetched.batches[..]) + size_of::<Self>();
-        let offset = fetched.next_offset;
-        (fetched, error.map(|source| PartitionError::Records { offset, source }))
+        let error = error.map(|error| Error::of_records(&fetched.partition, fetched.next_offset, &error));
+        (fetched, error)
     }
 
     fn read_batches(&mut self, records: Bytes) -> Result<(), RecordsError> {
@@ -277,7 +278,7 @@ impl FetchedBatches {
     ///
     /// # Errors
     /// The error of the first damaged batch. The batches before it stay, and [`next_offset`](Self::next_offset) is the offset after them.
-    pub(super) fn verify(&mut self, check_crcs: bool) -> Result<(), PartitionError> {
+    pub(super) fn verify(&mut self, check_crcs: bool) -> Result<(), Error> {
         let mut aborted = std::mem::take(&mut self.aborted).into_iter().peekable();
         let mut ongoing = BTreeSet::new();
         let (mut offset, mut epoch) = (self.from, self.epochs.0);
@@ -300,7 +301,7 @@ impl FetchedBatches {
         });
         let Some(source) = damage else { return Ok(()) };
         (self.next_offset, self.epochs.1) = (offset, epoch);
-        Err(PartitionError::Records { offset, source })
+        Err(Error::of_records(&self.partition, offset, &source))
     }
 }
 
@@ -332,7 +333,7 @@ pub(super) mod tests {
         batch(Seal { base_offset, ..Default::default() })
     }
 
-    fn read(from: i64, records: Vec<u8>) -> (FetchedBatches, Option<PartitionError>) {
+    fn read(from: i64, records: Vec<u8>) -> (FetchedBatches, Option<Error>) {
         let data = PartitionData { records: Some(records.into()), ..Default::default() };
         FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, FetchPosition::new(from), data)
     }
@@ -370,7 +371,7 @@ pub(super) mod tests {
         let (mut fetched, error) = read(10, [batch_at(10), damaged, batch_at(12)].concat());
         assert!(error.is_none(), "the driver checks only the headers");
         let error = fetched.verify(true).expect_err("a wrong checksum");
-        assert!(matches!(error, PartitionError::Records { offset: 11, .. }), "{error}");
+        assert_eq!((error.kind(), error.offset()), (crate::error::ErrorKind::Corrupt, Some(11)), "{error}");
         assert_eq!((fetched.next_offset, fetched.batches.len()), (11, 1));
     }
 

@@ -18,13 +18,11 @@ use super::fetch_session_handler::{FetchSessionHandler, PartitionFetch};
 use super::missing_topics::{MissingTopics, refused_topics};
 use super::offset_query::is_retriable_failure;
 use super::shared_response::SharedResponse;
-use super::{
-    ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, LeaderRequestError,
-    PartitionError,
-};
+use super::{ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, errors};
 use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::cluster::{Node, NodeId, PartitionInfo, TopicPartition};
+use crate::error::Error;
 use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::Traffic;
 use crate::network::{ClientRequest, Lane, NodeStateChange, RequestToken, StateChange};
@@ -141,7 +139,7 @@ impl Fetcher {
             turn.state.subscription.await_reset(partition);
             turn.poll_again = true;
         } else {
-            turn.state.fail(partition, PartitionError::TopicRecreated);
+            turn.state.fail(partition, errors::topic_recreated(partition));
         }
     }
 
@@ -204,7 +202,7 @@ impl Fetcher {
         }
         for (topic, code) in refused_topics(metadata) {
             for partition in turn.state.subscription.partitions_of(topic) {
-                turn.state.report(&partition, PartitionError::Refused(code));
+                turn.state.report(&partition, errors::partition_refused(&partition, code));
             }
         }
     }
@@ -324,7 +322,7 @@ fn handle_partition(
         // If the leader cannot read its disk, a retry does not help.
         ErrorCode::CORRUPT_MESSAGE => {
             let source = RecordsError::Malformed { what: "the broker has returned CORRUPT_MESSAGE" };
-            return turn.state.fail(partition, PartitionError::Records { offset: position.offset, source });
+            return turn.state.fail(partition, Error::of_records(partition, position.offset, &source));
         }
         code if code.is_retriable() => {
             tracing::debug!(%partition, %code, "the fetch failed and will be retried");
@@ -340,7 +338,7 @@ fn handle_partition(
             return;
         }
         code => {
-            turn.state.report(partition, PartitionError::Refused(code));
+            turn.state.report(partition, errors::partition_refused(partition, code));
             return turn.state.subscription.retry_later(partition, turn.now);
         }
     }
@@ -407,7 +405,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         let timeout = self.config.missing_topic_timeout;
         for topic in self.missing_topics.take_expired(timeout, &turn.client.metadata) {
             for partition in turn.state.subscription.partitions_of(&topic) {
-                turn.state.fail(&partition, PartitionError::TopicDeleted);
+                turn.state.fail(&partition, errors::topic_deleted(&partition));
             }
         }
         for partition in turn.state.subscription.take_changed(turn.now) {
@@ -428,7 +426,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         let Some((id, node)) = self.nodes.iter_mut().find(|(_, node)| is_of(node)) else { return };
         let id = *id;
         node.in_flight = None;
-        let error = match turn.client.decode::<FetchRequest>(&completion, turn.now) {
+        let (error, is_session_lost) = match turn.client.decode::<FetchRequest>(&completion, turn.now) {
             Ok(response) => match node.session.handle_response(&response) {
                 Ok(()) => {
                     node.failures = 0;
@@ -437,43 +435,36 @@ impl RequestManager<ConsumerState> for Fetcher {
                     let shared = SharedResponse { number: self.responses, node: id, size };
                     return self.handle_response(shared, response, turn);
                 }
-                Err(code) => LeaderRequestError::Refused(code),
+                Err(code) => {
+                    if code.is_unknown() {
+                        tracing::warn!(node = id, %code, "a fetch failed and will be retried");
+                    } else if !code.is_retriable() {
+                        for partition in node.session.partitions() {
+                            turn.state
+                                .report(partition, errors::fetch_failed(partition, Error::from_code(code)));
+                        }
+                    }
+                    (Error::from_code(code), is_session_error(code))
+                }
             },
             Err(failure) => {
                 node.session.restart();
-                LeaderRequestError::Request(failure)
-            }
-        };
-        let may_pass = match &error {
-            LeaderRequestError::Request(failure) => is_retriable_failure(failure),
-            LeaderRequestError::Refused(code) => {
-                if code.is_unknown() {
-                    tracing::warn!(node = id, %code, "a fetch failed and will be retried");
-                } else if !code.is_retriable() {
+                if !is_retriable_failure(&failure) {
                     for partition in node.session.partitions() {
-                        turn.state.report(partition, error.clone().into());
+                        turn.state.fail(partition, errors::fetch_failed(partition, failure.clone().into()));
                     }
+                    return;
                 }
-                true
+                (failure.into(), false)
             }
-            LeaderRequestError::Incomplete(_) | LeaderRequestError::NotAuthorized(_) => false,
         };
-        if may_pass {
-            tracing::debug!(node = id, %error, "a fetch failed and will be retried");
-            let is_session_lost =
-                matches!(error, LeaderRequestError::Refused(code) if is_session_error(code));
-            // Request a new session at once, but use the backoff if that fails again.
-            if !is_session_lost || node.failures > 0 {
-                node.retry_at = turn.now + self.backoff.after(node.failures, &mut self.rng);
-                turn.client.metadata.request_update(RefreshReason::Requested);
-            }
-            node.failures = node.failures.saturating_add(1);
-            return;
+        tracing::debug!(node = id, %error, "a fetch failed and will be retried");
+        // Request a new session at once, but use the backoff if that fails again.
+        if !is_session_lost || node.failures > 0 {
+            node.retry_at = turn.now + self.backoff.after(node.failures, &mut self.rng);
+            turn.client.metadata.request_update(RefreshReason::Requested);
         }
-        let partitions: Vec<TopicPartition> = node.session.partitions().cloned().collect();
-        for partition in partitions {
-            turn.state.fail(&partition, error.clone().into());
-        }
+        node.failures = node.failures.saturating_add(1);
     }
 
     /// Returns to the leader of partitions whose follower does not respond or is gone.

@@ -19,12 +19,12 @@
 //! | `offset_query.rs` | `OffsetQuery`: looks up offsets with one request per leader, and retries |
 //! | `group/` | members of consumer groups |
 //! | `share/` | members of share groups |
-//! | `config.rs`, `error.rs` | settings and errors |
+//! | `config.rs`, `errors.rs` | settings and errors |
 
 mod batch_origin;
 mod config;
 mod consumer_handle;
-mod error;
+pub(crate) mod errors;
 mod fetch_buffer;
 mod fetch_metrics;
 mod fetch_session_handler;
@@ -46,14 +46,14 @@ pub use crate::admin::OffsetAndTimestamp;
 pub use batch_origin::{BatchOrigin, RecordOrigin};
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
-pub use error::{LeaderRequestError, PartitionError};
 pub use fetch_buffer::FetchOutcome;
 pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of};
 pub use response_compactor::{ResponseCompactor, SparseResponses};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
-use crate::client::ClientEngine;
+use crate::client::{CallQueue, ClientEngine};
 use crate::cluster::TopicPartition;
+use crate::error::Error;
 use crate::metadata::MetadataTopics;
 use crate::metrics::MetricsRole;
 use crate::time::{Instant, WallClock};
@@ -102,14 +102,14 @@ impl ConsumerState {
     }
 
     /// Returns an error to the application once, while the driver retries.
-    fn report(&self, partition: &TopicPartition, error: PartitionError) {
+    fn report(&self, partition: &TopicPartition, error: Error) {
         if let Some(known) = self.subscription.get(partition) {
             self.buffer.report(known.id, partition, error);
         }
     }
 
     /// Stops reading a partition. The application gets the error after the last records.
-    fn fail(&mut self, partition: &TopicPartition, error: PartitionError) {
+    fn fail(&mut self, partition: &TopicPartition, error: Error) {
         if let Some(known) = self.subscription.get(partition) {
             self.buffer.fail(known.id, partition, error);
             self.subscription.remove(partition);
@@ -160,10 +160,10 @@ impl ConsumerEngine {
         {
             client.metrics().lock().describe_client(name, value);
         }
-        let mailbox = Arc::default();
-        let offsets = OffsetsManager::new(&config, &mailbox, clock, seed ^ 5);
+        let (calls, new_calls) = CallQueue::new(client.signal());
+        let offsets = OffsetsManager::new(&config, new_calls, clock, seed ^ 5);
         let (engine, handle) =
-            add_group(engine, ConsumerHandle { client, mailbox, buffer: Arc::clone(&buffer) });
+            add_group(engine, ConsumerHandle { client, calls, buffer: Arc::clone(&buffer) });
         let engine = engine.with(offsets).with(Fetcher::new(&config, seed ^ 6));
         let role = if group_id.is_empty() { MetricsRole::Consumer } else { MetricsRole::GroupMember };
         let probe = move |sensors: &mut _| fetch_metrics::probe_positions(&buffer, sensors);

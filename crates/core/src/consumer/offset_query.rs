@@ -11,9 +11,10 @@ use milena_protocol::messages::{
 use milena_protocol::{ErrorCode, VersionRange};
 
 use super::subscription_state::RETRY_MIN;
-use super::{FetchId, IsolationLevel, LeaderRequestError};
+use super::{FetchId, IsolationLevel, errors};
 use crate::client::{ClientCore, Completion, Target};
 use crate::cluster::{NodeId, TopicPartition};
+use crate::error::Error;
 use crate::metadata::RefreshReason;
 use crate::network::{ClientRequest, RequestFailure, RequestToken};
 use crate::time::Instant;
@@ -51,13 +52,21 @@ impl OffsetAnswer {
     }
 }
 
-/// The result for one partition. After an error in a response, the query asks again. All other results are final.
+/// What a request has found out about a partition.
+#[derive(Debug)]
+pub(super) enum QueryOutcome {
+    Ended(Result<OffsetAnswer, RequestFailure>),
+    /// The response has an error for the application. The query asks again.
+    Refused(Error),
+}
+
+/// The outcome for one partition.
 #[derive(Debug)]
 pub(super) struct QueriedOffset {
     pub(super) partition: TopicPartition,
     /// The position that needs the offset.
     pub(super) id: FetchId,
-    pub(super) result: Result<OffsetAnswer, LeaderRequestError>,
+    pub(super) outcome: QueryOutcome,
 }
 
 /// A partition in a request, with its leader epoch.
@@ -181,51 +190,38 @@ impl OffsetQuery {
             let Some(asked) = queried.asked.take_if(|asked| asked.token == completion.token) else {
                 continue;
             };
-            let answer = match &answers {
-                Ok(answers) => {
-                    let incomplete = || LeaderRequestError::Incomplete(partition.clone());
-                    answers.get(partition).copied().ok_or_else(incomplete)
+            let id = queried.id;
+            let with = |outcome| QueriedOffset { partition: partition.clone(), id, outcome };
+            let error = match answers.as_ref().map(|answers| answers.get(partition).copied()) {
+                Ok(Some((ErrorCode::NONE, answer))) => {
+                    let answer = OffsetAnswer { leader_epoch: asked.leader_epoch, ..answer };
+                    ended.push(with(QueryOutcome::Ended(Ok(answer))));
+                    continue;
                 }
-                Err(failure) => Err(failure.clone().into()),
-            };
-            let answer = answer.and_then(|(code, answer)| {
-                let answer = OffsetAnswer { leader_epoch: asked.leader_epoch, ..answer };
-                if code.is_ok() { Ok(answer) } else { Err(LeaderRequestError::Refused(code)) }
-            });
-            let error = match &answer {
-                Err(error @ LeaderRequestError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => {
-                    let result = Err(LeaderRequestError::NotAuthorized(partition.clone()));
-                    refused.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
-                    error.to_string()
-                }
-                // Like in Java, this includes an unexpected exception in the broker (consumer_91).
-                Err(LeaderRequestError::Refused(code)) if code.is_retriable() || code.is_unknown() => {
-                    if code.is_unknown() {
+                Ok(Some((code, _))) => {
+                    if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+                        refused.push(with(QueryOutcome::Refused(errors::not_authorized(partition))));
+                    } else if code.is_unknown() {
+                        // Like in Java, an unexpected exception in the broker is retried (consumer_91).
                         tracing::warn!(%partition, %code, "the lookup of an offset failed and will be retried");
+                    } else if !code.is_retriable() {
+                        refused.push(with(QueryOutcome::Refused(Error::from_code(code))));
+                    } else if code.is_invalid_metadata() {
+                        client.metadata.request_update(RefreshReason::Stale(code));
                     }
-                    if code.is_invalid_metadata() {
-                        client.metadata.request_update(RefreshReason::Stale(*code));
-                    }
-                    format!("{code}: {}", code.message())
+                    Error::from_code(code)
                 }
-                Err(error @ (LeaderRequestError::Refused(_) | LeaderRequestError::Incomplete(_))) => {
-                    let result = Err(error.clone());
-                    refused.push(QueriedOffset { partition: partition.clone(), id: queried.id, result });
-                    error.to_string()
+                Ok(None) => {
+                    refused.push(with(QueryOutcome::Refused(errors::partition_missing(partition))));
+                    errors::partition_missing(partition)
                 }
-                Err(LeaderRequestError::Request(failure)) if is_retriable_failure(failure) => {
-                    failure.to_string()
-                }
-                _ => {
-                    ended.push(QueriedOffset {
-                        partition: partition.clone(),
-                        id: queried.id,
-                        result: answer,
-                    });
+                Err(failure) if is_retriable_failure(failure) => failure.clone().into(),
+                Err(failure) => {
+                    ended.push(with(QueryOutcome::Ended(Err(failure.clone()))));
                     continue;
                 }
             };
-            self.last_error = Some(error.into());
+            self.last_error = Some(error.to_string().into());
             queried.retry_at = now + backoff(queried.failures).max(RETRY_MIN);
             queried.failures = queried.failures.saturating_add(1);
         }

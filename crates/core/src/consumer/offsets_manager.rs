@@ -8,17 +8,16 @@ use milena_protocol::records::NO_TIMESTAMP;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::consumer_handle::{Mailbox, OffsetsCall};
-use super::offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset};
+use super::consumer_handle::OffsetsCall;
+use super::offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset, QueryOutcome};
 use super::start_at::{LookupStep, OffsetLookup};
 use super::{
-    ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, LeaderRequestError,
-    OffsetAndTimestamp, Offsets, PartitionError,
+    ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, OffsetAndTimestamp, Offsets, errors,
 };
-use crate::admin::{AdminError, Slot};
 use crate::backoff::ExponentialBackoff;
-use crate::client::{Completion, RequestManager, Turn};
+use crate::client::{CallReceiver, Completion, RequestManager, Slot, Turn};
 use crate::cluster::TopicPartition;
+use crate::error::Error;
 use crate::metadata::MetadataChange;
 use crate::network::RequestFailure;
 use crate::time::{Instant, WallClock};
@@ -36,7 +35,7 @@ enum Purpose {
 
 #[derive(Debug)]
 struct WaitingCall {
-    slot: Slot<Result<Offsets, LeaderRequestError>>,
+    slot: Slot<Offsets>,
     /// The partitions whose lookup is not complete.
     lookups: BTreeMap<TopicPartition, OffsetLookup>,
     falls_back_to_end: bool,
@@ -60,7 +59,7 @@ struct Query {
 #[derive(Debug)]
 pub(super) struct OffsetsManager {
     config: Arc<ConsumerConfig>,
-    mailbox: Arc<Mailbox>,
+    new_calls: CallReceiver<OffsetsCall>,
     clock: WallClock,
     /// At most one query for each waiting call, and one for each turn in which partitions have lost their
     /// position.
@@ -72,14 +71,14 @@ pub(super) struct OffsetsManager {
 impl OffsetsManager {
     pub(super) fn new(
         config: &Arc<ConsumerConfig>,
-        mailbox: &Arc<Mailbox>,
+        new_calls: CallReceiver<OffsetsCall>,
         clock: WallClock,
         seed: u64,
     ) -> Self {
         let client = &config.client;
         Self {
             config: Arc::clone(config),
-            mailbox: Arc::clone(mailbox),
+            new_calls,
             clock,
             queries: Vec::new(),
             backoff: ExponentialBackoff::new(client.retry_backoff, client.retry_backoff_max),
@@ -87,8 +86,8 @@ impl OffsetsManager {
         }
     }
 
-    fn take_mail(&mut self, turn: &mut Turn<'_, ConsumerState>) {
-        for OffsetsCall { starts, falls_back_to_end, deadline, slot } in self.mailbox.take() {
+    fn take_calls(&mut self, turn: &mut Turn<'_, ConsumerState>) {
+        for OffsetsCall { starts, falls_back_to_end, deadline, slot } in self.new_calls.drain() {
             let wall_millis = self.clock.millis_at(turn.now);
             let (lookups, found) = (BTreeMap::new(), Offsets::new());
             let mut call = WaitingCall {
@@ -148,7 +147,7 @@ impl OffsetsManager {
 impl RequestManager<ConsumerState> for OffsetsManager {
     fn poll(&mut self, turn: &mut Turn<'_, ConsumerState>) -> Instant {
         turn.poll_again |= turn.state.apply_changes();
-        self.take_mail(turn);
+        self.take_calls(turn);
         let unpositioned = turn.state.subscription.take_unpositioned();
         self.query_positions(&unpositioned, turn);
         let Self { config, queries, backoff, rng, .. } = self;
@@ -175,31 +174,31 @@ impl RequestManager<ConsumerState> for OffsetsManager {
         let mut pause = |failures| backoff.after(failures, rng);
         for query in queries {
             let ended = query.asked.handle_completion(&completion, &mut pause, turn.client, turn.now);
-            for QueriedOffset { partition, id, result } in ended {
-                match &mut query.purpose {
-                    Purpose::Call(call) => match result {
-                        Ok(answer) => call.take_answer(partition, answer, &mut query.asked),
-                        // The first error of a partition ends the whole call.
-                        Err(error) => {
-                            call.slot.complete(Ok(Err(error)));
-                            query.asked = OffsetQuery::default();
-                        }
-                    },
+            for QueriedOffset { partition, id, outcome } in ended {
+                match (&mut query.purpose, outcome) {
+                    (Purpose::Call(call), QueryOutcome::Ended(Ok(answer))) => {
+                        call.take_answer(partition, answer, &mut query.asked);
+                    }
+                    (Purpose::Call(call), QueryOutcome::Ended(Err(failure))) => {
+                        call.fail(failure.into(), &mut query.asked)
+                    }
+                    (Purpose::Call(call), QueryOutcome::Refused(error)) => call.fail(error, &mut query.asked),
                     _ if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) => {}
-                    _ if matches!(result, Err(LeaderRequestError::NotAuthorized(_))) => {
-                        turn.state.report(
-                            &partition,
-                            PartitionError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-                        );
+                    (_, QueryOutcome::Refused(error)) => {
+                        let error = match error.code() {
+                            Some(code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+                                errors::partition_refused(&partition, code)
+                            }
+                            _ => errors::fetch_failed(&partition, error),
+                        };
+                        turn.state.report(&partition, error);
                     }
-                    _ if let Err(
-                        error @ (LeaderRequestError::Refused(_) | LeaderRequestError::Incomplete(_)),
-                    ) = &result =>
-                    {
-                        turn.state.report(&partition, error.clone().into());
+                    (Purpose::Position, QueryOutcome::Ended(result)) => {
+                        take_position(&partition, result, config, turn.state)
                     }
-                    Purpose::Position => take_position(&partition, result, config, turn.state),
-                    Purpose::Validation => validate(&partition, result, config, turn.state),
+                    (Purpose::Validation, QueryOutcome::Ended(result)) => {
+                        validate(&partition, result, config, turn.state)
+                    }
                 }
             }
         }
@@ -227,12 +226,12 @@ impl Query {
         let is_position = match &mut self.purpose {
             Purpose::Call(call) if call.slot.is_abandoned() => return false,
             Purpose::Call(call) if self.asked.is_done() => {
-                call.slot.complete(Ok(Ok(std::mem::take(&mut call.found))));
+                call.slot.complete(Ok(std::mem::take(&mut call.found)));
                 return false;
             }
             Purpose::Call(call) if turn.now >= call.deadline => {
                 let failure = self.asked.time_out(turn.now - call.called_at, turn.client, turn.now);
-                call.slot.complete(Ok(Err(failure.into())));
+                call.slot.complete(Err(Error::from_failure(failure, turn.client.metadata.cluster())));
                 return false;
             }
             Purpose::Call(call) => {
@@ -245,7 +244,7 @@ impl Query {
                 let denied =
                     denied.find_map(|topic| call.lookups.keys().find(|partition| partition.topic == *topic));
                 if let Some(partition) = denied {
-                    call.slot.complete(Ok(Err(LeaderRequestError::NotAuthorized(partition.clone()))));
+                    call.slot.complete(Err(errors::not_authorized(partition)));
                 }
                 return denied.is_none();
             }
@@ -268,6 +267,12 @@ impl Query {
 }
 
 impl WaitingCall {
+    /// The first error of a partition ends the whole call.
+    fn fail(&mut self, error: Error, asked: &mut OffsetQuery) {
+        self.slot.complete(Err(error));
+        *asked = OffsetQuery::default();
+    }
+
     fn take_answer(&mut self, partition: TopicPartition, answer: OffsetAnswer, asked: &mut OffsetQuery) {
         if let Some(lookup) = self.lookups.remove(&partition)
             && (answer.offset.is_some() || self.falls_back_to_end)
@@ -312,7 +317,7 @@ fn lookup_of(state: FetchState, config: &ConsumerConfig) -> Option<OffsetLookup>
 /// Continues at the offset from the leader, or requests the next offset if the lookup has several steps.
 fn take_position(
     partition: &TopicPartition,
-    result: Result<OffsetAnswer, LeaderRequestError>,
+    result: Result<OffsetAnswer, RequestFailure>,
     config: &ConsumerConfig,
     state: &mut ConsumerState,
 ) {
@@ -323,13 +328,13 @@ fn take_position(
             (None, Some(_)) => {
                 state.subscription.set_state(partition, FetchState::AwaitRange { start: found });
             }
-            _ => state.fail(partition, PartitionError::OffsetOutOfRange { offset, range: start.zip(found) }),
+            _ => state.fail(partition, errors::out_of_range(partition, offset, start.zip(found))),
         };
     }
     let Some(lookup) = lookup_of(known.state, config) else { return };
     let answer = match result {
         Ok(answer) => answer,
-        Err(error) => return state.fail(partition, error.into()),
+        Err(failure) => return state.fail(partition, errors::fetch_failed(partition, failure.into())),
     };
     let offset = match lookup.next_step(answer.offset) {
         LookupStep::Found(offset) => offset,
@@ -351,7 +356,7 @@ fn take_position(
 /// from that of the old one.
 fn validate(
     partition: &TopicPartition,
-    result: Result<OffsetAnswer, LeaderRequestError>,
+    result: Result<OffsetAnswer, RequestFailure>,
     config: &ConsumerConfig,
     state: &mut ConsumerState,
 ) {
@@ -360,10 +365,10 @@ fn validate(
     let answer = match result {
         Ok(answer) => answer,
         // The broker is too old for this request. The next fetch shows whether the position is valid.
-        Err(LeaderRequestError::Request(RequestFailure::UnsupportedVersion { .. })) => {
+        Err(RequestFailure::UnsupportedVersion { .. }) => {
             return state.subscription.complete(partition, FetchPosition::new(position.offset), None);
         }
-        Err(error) => return state.fail(partition, error.into()),
+        Err(failure) => return state.fail(partition, errors::fetch_failed(partition, failure.into())),
     };
     let end = answer.offset.filter(|_| answer.offset_epoch.is_some());
     match end {
@@ -376,22 +381,8 @@ fn validate(
             state.move_to(partition, position, answer.leader_epoch);
         }
         Some(diverging_offset) => {
-            state.fail(partition, PartitionError::LogTruncated { offset: position.offset, diverging_offset });
+            state.fail(partition, errors::log_truncated(partition, position.offset, diverging_offset));
         }
         None => state.subscription.await_reset(partition),
-    }
-}
-
-impl Drop for OffsetsManager {
-    /// Fails all waiting calls, and refuses new ones. If [`ConsumerHandle::close`](super::ConsumerHandle::close) was not
-    /// called, the driver has panicked.
-    fn drop(&mut self) {
-        let (calls, refusal) = self.mailbox.refuse(AdminError::DriverLost);
-        let unseen = calls.into_iter().map(|call| call.slot);
-        let seen = std::mem::take(&mut self.queries).into_iter().filter_map(|query| match query.purpose {
-            Purpose::Call(call) => Some(call.slot),
-            _ => None,
-        });
-        unseen.chain(seen).for_each(|slot| slot.complete(Err(refusal.clone())));
     }
 }

@@ -10,6 +10,7 @@ use milena_protocol::ErrorCode;
 
 use super::{MetadataHandle, MetadataView};
 use crate::authentication::AuthenticationFailure;
+use crate::error::{Error, ErrorKind, Fault};
 use crate::time::Instant;
 
 /// The reason why a topic's metadata is not available.
@@ -64,6 +65,39 @@ pub enum MetadataError {
     /// A fatal error prevents all further metadata updates.
     #[error("cannot get metadata: {0}")]
     Fatal(Arc<str>),
+}
+
+#[doc(hidden)]
+impl Error {
+    /// The error of missing metadata. `view` is the client's metadata at that time.
+    pub fn of_metadata(error: &MetadataError, view: &MetadataView) -> Self {
+        let of_kind = |kind, fault| Self::new(kind, fault, error.clone());
+        let of_code = |code| Self::of_code(code, error.clone());
+        match error {
+            MetadataError::TimedOut { topic, .. } => {
+                let timeout = match view.topic_errors.get(topic) {
+                    Some(code) => of_code(*code),
+                    None => of_kind(ErrorKind::of_timeout(&view.cluster), Fault::Environment),
+                };
+                timeout.in_topic(topic).retriable(true)
+            }
+            MetadataError::TopicAuthorization { topic } => {
+                of_code(ErrorCode::TOPIC_AUTHORIZATION_FAILED).in_topic(topic)
+            }
+            MetadataError::InvalidTopic { topic } => {
+                of_code(ErrorCode::INVALID_TOPIC_EXCEPTION).in_topic(topic)
+            }
+            MetadataError::Topic { topic, code } => of_code(*code).in_topic(topic),
+            MetadataError::PartitionOutOfRange { topic, partition, .. } => {
+                of_kind(ErrorKind::UnknownPartition, Fault::Caller).in_partition(topic, *partition)
+            }
+            MetadataError::Authentication(failure) => failure.clone().into(),
+            MetadataError::Closed => of_kind(ErrorKind::Closed, Fault::Caller),
+            // If the client has ended without `close`, it has a bug. Otherwise it cannot work with these brokers.
+            MetadataError::Fatal(_) if view.closed => of_kind(ErrorKind::Bug, Fault::Bug).fatal(true),
+            MetadataError::Fatal(_) => of_kind(ErrorKind::Unsupported, Fault::Peer).fatal(true),
+        }
+    }
 }
 
 /// What a metadata view has of the requested topic and partition.

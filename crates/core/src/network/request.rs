@@ -10,6 +10,8 @@ use milena_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, Message, Requ
 
 use super::NodeLane;
 use crate::authentication::AuthenticationFailure;
+use crate::cluster::Cluster;
+use crate::error::{Error, ErrorKind, Fault};
 use crate::time::Instant;
 
 /// A request of any API. The client encodes it when it knows the version that the broker supports.
@@ -217,6 +219,37 @@ pub enum RequestFailure {
     /// The client was closed before the response arrived.
     #[error("the client was closed")]
     Closed,
+}
+
+impl From<RequestFailure> for Error {
+    fn from(failure: RequestFailure) -> Self {
+        let (kind, fault, is_retriable) = match failure {
+            RequestFailure::Disconnected { .. } => (ErrorKind::Unreachable, Fault::Peer, true),
+            RequestFailure::TimedOut { .. } => (ErrorKind::Timeout, Fault::Peer, true),
+            RequestFailure::DeadlinePassed { .. } => (ErrorKind::Timeout, Fault::Environment, true),
+            RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_) => {
+                (ErrorKind::Unsupported, Fault::Peer, false)
+            }
+            RequestFailure::Closed => (ErrorKind::Closed, Fault::Caller, false),
+            RequestFailure::NoCoordinator { code, .. } => return Self::of_code(code, failure),
+            RequestFailure::Malformed(error) => return error.into(),
+            RequestFailure::Authentication(failure) => return failure.into(),
+        };
+        Self::new(kind, fault, failure).retriable(is_retriable)
+    }
+}
+
+#[doc(hidden)]
+impl Error {
+    /// The error of a call whose request has no response. Its timeout is [`ErrorKind::Unreachable`] if no broker has ever responded.
+    pub fn from_failure(failure: RequestFailure, cluster: &Cluster) -> Self {
+        match failure {
+            RequestFailure::DeadlinePassed { .. } => {
+                Self::from(failure).with_kind(ErrorKind::of_timeout(cluster))
+            }
+            _ => failure.into(),
+        }
+    }
 }
 
 /// All brokers support these two APIs. The listener of a KRaft controller, often at the next port, does not.

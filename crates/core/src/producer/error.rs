@@ -9,6 +9,7 @@ use milena_protocol::records::RecordsError;
 
 use crate::authentication::AuthenticationFailure;
 use crate::engine::DRIVER_LOST;
+use crate::error::{Error, ErrorKind};
 
 /// The reason why `append` has rejected a record. The record was not queued.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -73,6 +74,28 @@ pub enum AppendError {
     /// The producer has failed permanently.
     #[error("the producer has failed permanently: {0}")]
     Fatal(ProduceError),
+}
+
+impl From<AppendError> for Error {
+    fn from(error: AppendError) -> Self {
+        let (kind, fault) = match &error {
+            AppendError::RecordTooLarge { .. } => (ErrorKind::RecordTooLarge, Fault::Caller),
+            AppendError::NegativeTimestamp(_) => (ErrorKind::Refused, Fault::Caller),
+            AppendError::BufferFull { .. } => (ErrorKind::BufferFull, Fault::Environment),
+            AppendError::SuspectedMemoryFull { .. } => (ErrorKind::BufferFull, Fault::Peer),
+            AppendError::Closed => (ErrorKind::Closed, Fault::Caller),
+            AppendError::UnknownPartition { topic, partition, .. } => {
+                let unknown = Self::new(ErrorKind::UnknownPartition, Fault::Caller, error.clone());
+                return unknown.in_partition(topic, *partition);
+            }
+            AppendError::Fatal(cause) => {
+                return Self::new(cause.kind(), cause.fault(), error.clone())
+                    .with_code(cause.code())
+                    .fatal(true);
+            }
+        };
+        Self::new(kind, fault, error).retriable(kind == ErrorKind::BufferFull)
+    }
 }
 
 /// The origin of an error in a batch that this client has built. Only an invalid compression level is an error of the caller.
@@ -229,6 +252,24 @@ impl ProduceError {
         }
     }
 
+    fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Refused { code, .. }
+            | Self::InvalidRecord { code, .. }
+            | Self::BatchMate { code, .. }
+            | Self::Fatal { code: Some(code), .. } => ErrorKind::of(*code),
+            Self::TimedOut { .. } => ErrorKind::Timeout,
+            Self::Disconnected { .. } => ErrorKind::Unreachable,
+            Self::Encoding { fault: Fault::Caller, .. } => ErrorKind::Config,
+            Self::Encoding { .. } | Self::DriverLost => ErrorKind::Bug,
+            Self::Authentication { .. } => ErrorKind::NotAuthenticated,
+            Self::Closed => ErrorKind::Closed,
+            Self::TransactionAborted | Self::TransactionTimedOut { .. } => ErrorKind::Aborted,
+            // The broker and the client have no common version, or the broker does not support idempotence.
+            Self::Unusable { .. } | Self::Fatal { code: None, .. } => ErrorKind::Unsupported,
+        }
+    }
+
     /// Whether it makes sense to send the record again. If the result is unknown, this may write it twice.
     pub fn is_retriable(&self) -> bool {
         match self {
@@ -261,6 +302,31 @@ impl ProduceError {
             Self::DriverLost => Fault::Bug,
             Self::Disconnected { .. } | Self::Unusable { .. } => Fault::Peer,
             Self::TransactionTimedOut { .. } | Self::TimedOut { .. } => Fault::Environment,
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Error {
+    /// The error of a record that was not delivered.
+    pub fn of_delivery(cause: &ProduceError, maybe_written: bool) -> Self {
+        let error = Self::new(cause.kind(), cause.fault(), cause.clone())
+            .with_code(cause.code())
+            .with_maybe_written(maybe_written)
+            .retriable(cause.is_retriable())
+            .fatal(matches!(cause, ProduceError::Fatal { .. } | ProduceError::DriverLost));
+        let error = if error.kind() == ErrorKind::Aborted { error.into_abortable() } else { error };
+        match cause {
+            ProduceError::Refused { topic, partition, .. }
+            | ProduceError::InvalidRecord { topic, partition, .. }
+            | ProduceError::BatchMate { topic, partition, .. }
+            | ProduceError::TimedOut { topic, partition, .. }
+            | ProduceError::TransactionTimedOut { topic, partition, .. }
+            | ProduceError::Disconnected { topic, partition, .. }
+            | ProduceError::Authentication { topic, partition, .. }
+            | ProduceError::Unusable { topic, partition, .. }
+            | ProduceError::Encoding { topic, partition, .. } => error.in_partition(topic, *partition),
+            _ => error,
         }
     }
 }

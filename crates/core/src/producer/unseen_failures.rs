@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::ProduceError;
 use crate::client::{Completion, RequestManager, Turn};
+use crate::error::Error;
 use crate::time::Instant;
 
 /// The pause between two warnings about the same topic.
@@ -23,6 +24,16 @@ pub struct Undelivered {
     pub error: ProduceError,
     /// Whether a broker may have written any of them.
     pub maybe_written: bool,
+}
+
+impl From<Undelivered> for Error {
+    fn from(Undelivered { records, error, maybe_written }: Undelivered) -> Self {
+        let error = Self::of_delivery(&error, maybe_written);
+        match records {
+            1 => error.context("1 record was not delivered"),
+            _ => error.context(format!("{records} records were not delivered; the first one")),
+        }
+    }
 }
 
 impl Undelivered {

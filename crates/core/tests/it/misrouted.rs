@@ -1,7 +1,8 @@
 //! Tests of addresses that lead to another cluster than the metadata says (KIP-1242).
 
-use milena_core::admin::{AdminError, RetryPolicy, Target};
+use milena_core::admin::{RetryPolicy, Target};
 use milena_core::config::ClientConfig;
+use milena_core::error::Error;
 use milena_core::network::Response;
 use milena_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse};
 use milena_protocol::{ApiKey, VersionRange};
@@ -27,7 +28,7 @@ fn two_brokers(versions: VersionRange) -> Peer {
 }
 
 /// Sends a request to broker 2, with a timeout of five seconds.
-fn ask_broker_2(client: &mut Client) -> Result<Response, AdminError> {
+fn ask_broker_2(client: &mut Client) -> Result<Response, Error> {
     let deadline = client.harness.now + secs(5);
     let request = DescribeClusterRequest::default();
     let mut pending = client.handle.submit(Target::Node(2), request, deadline, RetryPolicy::lost());

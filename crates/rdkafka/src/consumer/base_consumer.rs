@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use milena::{GroupConsumer, TopicPartition, engines};
+use milena::{GroupConsumer, TopicPartition};
 use milena_core::consumer::group::{GroupEvent, RebalanceEvent};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -239,7 +239,6 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             match self.core.group_event() {
                 Some(GroupEvent::Rebalance(event)) => self.rebalance(&event),
                 Some(GroupEvent::Failed(error)) => {
-                    let error = engines::membership_error(&self.core.control, error);
                     if !error.is_fatal() {
                         return Err(KafkaError::MessageConsumption(self.client.explain(error.into())));
                     }

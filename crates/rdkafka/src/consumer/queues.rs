@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use milena::TopicPartition;
 use milena::consumer::StartAt;
-use milena::{TopicPartition, engines};
-use milena_core::consumer::{ConsumerHandle, PartitionError, ResponseCompactor, SparseResponses};
+use milena_core::consumer::{ConsumerHandle, FetchOutcome, ResponseCompactor, SparseResponses};
 
 use super::partition::{ConsumedPartition, ReadResult};
 use crate::Offset;
@@ -151,10 +151,10 @@ impl FetchQueues {
     /// Moves one fetch or error from Milena's consumer to its queue. Returns false if there is none.
     pub(super) fn fill(&mut self) -> bool {
         let mut cx = Context::from_waker(self.distributor.as_ref().unwrap_or(&self.main));
-        let Poll::Ready(Some(outcome)) = self.core.poll_next(&mut cx) else { return false };
-        let name = outcome.as_ref().map_or_else(|(name, _)| name, |fetched| &fetched.partition).clone();
+        let Poll::Ready(Some(outcome)) = self.core.poll_outcome(&mut cx) else { return false };
+        let name = outcome.partition().clone();
         let count = self.partitions.len();
-        if outcome.as_ref().is_ok_and(|fetched| self.compactor.is_due(fetched, count)) {
+        if matches!(&outcome, FetchOutcome::Batches(fetched) if self.compactor.is_due(fetched, count)) {
             let sparse =
                 SparseResponses::find(self.partitions.values().flat_map(ConsumedPartition::held_batches));
             self.partitions.values_mut().for_each(|partition| partition.release_responses(&sparse));
@@ -162,7 +162,7 @@ impl FetchQueues {
         let Some(partition) = self.partitions.get_mut(&name) else { return true };
         let had_unread = partition.has_unread();
         match outcome {
-            Ok(fetched) => {
+            FetchOutcome::Batches(fetched) => {
                 self.bytes += fetched.memory();
                 if let Some(limit) = &mut self.record_limit {
                     limit.fetched_bytes += fetched.size() as f64;
@@ -171,8 +171,8 @@ impl FetchQueues {
                 }
                 partition.push_records(fetched);
             }
-            Err((_, PartitionError::EndReached { offset })) => partition.push_end(name.partition, offset),
-            Err((_, error)) => partition.push_error(engines::partition_error(&name, error)),
+            FetchOutcome::EndReached(_, offset) => partition.push_end(name.partition, offset),
+            FetchOutcome::Failed(_, error) => partition.push_error(error),
         }
         // A slow reader must leave room for the other partitions.
         if had_unread && partition.unread_bytes > self.limit / count {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::{ConsumerEngine, ConsumerHandle, FetchedBatches, PartitionError, StartAt};
+use milena_core::consumer::{ConsumerEngine, ConsumerHandle, FetchedBatches, StartAt};
+use milena_core::error::{Error, ErrorKind};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -70,7 +71,7 @@ impl Consumer {
             };
             match fetched {
                 Some(Ok(fetched)) => self.read(&fetched),
-                Some(Err((partition, error))) => self.handle_error(&partition, &error),
+                Some(Err(error)) => self.handle_error(&error),
                 None => {
                     let ended = format!("consumer {} has ended though it has partitions", self.id);
                     return self.sim.history().broken.push(ended);
@@ -122,18 +123,13 @@ impl Consumer {
     }
 
     /// A lost position affects all partitions, because the topic was recreated.
-    fn handle_error(&mut self, partition: &TopicPartition, error: &PartitionError) {
-        note!(self.sim.trace, "c{} cannot read {partition}: {error}", self.id);
+    fn handle_error(&mut self, error: &Error) {
+        note!(self.sim.trace, "c{} cannot read: {error}", self.id);
         self.sim.history().abandoned.push(Abandoned {
             consumer: self.id,
-            partition: partition.partition,
+            partition: error.partition().unwrap_or(-1),
             error: error.to_string(),
-            is_lost_position: matches!(
-                error,
-                PartitionError::TopicRecreated
-                    | PartitionError::OffsetOutOfRange { .. }
-                    | PartitionError::LogTruncated { .. }
-            ),
+            is_lost_position: matches!(error.kind(), ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated),
         });
         self.seek_to_beginning();
         self.assign();

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::FetchOutcome;
+use milena_core::consumer::FetchedBatches;
 use milena_core::consumer::group::{
-    CommitMode, CommitScope, GroupEvent, GroupHandle, MembershipError, RebalanceEvent, TopicSelection,
+    CommitMode, CommitScope, GroupEvent, GroupHandle, RebalanceEvent, TopicSelection,
 };
+use milena_core::error::Error;
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -132,11 +133,11 @@ impl Member {
         sleep_until(done_at).await;
     }
 
-    async fn handle_records(&self, outcome: FetchOutcome, of: Option<&TopicPartition>) {
+    async fn handle_records(&self, outcome: Result<FetchedBatches, Error>, of: Option<&TopicPartition>) {
         self.work().await;
         let fetched = match outcome {
             Ok(fetched) => fetched,
-            Err((partition, error)) => return self.note_error(&format!("cannot read {partition}: {error}")),
+            Err(error) => return self.note_error(&format!("cannot read: {error}")),
         };
         let (partition, at) = (fetched.partition.partition, self.sim.now());
         note!(
@@ -185,19 +186,19 @@ impl Member {
             now(&self.sim),
         );
         if mode == CommitMode::Sync
-            && let Ok(Err(error)) = pending.await
+            && let Err(error) = pending.await
         {
             note!(self.sim.trace, "c{} cannot commit: {error}", self.client);
         }
     }
 
-    async fn handle_error(&self, error: &MembershipError) {
-        *self.is_fenced.lock() = error.is_fenced();
-        let is_expected = match error {
+    async fn handle_error(&self, error: &Error) {
+        *self.is_fenced.lock() = error.is_fatal();
+        let is_expected = match error.code() {
             // The static member before this one has crashed, and its session has not ended yet.
-            MembershipError::Refused { code: ErrorCode::UNRELEASED_INSTANCE_ID, .. } => true,
+            Some(ErrorCode::UNRELEASED_INSTANCE_ID) => true,
             // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
-            _ => error.is_fenced() && self.sim.history().group.unanswered_joins.get(&self.client) > Some(&0),
+            _ => error.is_fatal() && self.sim.history().group.unanswered_joins.get(&self.client) > Some(&0),
         };
         if !is_expected {
             self.note_error(&error.to_string());

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Reject, Release, Renew};
 use milena_core::consumer::share::{
-    AcknowledgementMode, LockedRecord, ShareConfig, ShareEngine, ShareError, ShareHandle,
+    AcknowledgementMode, LockedRecord, ShareConfig, ShareEngine, ShareHandle,
 };
+use milena_core::error::Error;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -75,7 +76,7 @@ struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    async fn work(&mut self) -> Result<(), ShareError> {
+    async fn work(&mut self) -> Result<(), Error> {
         self.handle.subscribe([TOPIC.into()].into());
         let mut detached = Vec::new();
         loop {

@@ -41,7 +41,7 @@ pub(crate) async fn read(sim: Arc<Sim>, config: ConsumerConfig, seed: u64) {
                     .extend(records.into_iter().map(|(_, record)| record));
                 history.positions.insert(partition, fetched.next_offset);
             }
-            Err((partition, error)) => history.errors.push(format!("cannot read {partition}: {error}")),
+            Err(error) => history.errors.push(format!("cannot read: {error}")),
         }
     }
 }

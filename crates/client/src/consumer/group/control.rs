@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_core::admin::{AdminError, OffsetAndMetadata};
+use milena_core::admin::OffsetAndMetadata;
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::StartAt;
-use milena_core::consumer::group::{
-    CommitError, CommitMode, CommitScope, GroupHandle, GroupMetadata, MembershipError,
-};
+use milena_core::consumer::group::{CommitMode, CommitScope, GroupHandle, GroupMetadata};
 use milena_core::metadata::MetadataError;
 use milena_core::metrics::SensorId;
 use milena_metrics::Metrics;
@@ -106,7 +104,7 @@ impl GroupControl {
             .check()
             .map(|()| self.handle.commit(CommitScope::All, CommitMode::Async, self.clock.now()));
         let control = self.clone();
-        async move { control.commit_outcome(control.unless_refused(pending?).await?) }
+        async move { control.unless_refused(pending?).await? }
     }
 
     pub(super) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
@@ -117,18 +115,11 @@ impl GroupControl {
         self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommitSyncTime);
         let pending = self.handle.commit(what, CommitMode::Sync, self.clock.now());
-        self.commit_outcome(self.unless_refused(pending).await?)
+        self.unless_refused(pending).await?
     }
 
     pub(crate) async fn unless_refused<T>(&self, call: impl Future<Output = T>) -> Result<T> {
         unless_refused(self.handle.consumer().metadata(), call).await
-    }
-
-    pub(crate) fn commit_outcome<T>(&self, outcome: Result<Result<T, CommitError>, AdminError>) -> Result<T> {
-        let view = self.handle.consumer().metadata().view();
-        outcome
-            .map_err(|error| Error::of_request(error, &view))?
-            .map_err(|error| Error::of_commit(error, &view))
     }
 
     /// Returns the offsets that the group has committed for these partitions: those of the next records to handle. Partitions for which
@@ -165,7 +156,7 @@ impl GroupControl {
         self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommittedTime);
         let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
-        self.commit_outcome(self.unless_refused(pending).await?)
+        self.unless_refused(pending).await?
     }
 
     /// Like [`GroupConsumer::store`](super::GroupConsumer::store).
@@ -265,10 +256,6 @@ impl GroupControl {
     pub(super) fn lookups(&self) -> ConsumerControl {
         let timeout = self.handle.config().consumer.api_timeout;
         ConsumerControl { handle: self.handle.consumer().clone(), clock: Arc::clone(&self.clock), timeout }
-    }
-
-    pub(crate) fn error_of(&self, error: MembershipError) -> Error {
-        Error::of_membership(error, &self.handle.consumer().metadata().view())
     }
 
     /// Returns why there are no more records: None if the consumer was closed, otherwise an error.

@@ -265,11 +265,8 @@ impl GroupConsumer {
         loop {
             self.callbacks.check(&self.control).await?;
             match self.control.unless_refused(poll_fn(|cx| self.control.handle.poll_event(cx))).await? {
-                Some(GroupEvent::Fetched(Ok(fetched))) => return Ok(Some(fetched)),
-                Some(GroupEvent::Fetched(Err((partition, error)))) => {
-                    return Err(Error::of_partition(&partition, error));
-                }
-                Some(GroupEvent::Failed(error)) => return Err(self.control.error_of(error)),
+                Some(GroupEvent::Fetched(fetched)) => return fetched.map(Some),
+                Some(GroupEvent::Failed(error)) => return Err(error),
                 Some(GroupEvent::Rebalance(event)) => self.callbacks.run(&self.control, &event).await,
                 None => return self.control.ended(),
             }

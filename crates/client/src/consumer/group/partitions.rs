@@ -63,7 +63,7 @@ impl Partitions {
         let _poll = PollGuard::new(control, None);
         match control.unless_refused(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
             Some(Ok(partition)) => Ok(Some(PartitionReader { control: control.clone(), partition })),
-            Some(Err(error)) => Err(control.error_of(error)),
+            Some(Err(error)) => Err(error),
             None => control.ended(),
         }
     }
@@ -110,11 +110,9 @@ impl PartitionReader {
         self.control.clock.process.check()?;
         let handle = &self.control.handle;
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
-        match self.control.unless_refused(poll_fn(|cx| handle.poll_fetched(&self.partition, cx))).await? {
-            Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
-            Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
-            None => Ok(None),
-        }
+        let polled =
+            self.control.unless_refused(poll_fn(|cx| handle.poll_fetched(&self.partition, cx))).await?;
+        Ok(polled.transpose()?.map(ConsumerRecords::new))
     }
 
     /// Commits all records that [`poll`](Self::poll) has returned.

@@ -134,16 +134,13 @@ impl ShareConsumer {
         self.control.clock.process.check()?;
         let ShareControl { handle, clock } = &*self.control;
         let metadata = handle.client().metadata();
-        let convert = |error| Error::of_share(error, &metadata.view());
         let mut authentication = AuthenticationWatch::new(metadata);
         self.control.meter().begin_poll();
         let _poll = RunningPoll(&self.control);
-        handle.begin_poll(clock.now()).map_err(convert)?;
+        handle.begin_poll(clock.now())?;
         let polled = poll_fn(|cx| match handle.poll_records(cx, clock.now()) {
-            Poll::Ready(outcome) => Poll::Ready(outcome.transpose().map_err(convert)),
-            Poll::Pending => {
-                authentication.poll_failure(cx).map(|failure| Err(Error::of_authentication(&failure)))
-            }
+            Poll::Ready(outcome) => Poll::Ready(outcome.transpose()),
+            Poll::Pending => authentication.poll_failure(cx).map(|failure| Err(Error::from(failure))),
         });
         let Some(records) = polled.await? else {
             let view = metadata.view();
@@ -187,7 +184,7 @@ impl ShareConsumer {
         let results = poll_fn(|cx| self.control.handle.poll_commit(cx)).await;
         let results = results.into_iter().map(|(partition, result)| {
             let result = result.map_err(|failed| AcknowledgementFailure {
-                error: Error::of_acknowledgements(&partition, &failed),
+                error: failed.to_error(&partition),
                 offsets: failed.offsets,
             });
             (partition, result)

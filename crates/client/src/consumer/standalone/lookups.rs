@@ -67,10 +67,6 @@ impl ConsumerControl {
     }
 
     async fn wait_for(&self, pending: PendingOffsets) -> Result<Offsets> {
-        let found = unless_refused(self.handle.metadata(), pending).await?;
-        let view = self.handle.metadata().view();
-        found
-            .map_err(|error| Error::of_request(error, &view))?
-            .map_err(|error| Error::of_leader(error, &view))
+        unless_refused(self.handle.metadata(), pending).await?
     }
 }

@@ -109,12 +109,11 @@ impl Consumer {
         }
         let Poll::Ready(next) = self.control.handle.poll_next(cx) else {
             let failure = ready!(self.authentication.poll_failure(cx));
-            return Poll::Ready(Err(Error::of_authentication(&failure)));
+            return Poll::Ready(Err(Error::from(failure)));
         };
         self.end_poll();
         Poll::Ready(match next {
-            Some(Ok(fetched)) => Ok(Some(ConsumerRecords::new(fetched))),
-            Some(Err((partition, error))) => Err(Error::of_partition(&partition, error)),
+            Some(fetched) => fetched.map(ConsumerRecords::new).map(Some),
             None => self.ended(),
         })
     }

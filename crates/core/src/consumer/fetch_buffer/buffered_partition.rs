@@ -6,12 +6,27 @@ use std::task::Waker;
 use milena_protocol::Uuid;
 
 use crate::cluster::NodeId;
-use crate::consumer::{
-    ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError, StartAt,
-};
+use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, StartAt};
+use crate::error::Error;
 
-/// Batches with the broker that they came from, or an error.
-pub(super) type Received = Result<(NodeId, FetchedBatches), PartitionError>;
+/// What the driver has queued for the reader of a partition.
+#[derive(Debug)]
+pub(super) enum Received {
+    /// Batches with the broker that they came from.
+    Batches(NodeId, FetchedBatches),
+    EndReached(i64),
+    Failed(Error),
+}
+
+impl Received {
+    pub(super) fn batches(&self) -> Option<&FetchedBatches> {
+        if let Self::Batches(_, fetched) = self { Some(fetched) } else { None }
+    }
+
+    pub(super) fn batches_mut(&mut self) -> Option<&mut FetchedBatches> {
+        if let Self::Batches(_, fetched) = self { Some(fetched) } else { None }
+    }
+}
 
 /// The part that a partition has in a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,16 +165,16 @@ impl UnreadRecords {
     pub(super) fn push(&mut self, node: NodeId, fetched: FetchedBatches, config: &ConsumerConfig) {
         self.bytes += fetched.size;
         match self.queue.back_mut() {
-            Some(Ok((source, last))) if *source == node && last.can_append(&fetched, config) => {
+            Some(Received::Batches(source, last)) if *source == node && last.can_append(&fetched, config) => {
                 last.append(fetched);
             }
-            _ => self.queue.push_back(Ok((node, fetched))),
+            _ => self.queue.push_back(Received::Batches(node, fetched)),
         }
     }
 
     pub(super) fn pop(&mut self) -> Option<Received> {
         let received = self.queue.pop_front()?;
-        self.bytes -= received.as_ref().map_or(0, |(_, fetched)| fetched.size);
+        self.bytes -= received.batches().map_or(0, |fetched| fetched.size);
         Some(received)
     }
 }

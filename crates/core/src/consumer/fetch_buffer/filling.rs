@@ -2,10 +2,11 @@
 
 use milena_protocol::Uuid;
 
-use super::buffered_partition::PartitionHealth;
+use super::buffered_partition::{PartitionHealth, Received};
 use super::{BufferState, FetchBuffer};
 use crate::cluster::{NodeId, TopicPartition};
-use crate::consumer::{FetchId, FetchPosition, FetchedBatches, PartitionError, SparseResponses};
+use crate::consumer::{FetchId, FetchPosition, FetchedBatches, SparseResponses};
+use crate::error::Error;
 
 /// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
 /// with little memory.
@@ -44,7 +45,7 @@ impl FetchBuffer {
             if let Some(offset) = end
                 && let Some(buffered) = state.current(id, &partition)
             {
-                buffered.unread.queue.push_back(Err(PartitionError::EndReached { offset }));
+                buffered.unread.queue.push_back(Received::EndReached(offset));
                 state.wake_reader(&partition);
             }
             true
@@ -52,27 +53,21 @@ impl FetchBuffer {
     }
 
     /// Ends the reading of a partition with an error. The application gets it after the unread records.
-    pub(in crate::consumer) fn fail(&self, id: FetchId, partition: &TopicPartition, error: PartitionError) {
+    pub(in crate::consumer) fn fail(&self, id: FetchId, partition: &TopicPartition, error: Error) {
         self.push_error(id, partition, error, PartitionHealth::Failed);
     }
 
     /// Returns an error to the application while the driver retries: once, until a fetch has succeeded.
-    pub(in crate::consumer) fn report(&self, id: FetchId, partition: &TopicPartition, error: PartitionError) {
+    pub(in crate::consumer) fn report(&self, id: FetchId, partition: &TopicPartition, error: Error) {
         self.push_error(id, partition, error, PartitionHealth::Retrying);
     }
 
-    fn push_error(
-        &self,
-        id: FetchId,
-        partition: &TopicPartition,
-        error: PartitionError,
-        health: PartitionHealth,
-    ) {
+    fn push_error(&self, id: FetchId, partition: &TopicPartition, error: Error, health: PartitionHealth) {
         self.with(|state| {
             let Some(buffered) = state.current(id, partition) else { return };
             if ![health, PartitionHealth::Failed].contains(&buffered.health) {
                 buffered.health = health;
-                buffered.unread.queue.push_back(Err(error));
+                buffered.unread.queue.push_back(Received::Failed(error));
                 state.wake_reader(partition);
             }
         });
@@ -90,7 +85,7 @@ impl FetchBuffer {
             let Some(buffered) = state.current(id, partition) else { return };
             if buffered.has_unread() {
                 let empty = FetchedBatches::empty(partition.clone(), topic_id, position);
-                buffered.unread.queue.push_back(Ok((NodeId::MIN, empty)));
+                buffered.unread.queue.push_back(Received::Batches(NodeId::MIN, empty));
             } else {
                 buffered.unread.current = None;
                 buffered.progress.move_to(position, topic_id);
@@ -152,7 +147,7 @@ impl BufferState {
 
     fn held_batches(&mut self) -> impl Iterator<Item = &mut FetchedBatches> {
         self.partitions.values_mut().flat_map(|buffered| {
-            let queued = buffered.unread.queue.iter_mut().flatten().map(|(_, fetched)| fetched);
+            let queued = buffered.unread.queue.iter_mut().filter_map(Received::batches_mut);
             buffered.unread.current.iter_mut().chain(queued)
         })
     }

@@ -12,8 +12,6 @@
 //! | `positions.rs` | the positions, and which records are handled |
 //! | `unsaved_starts.rs` | the start positions that a transaction must commit |
 
-use crate::invariant::CHECKED_PARTITIONS_MAX;
-
 mod assignment;
 mod buffered_partition;
 mod filling;
@@ -30,12 +28,33 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 
-use super::{ConsumerConfig, FetchId, FetchedBatches, PartitionError, ResponseCompactor};
+use super::{ConsumerConfig, FetchId, FetchedBatches, ResponseCompactor};
 use crate::cluster::{NodeId, TopicPartition};
+use crate::error::Error;
+use crate::invariant::CHECKED_PARTITIONS_MAX;
 use buffered_partition::{BufferedPartition, Received};
 
-/// Batches of a partition, or why it cannot be read.
-pub type FetchOutcome = Result<FetchedBatches, (TopicPartition, PartitionError)>;
+/// What a reader takes from the buffer.
+#[derive(Debug)]
+pub enum FetchOutcome {
+    /// The next records of a partition.
+    Batches(FetchedBatches),
+    /// The partition has no more records for now. The offset follows its last record or marker. Only after
+    /// [`ConsumerHandle::report_ends`](super::ConsumerHandle::report_ends).
+    EndReached(TopicPartition, i64),
+    /// The partition cannot be read. The consumer still reads the other ones.
+    Failed(TopicPartition, Error),
+}
+
+impl FetchOutcome {
+    /// Returns the partition.
+    pub fn partition(&self) -> &TopicPartition {
+        match self {
+            Self::Batches(fetched) => &fetched.partition,
+            Self::EndReached(partition, _) | Self::Failed(partition, _) => partition,
+        }
+    }
+}
 
 /// The value of [`StreamLease::next_offset`] when the stream must return no more of its records.
 const LEASE_ENDED: i64 = i64::MAX;
@@ -83,7 +102,7 @@ struct BufferState {
 struct BufferOptions {
     /// The limit for the unread records from all brokers together.
     unread_limit: Option<usize>,
-    /// Whether the application gets [`PartitionError::EndReached`].
+    /// Whether the application gets [`FetchOutcome::EndReached`].
     reports_ends: bool,
 }
 
@@ -167,7 +186,8 @@ impl FetchBuffer {
         let mut memory: BTreeMap<NodeId, usize> = BTreeMap::new();
         for (partition, buffered) in &state.partitions {
             let mut bytes = 0;
-            for (node, fetched) in buffered.unread.queue.iter().flatten() {
+            for received in &buffered.unread.queue {
+                let Received::Batches(node, fetched) = received else { continue };
                 bytes += fetched.size;
                 *memory.entry(*node).or_default() += fetched.memory();
             }
@@ -203,7 +223,7 @@ impl BufferState {
 
     /// Subtracts records that have left their queue from the share of their broker.
     fn release(&mut self, received: &Received) {
-        let Ok((node, fetched)) = received else { return };
+        let Received::Batches(node, fetched) = received else { return };
         let share = self.nodes.entry(*node).or_default();
         share.bytes = share.bytes.saturating_sub(fetched.memory());
         let bytes = share.bytes;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use milena_protocol::Uuid;
 
-use super::buffered_partition::{BufferedPartition, PartitionProgress};
+use super::buffered_partition::{BufferedPartition, PartitionProgress, Received};
 use super::{BufferState, FetchBuffer};
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchId, FetchPosition, RecordOrigin};
@@ -51,8 +51,11 @@ impl FetchBuffer {
     pub(in crate::consumer) fn prefetched(&self, partition: &TopicPartition) -> Option<(i64, usize)> {
         self.with(|state| {
             let unread = &state.partitions.get(partition)?.unread;
-            let offsets =
-                unread.queue.iter().flatten().map(|(_, fetched)| fetched.next_offset - fetched.from);
+            let offsets = unread
+                .queue
+                .iter()
+                .filter_map(Received::batches)
+                .map(|fetched| fetched.next_offset - fetched.from);
             Some((offsets.sum(), unread.bytes))
         })
     }

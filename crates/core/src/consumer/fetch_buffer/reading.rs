@@ -3,11 +3,12 @@
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
-use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, UnreadRecords};
+use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, Received, UnreadRecords};
 use super::{BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::batch_origin::StopPartition;
-use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, PartitionError};
+use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches};
+use crate::error::Error;
 use crate::signal::Signal;
 
 /// What a reader finds in the buffer.
@@ -147,18 +148,22 @@ impl BufferState {
                 buffered.progress.position = Some(part.end());
             }
             self.reader.last_polled = (!self.is_split).then(|| partition.clone());
-            return Some(NextRead::Outcome(Ok(part)));
+            return Some(NextRead::Outcome(FetchOutcome::Batches(part)));
         }
         if buffered.unread.current.take().is_some() && !self.is_split {
             return None;
         }
         let (id, received) = (buffered.id, buffered.unread.pop()?);
-        buffered.unread.is_verifying = received.is_ok();
-        buffered.unread.current_node = received.as_ref().map_or(NodeId::MIN, |(node, _)| *node);
+        buffered.unread.is_verifying = received.batches().is_some();
+        buffered.unread.current_node =
+            if let Received::Batches(node, _) = received { node } else { NodeId::MIN };
         self.release(&received);
         Some(match received {
-            Ok((_, fetched)) => NextRead::Unverified(id, fetched),
-            Err(error) => NextRead::Outcome(Err((partition.clone(), error))),
+            Received::Batches(_, fetched) => NextRead::Unverified(id, fetched),
+            Received::EndReached(offset) => {
+                NextRead::Outcome(FetchOutcome::EndReached(partition.clone(), offset))
+            }
+            Received::Failed(error) => NextRead::Outcome(FetchOutcome::Failed(partition.clone(), error)),
         })
     }
 
@@ -173,12 +178,12 @@ impl BufferState {
         if let Some(rest) = rest {
             self.nodes.entry(unread.current_node).or_default().bytes += rest.memory();
             unread.bytes += rest.size;
-            unread.queue.push_front(Ok((unread.current_node, rest)));
+            unread.queue.push_front(Received::Batches(unread.current_node, rest));
         }
     }
 
     /// Stores verified batches. If the next one is damaged, the application gets these, and then the error.
-    fn set_current(&mut self, id: FetchId, fetched: FetchedBatches, damage: Option<PartitionError>) {
+    fn set_current(&mut self, id: FetchId, fetched: FetchedBatches, damage: Option<Error>) {
         let partition = fetched.partition.clone();
         if damage.is_some() && self.current(id, &partition).is_some() {
             self.drop_queue(&partition);
@@ -190,7 +195,7 @@ impl BufferState {
         buffered.unread.is_verifying = false;
         if let Some(error) = damage {
             buffered.health = PartitionHealth::Failed;
-            buffered.unread.queue.push_back(Err(error));
+            buffered.unread.queue.push_back(Received::Failed(error));
         }
     }
 
@@ -220,7 +225,7 @@ impl BufferState {
         }
         let mut evicted = Vec::new();
         for (partition, buffered) in &mut self.partitions {
-            if let Some((_, first)) = buffered.unread.queue.iter().flatten().next() {
+            if let Some(first) = buffered.unread.queue.iter().find_map(Received::batches) {
                 buffered.id = self.last_id.advance();
                 buffered.start = FetchStart::Resume(first.start(), first.topic_id);
                 buffered.health = PartitionHealth::Good;

@@ -8,7 +8,8 @@ use milena_protocol::messages::fetch_response::PartitionData;
 use super::*;
 use crate::consumer::fetched_batches::tests::batch_at;
 use crate::consumer::shared_response::SharedResponse;
-use crate::consumer::{BatchOrigin, FetchPosition, RecordOrigin, StartAt};
+use crate::consumer::{BatchOrigin, FetchPosition, RecordOrigin, StartAt, errors};
+use crate::error::ErrorKind;
 use crate::signal::Signal;
 
 fn partition(id: i32) -> TopicPartition {
@@ -50,7 +51,7 @@ fn poll(buffer: &FetchBuffer, driver: &Signal) -> Poll<Option<FetchOutcome>> {
 /// Takes the next batches. Returns their partition and the offset of the fetch.
 fn take(buffer: &FetchBuffer) -> Poll<Option<(i32, i64)>> {
     let place = |taken: FetchOutcome| {
-        let fetched = taken.expect("records");
+        let FetchOutcome::Batches(fetched) = taken else { panic!("{taken:?}") };
         (fetched.partition.partition, fetched.from)
     };
     poll(buffer, &Signal::default()).map(|taken| taken.map(place))
@@ -134,7 +135,7 @@ fn consumer_94_responses_are_not_copied_at_full_speed() {
             buffer.push(wanted.expect("assigned").id, 1, fetched);
         }
         while addresses.len() > 5 {
-            let Poll::Ready(Some(Ok(polled))) = poll(&buffer, &Signal::default()) else {
+            let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
                 panic!("no records")
             };
             assert_eq!(Some(polled.batches[0].bytes().as_ptr()), addresses.pop_front());
@@ -157,11 +158,11 @@ fn consumer_95_rest_of_a_paused_fetch_counts_and_returns() {
 fn error_is_returned_after_the_records_before_it() {
     let (buffer, [id, _]) = buffer();
     buffer.push(id, 1, fetched(0, 0));
-    buffer.fail(id, &partition(0), PartitionError::TopicDeleted);
+    buffer.fail(id, &partition(0), errors::topic_deleted(&partition(0)));
     assert!(!buffer.push(id, 1, fetched(0, 1)));
     assert_eq!(take(&buffer), Poll::Ready(Some((0, 0))));
     let failed = poll(&buffer, &Signal::default());
-    assert!(matches!(failed, Poll::Ready(Some(Err((failed, _)))) if failed == partition(0)));
+    assert!(matches!(failed, Poll::Ready(Some(FetchOutcome::Failed(failed, _))) if failed == partition(0)));
     assert_eq!(take(&buffer), Poll::Pending, "the other one is read");
 }
 
@@ -170,7 +171,9 @@ fn polled_buffer() -> (Arc<FetchBuffer>, BatchOrigin) {
     let (buffer, [id, _]) = buffer_with(3);
     let buffer = Arc::new(buffer);
     (0..5).for_each(|offset| assert!(buffer.push(id, 1, fetched(0, offset))));
-    let Poll::Ready(Some(Ok(polled))) = poll(&buffer, &Signal::default()) else { panic!("no records") };
+    let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
+        panic!("no records")
+    };
     let origin = BatchOrigin { buffer: Some(Arc::<FetchBuffer>::downgrade(&buffer)), ..polled.origin };
     (buffer, origin)
 }
@@ -208,7 +211,8 @@ fn consumer_27_position_stays_on_a_damaged_batch() {
     buffer.push(ids[1], 1, fetched(1, 0));
     assert_eq!([take(&buffer), take(&buffer)], [0, 1].map(|id| Poll::Ready(Some((id, 0)))));
     let failed = poll(&buffer, &Signal::default());
-    assert!(matches!(failed, Poll::Ready(Some(Err((_, PartitionError::Records { offset: 1, .. }))))));
+    let Poll::Ready(Some(FetchOutcome::Failed(_, error))) = failed else { panic!("{failed:?}") };
+    assert_eq!((error.kind(), error.offset()), (ErrorKind::Corrupt, Some(1)));
     assert_eq!((take(&buffer), position(&buffer)), (Poll::Pending, Some(1)));
     assert!(buffer.seek(&partition(0), StartAt::Offset(2)));
     buffer.push(buffer.last_id(), 1, fetched(0, 2));

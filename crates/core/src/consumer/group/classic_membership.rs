@@ -17,12 +17,11 @@ use super::group_leader::GroupLeader;
 use super::group_requests::{LeaveGroup, is_temporary, reason, to_millis};
 use super::heartbeats::Heartbeats;
 use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
-use super::{
-    Assignor, ConsumerTurn, GroupConfig, GroupMember, MembershipError, decode_assignment, encode_subscription,
-};
+use super::{Assignor, ConsumerTurn, GroupConfig, GroupMember, decode_assignment, encode_subscription};
 use crate::client::{Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
 use crate::consumer::ConsumerState;
+use crate::error::Error;
 use crate::metadata::MetadataChange;
 use crate::network::{Lane, OutboundRequest, RequestFailure, RequestToken};
 use crate::time::Instant;
@@ -321,7 +320,7 @@ impl ClassicMembership {
         (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
     }
 
-    fn fail(&mut self, error: MembershipError, turn: &mut ConsumerTurn<'_>) {
+    fn fail(&mut self, error: Error, turn: &mut ConsumerTurn<'_>) {
         self.cancel_requests(turn);
         self.lifecycle.fail(error, turn);
     }

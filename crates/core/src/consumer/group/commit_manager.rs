@@ -12,14 +12,13 @@ use super::group_requests::is_temporary;
 use super::offset_calls::{CommitCall, OffsetsToCommit, to_commit};
 use super::offset_requests::{TopicIds, commit_request, commit_results};
 use super::retry_schedule::RetrySchedule;
-use super::{
-    CommitError, CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol, MembershipError,
-};
-use crate::admin::AdminError;
-use crate::client::{Completion, RequestManager, UnsentRequest};
+use super::{CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol};
+use crate::client::calls::queue_full;
+use crate::client::{CallReceiver, Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
-use crate::consumer::ConsumerState;
 use crate::consumer::subscription_state::RETRY_MIN;
+use crate::consumer::{ConsumerState, errors};
+use crate::error::Error;
 use crate::metadata::{Metadata, RefreshReason};
 use crate::network::RequestToken;
 use crate::time::Instant;
@@ -32,6 +31,16 @@ const REFRESH_TIME: Duration = Duration::from_millis(200);
 
 /// A close keeps this part of its time for leaving the group, if the last commit does not end.
 const LEAVE_SHARE: u32 = 4;
+
+/// What helps after a commit has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Remedy {
+    Retry,
+    /// A later commit may succeed, for example after a rebalance.
+    NextCommit,
+    /// Neither a retry nor a rebalance helps.
+    None,
+}
 
 /// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the order of the calls.
 #[derive(Debug)]
@@ -57,12 +66,13 @@ struct CommitInFlight {
 pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
+    new_calls: CallReceiver<CommitCall>,
     /// Calls that wait for the commit in flight, or for the backoff.
     calls: VecDeque<CommitCall>,
     in_flight: Option<CommitInFlight>,
     retry: RetrySchedule,
     /// The error of the last commit. None after a success.
-    last_error: Option<CommitError>,
+    last_error: Option<(Error, Remedy)>,
     auto_commit_at: Instant,
     /// Whether metadata was requested for the next auto-commit.
     has_requested_metadata: bool,
@@ -72,10 +82,16 @@ pub(super) struct CommitManager {
 }
 
 impl CommitManager {
-    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
+    pub(super) fn new(
+        config: &Arc<GroupConfig>,
+        channel: &Arc<GroupChannel>,
+        new_calls: CallReceiver<CommitCall>,
+        seed: u64,
+    ) -> Self {
         Self {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
+            new_calls,
             calls: VecDeque::new(),
             in_flight: None,
             retry: RetrySchedule::new(&config.consumer.client, seed),
@@ -88,10 +104,9 @@ impl CommitManager {
     }
 
     fn take_calls(&mut self, turn: &mut ConsumerTurn<'_>) {
-        let calls = std::mem::take(&mut self.channel.lock().calls.commits);
-        for call in calls {
+        for mut call in self.new_calls.drain() {
             if call.mode == CommitMode::Async && self.calls.len() >= CALLS_MAX {
-                call.slot.complete(Err(AdminError::QueueFull(CALLS_MAX)));
+                call.slot.complete(Err(queue_full(CALLS_MAX)));
             } else {
                 self.calls.push_back(call);
             }
@@ -106,13 +121,14 @@ impl CommitManager {
     }
 
     /// Fails the calls whose deadline has passed.
-    fn time_out(&mut self, now: Instant) {
-        while let Some(call) = self.calls.pop_front_if(|call| now >= call.deadline) {
+    fn time_out(&mut self, turn: &ConsumerTurn<'_>) {
+        while let Some(mut call) = self.calls.pop_front_if(|call| turn.now >= call.deadline) {
             let cause = self.last_error.as_ref().map_or_else(
                 || "the coordinator has not answered earlier requests".to_owned(),
-                ToString::to_string,
+                |(error, _)| error.to_string(),
             );
-            call.fail(CommitError::TimedOut { waited: now - call.called_at, cause });
+            let (waited, cluster) = (turn.now - call.called_at, turn.client.metadata.cluster());
+            call.slot.complete(Err(errors::commit_timed_out(waited, &cause, cluster)));
         }
     }
 
@@ -155,7 +171,7 @@ impl CommitManager {
                 call.is_subscribed && !turn.state.buffer.is_owned_since(partition, call.last_id)
             };
             if let Some(foreign) = call.offsets.keys().find(is_foreign) {
-                call.fail(CommitError::NotOwned(foreign.clone()));
+                call.slot.complete(Err(errors::commit_not_owned(foreign)));
                 continue;
             }
             let recreated = call
@@ -178,10 +194,10 @@ impl CommitManager {
         let is_automatic = !offsets.is_empty();
         // A call from before these positions must not be sent after them.
         self.take_calls(turn);
-        let calls = self.merge_calls(&mut offsets, turn);
+        let mut calls = self.merge_calls(&mut offsets, turn);
         let group = &mut turn.state.group;
         if offsets.is_empty() {
-            calls.iter().for_each(|call| call.complete(None));
+            calls.iter_mut().for_each(|call| call.complete(None));
             turn.poll_again |= group.released.take().is_some() || !calls.is_empty();
             return;
         }
@@ -208,7 +224,7 @@ impl CommitManager {
     /// Handles an answer that has no error of the whole group.
     fn complete(
         &mut self,
-        commit: CommitInFlight,
+        mut commit: CommitInFlight,
         results: &BTreeMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
@@ -220,41 +236,40 @@ impl CommitManager {
             results.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
         {
             turn.client.metadata.request_update(RefreshReason::Stale(code));
-            return self.fail(
-                commit,
-                &CommitError::Partition { partition: partition.clone(), code },
-                true,
-                turn,
-            );
+            return self.fail(commit, &errors::offset_refused(partition, code), Remedy::Retry, turn);
         }
         let error_of = |partition: &TopicPartition| match results.get(partition) {
             Some(&ErrorCode::NONE) => None,
-            Some(&code) => Some(CommitError::Partition { partition: partition.clone(), code }),
-            None => Some(CommitError::Incomplete(partition.clone())),
+            Some(&code) => Some(errors::offset_refused(partition, code)),
+            None => Some(errors::commit_unconfirmed(partition)),
         };
-        for call in &commit.calls {
+        for call in &mut commit.calls {
             for (partition, (offset, _)) in call.offsets.iter().filter(|(of, _)| error_of(of).is_none()) {
                 turn.state.buffer.confirm_commit(partition, offset.position(), call.last_id);
             }
             call.complete(call.offsets.keys().find_map(error_of));
         }
-        self.note_outcome(commit.offsets.keys().find_map(error_of), &commit);
+        match commit.offsets.keys().find_map(error_of) {
+            Some(error) if error.code().is_some() && !error.is_retriable() => {
+                self.note_error(&error, Remedy::None, &commit)
+            }
+            Some(error) => self.note_error(&error, Remedy::NextCommit, &commit),
+            None => self.last_error = None,
+        }
         self.retry.reset();
         turn.state.group.released.take_if(|_| commit.ends_release);
     }
 
     /// Logs the first of consecutive errors. If auto-commit cannot recover from it, the next poll returns it.
-    fn note_outcome(&mut self, error: Option<CommitError>, commit: &CommitInFlight) {
-        let is_new = |error: &&CommitError| {
-            self.last_error.as_ref().is_none_or(|last| last.is_permanent() != error.is_permanent())
-        };
-        if let Some(error) = error.as_ref().filter(is_new) {
+    fn note_error(&mut self, error: &Error, remedy: Remedy, commit: &CommitInFlight) {
+        let is_permanent = remedy == Remedy::None;
+        let before = self.last_error.replace((error.clone(), remedy));
+        if before.is_none_or(|(_, before)| (before == Remedy::None) != is_permanent) {
             tracing::warn!(group = self.config.group_id, %error, "a commit has failed");
-            if commit.calls.is_empty() && error.is_permanent() {
-                self.channel.fail(MembershipError::AutoCommit(error.clone()));
+            if commit.calls.is_empty() && is_permanent {
+                self.channel.fail(error.clone());
             }
         }
-        self.last_error = error;
     }
 
     fn handle_refusal(&mut self, commit: CommitInFlight, mut code: ErrorCode, turn: &mut ConsumerTurn<'_>) {
@@ -277,24 +292,25 @@ impl CommitManager {
             code == ErrorCode::STALE_MEMBER_EPOCH && self.config.protocol == GroupProtocol::Consumer;
         let is_retriable =
             code.is_retriable() || gets_new_epoch && is_member && (group.is_revoking || self.is_closing);
-        self.fail(
-            commit,
-            &CommitError::Refused { group: self.config.group_id.clone(), code },
-            is_retriable,
-            turn,
-        );
+        let remedy = match code {
+            _ if is_retriable => Remedy::Retry,
+            ErrorCode::GROUP_AUTHORIZATION_FAILED => Remedy::None,
+            _ => Remedy::NextCommit,
+        };
+        self.fail(commit, &errors::commit_refused(&self.config.group_id, code), remedy, turn);
     }
 
     fn fail(
         &mut self,
         mut commit: CommitInFlight,
-        error: &CommitError,
-        is_retriable: bool,
+        error: &Error,
+        remedy: Remedy,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        self.note_outcome(Some(error.clone()), &commit);
+        self.note_error(error, remedy, &commit);
+        let is_retriable = remedy == Remedy::Retry;
         let failed = commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
-        failed.for_each(|call| call.fail(error.clone()));
+        failed.for_each(|mut call| call.slot.complete(Err(error.clone())));
         commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
         if is_retriable {
             self.retry.back_off(turn.now);
@@ -335,7 +351,7 @@ fn is_of_group(code: &ErrorCode) -> bool {
 
 impl RequestManager<ConsumerState> for CommitManager {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
-        self.time_out(turn.now);
+        self.time_out(turn);
         self.take_calls(turn);
         let send_at = self.retry.next_at.max(turn.state.group.epoch_known_at);
         // The membership must see a refusal before the next commit is built.
@@ -357,7 +373,11 @@ impl RequestManager<ConsumerState> for CommitManager {
         let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else { return };
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
             Ok(response) => commit_results(response, &commit.topic_ids),
-            Err(failure) => return self.fail(commit, &failure.clone().into(), is_temporary(&failure), turn),
+            Err(failure) => {
+                let remedy = if is_temporary(&failure) { Remedy::Retry } else { Remedy::None };
+                let error = Error::from_failure(failure, turn.client.metadata.cluster());
+                return self.fail(commit, &error, remedy, turn);
+            }
         };
         match results.values().copied().find(is_of_group) {
             Some(code) => self.handle_refusal(commit, code, turn),
@@ -371,7 +391,7 @@ impl RequestManager<ConsumerState> for CommitManager {
             if self.config.auto_commit {
                 self.auto_commit_at = turn.now;
             }
-            let time_left = self.channel.lock().calls.close_at.map(|close_at| close_at - turn.now);
+            let time_left = self.channel.lock().close_at.map(|close_at| close_at - turn.now);
             self.leave_at =
                 time_left.map_or(Instant::FAR_FUTURE, |left| turn.now + (left - left / LEAVE_SHARE));
         }
@@ -383,12 +403,8 @@ impl RequestManager<ConsumerState> for CommitManager {
 }
 
 impl Drop for CommitManager {
-    /// Fails all waiting calls, and refuses new ones. If [`GroupHandle::close`](super::GroupHandle::close) was not called, the
-    /// driver has panicked.
+    /// Ends the application's polls, even if the driver has panicked.
     fn drop(&mut self) {
-        let refusal = self.channel.refuse(AdminError::DriverLost);
-        let unseen = std::mem::take(&mut self.channel.lock().calls.commits);
-        let in_flight = self.in_flight.iter().flat_map(|commit| &commit.calls);
-        in_flight.chain(&self.calls).chain(&unseen).for_each(|call| call.slot.complete(Err(refusal.clone())));
+        self.channel.close();
     }
 }

@@ -188,7 +188,9 @@ impl ConsumerMembership {
                 turn.client.metadata.request_update(RefreshReason::Stale(code));
                 self.repeat_heartbeat(false, turn.now);
             }
-            code => self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message), turn),
+            code => {
+                self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn)
+            }
         }
     }
 

@@ -6,12 +6,11 @@ use std::task::Waker;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::offset_calls::{CommitCall, CommittedCall};
 use super::partition_readers::{PartitionReaders, ReaderRight};
-use super::{GroupMetadata, MembershipError, TopicSelection};
-use crate::admin::AdminError;
+use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
-use crate::consumer::{FetchBuffer, FetchOutcome};
+use crate::consumer::{FetchBuffer, FetchedBatches};
+use crate::error::{Error, Result};
 use crate::time::Instant;
 
 /// The maximum number of errors that wait for polls.
@@ -34,11 +33,11 @@ pub enum RebalanceEvent {
 #[derive(Debug)]
 pub enum GroupEvent {
     /// Records, or the error that ended the reading of a partition.
-    Fetched(FetchOutcome),
+    Fetched(Result<FetchedBatches>),
     /// The application must run a callback for a rebalance.
     Rebalance(RebalanceEvent),
     /// An error of the membership, of a subscribed topic, or of auto-commit.
-    Failed(MembershipError),
+    Failed(Error),
 }
 
 /// Whether a member leaves its group when it is closed (KIP-1092).
@@ -99,23 +98,15 @@ pub(super) struct WantedSubscription {
     pub(super) on_leave: GroupMembershipOperation,
 }
 
-/// Calls that the driver has not seen yet.
-#[derive(Debug, Default)]
-pub(super) struct QueuedCalls {
-    pub(super) commits: Vec<CommitCall>,
-    pub(super) lookups: Vec<CommittedCall>,
-    /// The error for new calls, if they are refused.
-    pub(super) refusal: Option<AdminError>,
-    /// The deadline of the first close.
-    pub(super) close_at: Option<Instant>,
-}
-
 /// The content of a [`GroupChannel`].
 #[derive(Debug, Default)]
 pub(super) struct ChannelState {
     pub(super) subscription: WantedSubscription,
     pub(super) polls: PollActivity,
-    pub(super) calls: QueuedCalls,
+    /// Whether the close has begun, or the driver has ended.
+    pub(super) is_closed: bool,
+    /// The deadline of the first close.
+    pub(super) close_at: Option<Instant>,
     /// None while one reader reads all partitions.
     pub(super) readers: Option<PartitionReaders>,
     /// Whether the consumer is, or tries to become, a member.
@@ -127,14 +118,14 @@ pub(super) struct ChannelState {
     pub(super) has_callback_failed: bool,
     /// Partitions whose `revoked` callback has returned, until they are removed. Later commits leave them out.
     pub(super) released: BTreeSet<TopicPartition>,
-    errors: VecDeque<MembershipError>,
+    errors: VecDeque<Error>,
     pub(super) waker: Option<Waker>,
 }
 
 impl ChannelState {
     /// Takes the next error, so that it is returned once. A fenced member gets its error from every poll.
-    pub(super) fn take_error(&mut self) -> Option<MembershipError> {
-        self.errors.pop_front_if(|error| !error.is_fenced()).or_else(|| self.errors.front().cloned())
+    pub(super) fn take_error(&mut self) -> Option<Error> {
+        self.errors.pop_front_if(|error| !error.is_fatal()).or_else(|| self.errors.front().cloned())
     }
 
     /// Whether the member has left its group, and has no subscription that the driver has not seen.
@@ -174,9 +165,9 @@ impl GroupChannel {
         result
     }
 
-    /// Refuses further calls with an error. Returns the first such error.
-    pub(super) fn refuse(&self, refusal: AdminError) -> AdminError {
-        self.update(|state| state.calls.refusal.get_or_insert(refusal).clone())
+    /// Ends the application's polls.
+    pub(super) fn close(&self) {
+        self.update(|state| state.is_closed = true);
     }
 
     /// Returns records only of the topics that the application subscribes to now.
@@ -295,7 +286,7 @@ impl GroupChannel {
     }
 
     /// Returns an error from the next poll.
-    pub(super) fn fail(&self, error: MembershipError) {
+    pub(super) fn fail(&self, error: Error) {
         self.update(|state| {
             state.errors.truncate(ERRORS_MAX - 1);
             state.errors.push_back(error);

@@ -13,15 +13,16 @@ use super::offset_calls::{CommitCall, CommittedCall, OffsetsToCommit, to_commit}
 use super::offset_fetch_manager::OffsetFetchManager;
 use super::partition_readers::{PartitionReaders, ReaderRight};
 use super::{
-    CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata,
-    GroupProtocol, MemberState, MembershipError, OffsetsByPartition, RebalanceEvent, RecordOffsets,
-    TopicSelection,
+    CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata, GroupProtocol,
+    MemberState, OffsetsByPartition, RebalanceEvent, RecordOffsets, TopicSelection,
 };
-use crate::admin::{AdminError, OffsetAndMetadata, Pending, Slot};
+use crate::admin::OffsetAndMetadata;
+use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
 use crate::consumer::{
-    ConsumerEngine, ConsumerHandle, FetchOutcome, FetchPosition, OffsetReset, RecordOrigin, StartAt,
+    ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, OffsetReset, RecordOrigin, StartAt, errors,
 };
+use crate::error::Result;
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
 use crate::signal::Signal;
 use crate::time::{Instant, WallClock};
@@ -32,16 +33,18 @@ const CLOSE_RESERVE_SHARE: u32 = 3;
 const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
 
 /// The future result of a commit. Dropping it does not cancel the commit.
-pub type PendingCommit = Pending<Result<(), CommitError>>;
+pub type PendingCommit = Pending<()>;
 
 /// The future result of a look-up of committed offsets. It lacks partitions for which the group has committed none.
-pub type PendingCommitted = Pending<Result<OffsetsByPartition, CommitError>>;
+pub type PendingCommitted = Pending<OffsetsByPartition>;
 
 /// The application's side of a member of a consumer group; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct GroupHandle {
     consumer: ConsumerHandle,
     channel: Arc<GroupChannel>,
+    commits: Arc<CallQueue<CommitCall>>,
+    lookups: Arc<CallQueue<CommittedCall>>,
     config: Arc<GroupConfig>,
 }
 
@@ -67,14 +70,16 @@ impl ConsumerEngine {
                 consumer.buffer.require_store();
             }
             let channel = Arc::new(GroupChannel::new(&consumer.buffer, member));
+            let (commits, new_commits) = CallQueue::new(consumer.client().signal());
+            let (lookups, new_lookups) = CallQueue::new(consumer.client().signal());
             let engine = engine
-                .with(CommitManager::new(&config, &channel, seed ^ 8))
-                .with(OffsetFetchManager::new(&config, &channel, seed ^ 9));
+                .with(CommitManager::new(&config, &channel, new_commits, seed ^ 8))
+                .with(OffsetFetchManager::new(&config, new_lookups, seed ^ 9));
             let engine = match config.protocol {
                 GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel, seed ^ 7)),
                 GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed ^ 7)),
             };
-            (engine, GroupHandle { consumer, channel, config: Arc::clone(&config) })
+            (engine, GroupHandle { consumer, channel, commits, lookups, config: Arc::clone(&config) })
         })
     }
 }
@@ -158,10 +163,12 @@ impl GroupHandle {
 
     /// Commits the handled offsets, leaves the group, and ends the driver, at `deadline` at the latest.
     pub fn close(&self, deadline: Instant) {
-        self.channel.lock().calls.close_at.get_or_insert(deadline);
-        self.channel.refuse(AdminError::Closed);
+        self.channel.lock().close_at.get_or_insert(deadline);
+        self.commits.close();
+        self.lookups.close();
+        self.channel.close();
         self.consumer.buffer.close();
-        drop(self.consumer.mailbox.refuse(AdminError::Closed));
+        self.consumer.calls.close();
         self.consumer.client().begin_close(deadline);
     }
 }
@@ -235,7 +242,7 @@ impl GroupHandle {
     /// Like [`poll_event`](Self::poll_event), but returns no records.
     pub fn poll_membership(&self, cx: &mut Context<'_>) -> Poll<Option<GroupEvent>> {
         let mut state = self.channel.lock();
-        if state.calls.refusal.is_some() {
+        if state.is_closed {
             return Poll::Ready(None);
         }
         if let Some(event) = state.events.front() {
@@ -254,7 +261,7 @@ impl GroupHandle {
         if let Some(event) = state.events.front() {
             return Poll::Ready(Some(event.clone()));
         }
-        if state.is_outside() || state.calls.refusal.is_some() {
+        if state.is_outside() || state.is_closed {
             return Poll::Ready(None);
         }
         state.waker = Some(cx.waker().clone());
@@ -300,12 +307,9 @@ impl GroupHandle {
     }
 
     /// Returns the next partition that needs a reader, during a poll. None when the client has ended.
-    pub fn poll_partition(
-        &self,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<TopicPartition, MembershipError>>> {
+    pub fn poll_partition(&self, cx: &mut Context<'_>) -> Poll<Option<Result<TopicPartition>>> {
         let mut state = self.channel.lock();
-        if state.calls.refusal.is_some() {
+        if state.is_closed {
             return Poll::Ready(None);
         }
         if let Some(error) = state.take_error() {
@@ -323,11 +327,11 @@ impl GroupHandle {
         &self,
         partition: &TopicPartition,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<FetchOutcome>> {
+    ) -> Poll<Option<Result<FetchedBatches>>> {
         if self.channel.lock().reader_right(partition) != Some(ReaderRight::Read) {
             return Poll::Ready(None);
         }
-        self.consumer.poll_take(Some(partition), cx)
+        self.consumer.poll_batches(Some(partition), cx)
     }
 
     /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last confirmed commit.
@@ -347,39 +351,31 @@ impl GroupHandle {
 
     fn queue_commit(
         &self,
-        offsets: impl FnOnce(&ChannelState) -> Result<OffsetsToCommit, CommitError>,
+        offsets: impl FnOnce(&ChannelState) -> Result<OffsetsToCommit>,
         mode: CommitMode,
         now: Instant,
     ) -> PendingCommit {
-        let (slot, pending) = Slot::new();
-        // The positions are read under this lock, so that a later call never has older ones.
-        let mut state = self.channel.lock();
-        let is_subscribed = state.is_member || state.subscription.selection.is_some();
-        let last_id = self.consumer.buffer.last_id();
-        let offsets = offsets(&state);
-        match (&state.calls.refusal, offsets) {
-            (Some(refusal), _) => slot.complete(Err(refusal.clone())),
-            (None, Err(error)) => slot.complete(Ok(Err(error))),
-            (None, Ok(offsets)) => {
-                let deadline = now + self.config.consumer.api_timeout;
-                state.calls.commits.push(CommitCall {
-                    offsets,
-                    recreated: None,
-                    last_id,
-                    is_subscribed,
-                    mode,
-                    called_at: now,
-                    deadline,
-                    slot,
-                });
-            }
-        }
-        drop(state);
-        self.driver().notify();
-        pending
+        // The positions are read under the queue's lock, so that a later call never has older ones.
+        self.commits.submit(|mut slot| {
+            let state = self.channel.lock();
+            let is_subscribed = state.is_member || state.subscription.selection.is_some();
+            let last_id = self.consumer.buffer.last_id();
+            let offsets = offsets(&state).map_err(|error| slot.complete(Err(error))).ok()?;
+            let deadline = now + self.config.consumer.api_timeout;
+            Some(CommitCall {
+                offsets,
+                recreated: None,
+                last_id,
+                is_subscribed,
+                mode,
+                called_at: now,
+                deadline,
+                slot,
+            })
+        })
     }
 
-    fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit, CommitError> {
+    fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit> {
         let buffer = &self.consumer.buffer;
         let has_old_reader =
             |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
@@ -388,12 +384,12 @@ impl GroupHandle {
                 if let Some(RebalanceEvent::Lost(lost)) = state.events.front()
                     && let Some(partition) = lost.first()
                 {
-                    return Err(CommitError::NotOwned(partition.clone()));
+                    return Err(errors::commit_not_owned(partition));
                 }
                 return Ok(to_commit(buffer.begin_commit_of_polled(None, &state.released)));
             }
             CommitScope::Partition(partition) if has_old_reader(&partition) => {
-                return Err(CommitError::NotOwned(partition));
+                return Err(errors::commit_not_owned(&partition));
             }
             CommitScope::Partition(partition) => {
                 return Ok(to_commit(buffer.begin_commit_of_polled(Some(&partition), &state.released)));
@@ -406,7 +402,7 @@ impl GroupHandle {
         };
         for (partition, (_, origin)) in &offsets {
             if has_old_reader(partition) || !buffer.owns_record(partition, *origin) {
-                return Err(CommitError::NotOwned(partition.clone()));
+                return Err(errors::commit_not_owned(partition));
             }
         }
         let begin =
@@ -422,16 +418,8 @@ impl GroupHandle {
 
     /// Asks the coordinator for the committed offsets of these partitions, within default.api.timeout.ms.
     pub fn committed(&self, partitions: BTreeSet<TopicPartition>, now: Instant) -> PendingCommitted {
-        let (slot, pending) = Slot::new();
         let deadline = now + self.config.consumer.api_timeout;
-        let mut state = self.channel.lock();
-        match &state.calls.refusal {
-            Some(refusal) => slot.complete(Err(refusal.clone())),
-            None => state.calls.lookups.push(CommittedCall { partitions, deadline, slot }),
-        }
-        drop(state);
-        self.driver().notify();
-        pending
+        self.lookups.submit(|slot| Some(CommittedCall { partitions, deadline, slot }))
     }
 
     /// Like [`store_record`](Self::store_record), for an offset in the current assignment.

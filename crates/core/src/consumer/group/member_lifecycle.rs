@@ -10,8 +10,10 @@ use super::owned_partitions::OwnedPartitions;
 use super::rebalance_metrics::RebalanceMetrics;
 use super::retry_schedule::RetrySchedule;
 use super::subscribed_topics::SubscribedTopics;
-use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation, MembershipError};
+use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation};
 use crate::client::{Completion, Target, UnsentRequest};
+use crate::consumer::errors;
+use crate::error::Error;
 use crate::network::{OutboundRequest, RequestFailure, RequestToken};
 use crate::time::Instant;
 
@@ -205,10 +207,10 @@ impl MemberLifecycle {
     }
 
     /// Ends the membership, and returns the error from the next poll.
-    pub(super) fn fail(&mut self, error: MembershipError, turn: &mut ConsumerTurn<'_>) {
+    pub(super) fn fail(&mut self, error: Error, turn: &mut ConsumerTurn<'_>) {
         self.end(turn);
         self.retry.back_off(turn.now);
-        if error.is_fenced() {
+        if error.is_fatal() {
             self.presence = MemberPresence::Ended;
         }
         self.channel.fail(error);
@@ -221,11 +223,11 @@ impl MemberLifecycle {
         is_member
     }
 
-    pub(super) fn refusal(&self, code: ErrorCode, message: Option<String>) -> MembershipError {
-        MembershipError::Refused { group: self.config.group_id.clone(), code, message }
+    pub(super) fn refusal(&self, code: ErrorCode, message: Option<&str>) -> Error {
+        errors::member_refused(&self.config.group_id, code, message)
     }
 
-    pub(super) fn failure(&self, source: RequestFailure) -> MembershipError {
-        MembershipError::Request { group: self.config.group_id.clone(), source }
+    pub(super) fn failure(&self, failure: RequestFailure) -> Error {
+        errors::join_failed(&self.config.group_id, failure)
     }
 }

@@ -27,14 +27,13 @@
 //! | `retry_schedule.rs` | `RetrySchedule`: the backoff of a manager |
 //! | `consumer_protocol.rs` | the messages that members exchange through the coordinator |
 //! | `group_requests.rs`, `offset_requests.rs` | requests whose fields depend on their version |
-//! | `group_config.rs`, `error.rs` | settings and errors |
+//! | `group_config.rs` | settings |
 
 mod assignor;
 mod classic_membership;
 mod commit_manager;
 mod consumer_membership;
 mod consumer_protocol;
-mod error;
 mod group_channel;
 mod group_config;
 mod group_handle;
@@ -58,7 +57,6 @@ mod transact_loop;
 
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};
 pub use consumer_protocol::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
-pub use error::{CommitError, MembershipError};
 pub use group_channel::{GroupEvent, GroupMembershipOperation, RebalanceEvent};
 pub use group_config::{GroupConfig, GroupProtocol};
 pub use group_handle::{GroupHandle, PendingCommit, PendingCommitted};

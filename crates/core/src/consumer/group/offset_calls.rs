@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::Uuid;
 
-use super::CommitError;
-use crate::admin::{OffsetAndMetadata, Slot};
+use crate::admin::OffsetAndMetadata;
+use crate::client::Slot;
 use crate::cluster::TopicPartition;
-use crate::consumer::{FetchId, FetchPosition, RecordOrigin};
+use crate::consumer::{FetchId, FetchPosition, RecordOrigin, errors};
+use crate::error::Error;
 use crate::time::Instant;
 
 impl OffsetAndMetadata {
@@ -70,18 +71,14 @@ pub(super) struct CommitCall {
     pub(super) mode: CommitMode,
     pub(super) called_at: Instant,
     pub(super) deadline: Instant,
-    pub(super) slot: Slot<Result<(), CommitError>>,
+    pub(super) slot: Slot<()>,
 }
 
 impl CommitCall {
     /// Ends the call with the first error of its partitions, if there is one.
-    pub(super) fn complete(&self, error: Option<CommitError>) {
-        let error = error.or_else(|| self.recreated.clone().map(CommitError::TopicRecreated));
-        self.slot.complete(Ok(error.map_or(Ok(()), Err)));
-    }
-
-    pub(super) fn fail(&self, error: CommitError) {
-        self.slot.complete(Ok(Err(error)));
+    pub(super) fn complete(&mut self, error: Option<Error>) {
+        let error = error.or_else(|| self.recreated.as_ref().map(errors::commit_of_deleted_topic));
+        self.slot.complete(error.map_or(Ok(()), Err));
     }
 }
 
@@ -90,5 +87,5 @@ impl CommitCall {
 pub(super) struct CommittedCall {
     pub(super) partitions: BTreeSet<TopicPartition>,
     pub(super) deadline: Instant,
-    pub(super) slot: Slot<Result<OffsetsByPartition, CommitError>>,
+    pub(super) slot: Slot<OffsetsByPartition>,
 }

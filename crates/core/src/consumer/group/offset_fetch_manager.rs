@@ -6,15 +6,15 @@ use std::sync::Arc;
 use milena_protocol::messages::OffsetFetchRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::group_channel::GroupChannel;
 use super::offset_calls::CommittedCall;
 use super::offset_requests::{FetchOffsets, TopicIds, committed_offsets};
 use super::retry_schedule::RetrySchedule;
-use super::{CommitError, ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
-use crate::admin::{AdminError, OffsetAndMetadata};
-use crate::client::{Completion, RequestManager, UnsentRequest};
+use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
+use crate::admin::OffsetAndMetadata;
+use crate::client::{CallReceiver, Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
-use crate::consumer::{ConsumerState, FetchId, FetchState, LeaderRequestError, PartitionError};
+use crate::consumer::{ConsumerState, FetchId, FetchState, errors};
+use crate::error::Error;
 use crate::metadata::RefreshReason;
 use crate::network::RequestToken;
 use crate::time::Instant;
@@ -31,7 +31,7 @@ struct PositionLookup {
 #[derive(Debug)]
 pub(super) struct OffsetFetchManager {
     config: Arc<GroupConfig>,
-    channel: Arc<GroupChannel>,
+    new_calls: CallReceiver<CommittedCall>,
     lookup: Option<PositionLookup>,
     /// Partitions that are asked for again after the backoff.
     failed: BTreeSet<TopicPartition>,
@@ -41,10 +41,10 @@ pub(super) struct OffsetFetchManager {
 }
 
 impl OffsetFetchManager {
-    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
+    pub(super) fn new(config: &Arc<GroupConfig>, new_calls: CallReceiver<CommittedCall>, seed: u64) -> Self {
         Self {
             config: Arc::clone(config),
-            channel: Arc::clone(channel),
+            new_calls,
             lookup: None,
             failed: BTreeSet::new(),
             retry: RetrySchedule::new(&config.consumer.client, seed),
@@ -88,23 +88,18 @@ impl OffsetFetchManager {
         completion: &Completion,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        let answer = turn
-            .client
-            .decode::<OffsetFetchRequest>(completion, turn.now)
-            .map_err(LeaderRequestError::Request);
-        let mut offsets = answer.and_then(|response| {
-            committed_offsets(response, &lookup.topic_ids).map_err(LeaderRequestError::Refused)
-        });
+        let answer = turn.client.decode::<OffsetFetchRequest>(completion, turn.now).map_err(Error::from);
+        let mut offsets = answer
+            .and_then(|response| committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code));
         for (partition, id) in lookup.partitions {
             // A seek has priority (field_38), and another member may have committed since an earlier assignment (field_31).
             if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
                 continue;
             }
             let offset = offsets.as_mut().map_err(|error| error.clone()).and_then(|offsets| {
-                let offset = offsets
-                    .remove(&partition)
-                    .ok_or_else(|| LeaderRequestError::Incomplete(partition.clone()))?;
-                offset.map_err(LeaderRequestError::Refused)
+                let offset =
+                    offsets.remove(&partition).ok_or_else(|| errors::partition_missing(&partition))?;
+                offset.map_err(Error::from_code)
             });
             match offset {
                 Ok(offset) => self.start(&partition, offset, turn.state),
@@ -134,34 +129,26 @@ impl OffsetFetchManager {
                 state.subscription.await_reset(partition);
             }
             None => {
-                state.fail(partition, PartitionError::NotCommitted { group: self.config.group_id.clone() });
+                state.fail(partition, errors::nothing_committed(partition, &self.config.group_id));
             }
         }
     }
 
     /// An error never means that there is no offset: auto.offset.reset would lose or repeat records (field_37).
-    fn ask_again(
-        &mut self,
-        partition: TopicPartition,
-        error: LeaderRequestError,
-        turn: &mut ConsumerTurn<'_>,
-    ) {
-        match error {
-            LeaderRequestError::Refused(
-                code @ (ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID),
-            ) => {
+    fn ask_again(&mut self, partition: TopicPartition, error: Error, turn: &mut ConsumerTurn<'_>) {
+        match error.code() {
+            Some(code @ (ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID)) => {
                 turn.state.group.commit_refusal = Some(code);
             }
-            LeaderRequestError::Refused(code @ ErrorCode::UNKNOWN_TOPIC_ID) => {
+            Some(code @ ErrorCode::UNKNOWN_TOPIC_ID) => {
                 turn.client.metadata.request_update(RefreshReason::Stale(code));
             }
-            LeaderRequestError::Refused(code) if code.is_retriable() => {
+            Some(code) if error.is_retriable() => {
                 turn.client.note_coordinator_error(&self.config.coordinator(), code);
             }
-            source => {
-                let group = self.config.group_id.clone();
-                turn.state.report(&partition, PartitionError::CommittedUnavailable { group, source });
-            }
+            _ => turn
+                .state
+                .report(&partition, errors::start_unavailable(&partition, &self.config.group_id, error)),
         }
         self.failed.insert(partition);
     }
@@ -182,21 +169,20 @@ impl OffsetFetchManager {
                 return turn.client.retry(completion, code, turn.now);
             }
             Ok(Err((partition, code))) => {
-                Err(CommitError::Unavailable { group: self.config.group_id.clone(), partition, code })
+                Err(errors::committed_unavailable(&self.config.group_id, partition.as_ref(), code))
             }
             Ok(Ok(offsets)) => Ok(offsets),
-            Err(failure) => Err(failure.into()),
+            Err(failure) => Err(Error::from_failure(failure, turn.client.metadata.cluster())),
         };
-        if let Some(call) = self.calls.remove(&completion.token) {
-            call.slot.complete(Ok(outcome));
+        if let Some(mut call) = self.calls.remove(&completion.token) {
+            call.slot.complete(outcome);
         }
     }
 }
 
 impl RequestManager<ConsumerState> for OffsetFetchManager {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
-        let calls = std::mem::take(&mut self.channel.lock().calls.lookups);
-        for call in calls {
+        for call in self.new_calls.drain() {
             let request =
                 FetchOffsets::new(&self.config.group_id, None, &call.partitions, &TopicIds::default());
             self.calls.insert(self.submit(request, call.deadline, turn), call);
@@ -215,14 +201,5 @@ impl RequestManager<ConsumerState> for OffsetFetchManager {
             Some(lookup) => self.handle_positions(lookup, &completion, turn),
             None => self.handle_call(completion, turn),
         }
-    }
-}
-
-impl Drop for OffsetFetchManager {
-    /// Fails all waiting calls, and refuses new ones.
-    fn drop(&mut self) {
-        let refusal = self.channel.refuse(AdminError::DriverLost);
-        let unseen = std::mem::take(&mut self.channel.lock().calls.lookups);
-        self.calls.values().chain(&unseen).for_each(|call| call.slot.complete(Err(refusal.clone())));
     }
 }

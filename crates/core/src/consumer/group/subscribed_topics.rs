@@ -7,7 +7,8 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 
 use super::group_channel::GroupChannel;
-use super::{GroupConfig, GroupProtocol, MembershipError, TopicSelection};
+use super::{GroupConfig, GroupProtocol, TopicSelection};
+use crate::consumer::errors;
 use crate::consumer::missing_topics::{MissingTopics, refused_topics};
 use crate::metadata::{Metadata, MetadataTopics, RefreshReason};
 use crate::time::Instant;
@@ -133,14 +134,14 @@ impl SubscribedTopics {
         for (topic, code) in refused_topics(metadata).filter(|(topic, _)| self.names.contains(*topic)) {
             self.refused.insert(Arc::clone(topic));
             if !reported.contains(topic) {
-                self.channel.fail(MembershipError::Topic { topic: Arc::clone(topic), code });
+                self.channel.fail(errors::topic_refused(topic, code));
             }
         }
         // Ask again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
         self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
         for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata) {
-            self.channel.fail(MembershipError::Topic { topic, code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION });
+            self.channel.fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         reported != self.refused
     }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use super::GroupHandle;
-use crate::consumer::{FetchOutcome, FetchedBatches};
+use crate::consumer::FetchedBatches;
+use crate::error::Result;
 use crate::producer::{TransactionError, TransactionFailure, TransactionHandle};
 
 /// Keeps the positions of a consumer consistent with the transactions of a producer.
@@ -61,7 +62,7 @@ impl TransactLoop {
     ///
     /// # Errors
     /// The producer has failed.
-    pub fn begin(&self, polled: FetchedBatches) -> Result<Vec<FetchOutcome>, TransactionError> {
+    pub fn begin(&self, polled: FetchedBatches) -> Result<Vec<Result<FetchedBatches>>, TransactionError> {
         self.transactions.begin()?;
         // A partition that was lost before the poll has no records in this transaction.
         self.group.consumer().buffer.forget_loss_if_owned(&polled.partition);

@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 
 use super::locked_record::{AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage};
 use crate::cluster::TopicPartition;
-use crate::consumer::LeaderRequestError;
+use crate::error::{Error, ErrorKind};
 use crate::network::RequestFailure;
 use crate::time::Instant;
 
@@ -22,9 +22,31 @@ pub type AcknowledgementResults = BTreeMap<TopicPartition, Result<(), Unconfirme
 #[derive(Clone, Debug)]
 pub struct UnconfirmedOffsets {
     /// The first error.
-    pub error: LeaderRequestError,
+    pub error: Error,
     /// The offsets. After very many failures, the last range also covers offsets between them.
     pub offsets: Vec<RangeInclusive<i64>>,
+}
+
+impl UnconfirmedOffsets {
+    /// Returns the error for the application. A retry cannot succeed.
+    pub fn to_error(&self, partition: &TopicPartition) -> Error {
+        let Self { error, offsets } = self;
+        let first = offsets.iter().map(|range| *range.start()).min().unwrap_or_default();
+        let last = offsets.iter().map(|range| *range.end()).max().unwrap_or_default();
+        let advice = match error.code() {
+            Some(ErrorCode::INVALID_RECORD_STATE) => {
+                ". If the lock is too short, use `keep_locked`, or raise the group's `share.record.lock.duration.ms`"
+            }
+            _ => "",
+        };
+        let text = format!(
+            "acknowledgements of {partition} have failed, so records from offset {first} to {last} may be processed twice: {error}{advice}"
+        );
+        Error::new(ErrorKind::CommitFailed, error.fault(), text)
+            .with_code(error.code())
+            .at(partition)
+            .at_offset(first)
+    }
 }
 
 /// One decision about consecutive offsets.
@@ -69,9 +91,9 @@ impl Acknowledgement {
     }
 
     /// Why it must not be sent. One ended lock would make all acknowledgements of its partition in the request fail.
-    pub(super) fn wait_reason(&self, now: Instant) -> Option<LeaderRequestError> {
-        let expiry = LeaderRequestError::Refused(ErrorCode::INVALID_RECORD_STATE);
-        self.source.loss.get().cloned().or((now >= self.deadline).then_some(expiry))
+    pub(super) fn wait_reason(&self, now: Instant) -> Option<Error> {
+        let expiry = || (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE));
+        self.source.loss.get().cloned().or_else(expiry)
     }
 
     fn is_continued_by(&self, next: &Self) -> bool {
@@ -157,11 +179,7 @@ impl Acknowledgements {
     }
 
     /// Stores the result of an acknowledgement. A renewal gets the new period.
-    pub(super) fn complete(
-        &mut self,
-        ended: &Acknowledgement,
-        result: Result<LockPeriod, LeaderRequestError>,
-    ) {
+    pub(super) fn complete(&mut self, ended: &Acknowledgement, result: Result<LockPeriod, Error>) {
         self.pending.remove(&ended.number);
         if let Some(record) = &ended.renewed {
             let mut lock = record.lock.lock();
@@ -186,12 +204,7 @@ impl Acknowledgements {
         self.add_failure(record.partition(), offset..=offset, RequestFailure::Closed.into());
     }
 
-    fn add_failure(
-        &mut self,
-        partition: &TopicPartition,
-        failed: RangeInclusive<i64>,
-        error: LeaderRequestError,
-    ) {
+    fn add_failure(&mut self, partition: &TopicPartition, failed: RangeInclusive<i64>, error: Error) {
         match self.results.entry(partition.clone()).or_insert(Ok(())) {
             known @ Ok(()) => *known = Err(UnconfirmedOffsets { error, offsets: vec![failed] }),
             Err(UnconfirmedOffsets { offsets, .. }) => {

@@ -9,9 +9,9 @@ use milena_protocol::records::{AnyRecordBatch, AnyRecordBatches, RecordsError};
 use parking_lot::Mutex;
 
 use super::acknowledgements::Acknowledgement;
-use super::error::ShareError;
 use super::locked_record::{AcknowledgeType, AcquiredRecord, LockPeriod, LockSource, RecordLock};
-use crate::consumer::{DECOMPRESSED_MAX, PartitionError, leader_epoch_of};
+use crate::consumer::{DECOMPRESSED_MAX, leader_epoch_of};
+use crate::error::Error;
 
 /// Batches with the offsets in them that are locked for this member. The application's thread decodes them.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(super) struct DecodedBatches {
     pub(super) records: Vec<AcquiredRecord>,
     /// For the locked offsets that the application does not get.
     pub(super) acknowledgements: Vec<Acknowledgement>,
-    pub(super) errors: Vec<ShareError>,
+    pub(super) errors: Vec<Error>,
     /// The bytes of the records after decompression.
     pub(super) inflated: usize,
     /// The batches for a later poll.
@@ -88,14 +88,14 @@ impl AcquiredBatches {
                     Some(Ok(next @ AnyRecordBatch::Current(_))) => next.base_offset(),
                     _ => batch.next_offset(),
                 };
-                self.fail_to(end, kind, error, &mut decoded);
+                self.fail_to(end, kind, &error, &mut decoded);
             }
         }
         // The leader never delivers a gap again, so offsets in unreadable bytes must not count as gaps.
         if !batches.remaining().is_empty()
             && let Err(error) = AnyRecordBatch::parse(&mut batches.remaining().clone())
         {
-            self.fail_to(i64::MAX, AcknowledgeType::Release, error, &mut decoded);
+            self.fail_to(i64::MAX, AcknowledgeType::Release, &error, &mut decoded);
         }
         self.skip_to(i64::MAX, AcknowledgeType::Gap, &mut decoded);
         decoded
@@ -152,12 +152,11 @@ impl AcquiredBatches {
         &mut self,
         end: i64,
         kind: AcknowledgeType,
-        source: RecordsError,
+        error: &RecordsError,
         decoded: &mut DecodedBatches,
     ) {
         if let Some(range) = self.ranges.front().filter(|range| range.first_offset < end) {
-            let error = PartitionError::Records { offset: range.first_offset, source };
-            decoded.errors.push(ShareError::Partition(self.source.partition.clone(), error));
+            decoded.errors.push(Error::of_records(&self.source.partition, range.first_offset, error));
         }
         self.skip_to(end, kind, decoded);
     }

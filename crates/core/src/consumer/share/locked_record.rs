@@ -9,7 +9,7 @@ use milena_protocol::records::{Record, TimestampType};
 use parking_lot::Mutex;
 
 use crate::cluster::{NodeId, TopicPartition};
-use crate::consumer::LeaderRequestError;
+use crate::error::Error;
 use crate::time::Instant;
 
 /// A topic id and a partition, as the requests of share groups name them.
@@ -37,7 +37,7 @@ pub(super) struct LockSource {
     pub(super) key: PartitionKey,
     pub(super) partition: TopicPartition,
     /// Why the locks are lost.
-    pub(super) loss: OnceLock<LeaderRequestError>,
+    pub(super) loss: OnceLock<Error>,
 }
 
 /// The time for which a lock is certain to hold.

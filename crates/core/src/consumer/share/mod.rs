@@ -15,11 +15,10 @@
 //! | `fetch_demand.rs` | `FetchDemand`: decides whether a session fetches |
 //! | `share_session.rs` | `ShareSession`: the session with one broker, and its requests |
 //! | `share_response.rs` | `ShareResponse`: one form for the responses of both APIs |
-//! | `share_config.rs`, `error.rs` | settings and errors |
+//! | `share_config.rs` | settings |
 
 mod acknowledgements;
 mod acquired_batches;
-mod error;
 mod fetch_demand;
 mod locked_record;
 mod poll_pace;
@@ -32,7 +31,6 @@ mod share_response;
 mod share_session;
 
 pub use acknowledgements::{AcknowledgementResults, UnconfirmedOffsets};
-pub use error::ShareError;
 pub use locked_record::{AcknowledgeType, AcquiredRecord, LockedRecord};
 pub use share_buffer::ShareState;
 pub use share_config::{AcknowledgementMode, AcquireMode, ShareConfig};

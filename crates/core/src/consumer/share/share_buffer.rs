@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 
 use super::acknowledgements::Acknowledgements;
 use super::acquired_batches::AcquiredBatches;
-use super::error::ShareError;
 use super::locked_record::{AcknowledgeType, LockedRecord, PartitionKey, RecordStage};
 use super::poll_pace::PollPace;
 use super::share_config::ShareConfig;
 use crate::client::Turn;
+use crate::error::Error;
 use crate::time::Instant;
 
 /// The most errors that wait for a poll. Further ones are only logged.
@@ -81,14 +81,14 @@ pub(super) struct ShareBuffer {
     /// The number of detached records without an acknowledgement.
     pub(super) detached: usize,
     pub(super) acknowledgements: Acknowledgements,
-    pub(super) errors: VecDeque<ShareError>,
+    pub(super) errors: VecDeque<Error>,
     pub(super) pace: PollPace,
     /// The poll or the commit that waits.
     pub(super) waker: Option<Waker>,
 }
 
 impl ShareBuffer {
-    pub(super) fn report(&mut self, error: ShareError) {
+    pub(super) fn report(&mut self, error: Error) {
         if self.errors.len() < ERRORS_MAX {
             self.errors.push_back(error);
         } else {

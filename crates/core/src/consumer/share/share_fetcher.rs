@@ -13,7 +13,6 @@ use rand::{RngExt, SeedableRng};
 
 use super::acknowledgements::Acknowledgement;
 use super::acquired_batches::AcquiredBatches;
-use super::error::ShareError;
 use super::fetch_demand::FetchDemand;
 use super::locked_record::{LockPeriod, PartitionKey};
 use super::share_buffer::{ShareState, ShareTurn};
@@ -21,10 +20,11 @@ use super::share_response::{ShareResponse, ends_locks, ends_session};
 use super::share_session::{SessionRequest, ShareSession};
 use crate::client::{Completion, RequestManager};
 use crate::cluster::{Node, NodeId, TopicPartition};
+use crate::consumer::errors;
 use crate::consumer::group::RetrySchedule;
 use crate::consumer::offset_query::is_retriable_failure;
 use crate::consumer::shared_response::COPIED_SLICE_MAX;
-use crate::consumer::{LeaderRequestError, PartitionError};
+use crate::error::Error;
 use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::SensorId;
 use crate::network::{ConnectionState, Lane, NodeStateChange, RequestFailure, StateChange};
@@ -34,7 +34,7 @@ use crate::time::Instant;
 const ASSUMED_LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An acknowledgement with its result.
-type AcknowledgementEnd = (Acknowledgement, Result<LockPeriod, LeaderRequestError>);
+type AcknowledgementEnd = (Acknowledgement, Result<LockPeriod, Error>);
 
 /// Keeps a session with each leader of an assigned partition.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ impl ShareFetcher {
             }
         }
         let ends = hopeless.into_iter().map(|one| {
-            let error = one.wait_reason(turn.now).unwrap_or(RequestFailure::Closed.into());
+            let error = one.wait_reason(turn.now).unwrap_or_else(|| RequestFailure::Closed.into());
             (one, Err(error))
         });
         complete(ends.collect(), turn);
@@ -166,7 +166,7 @@ impl ShareFetcher {
         let partition = TopicPartition::new(Arc::clone(metadata.cluster().topic_name(key.0)?), key.1);
         let code = data.error_code;
         if let Some(code) = [code, data.acknowledge_error_code].into_iter().find(|code| ends_locks(*code)) {
-            session.lose_locks(&LeaderRequestError::Refused(code), |source| source.key == key);
+            session.lose_locks(|source| (source.key == key).then(|| Error::from_code(code)));
             let hint = LeaderHint {
                 leader_id: data.current_leader.leader_id,
                 leader_epoch: data.current_leader.leader_epoch,
@@ -198,9 +198,7 @@ impl ShareFetcher {
         if may_pass && code != ErrorCode::CORRUPT_MESSAGE {
             tracing::debug!(%partition, %code, "the fetch failed and will be retried");
         } else {
-            turn.state.publish(|buffer| {
-                buffer.report(ShareError::Partition(partition, PartitionError::Refused(code)));
-            });
+            turn.state.publish(|buffer| buffer.report(errors::partition_refused(&partition, code)));
         }
         // In the session, the error would end each wait for the other partitions at once.
         session.set_wanted(key, false);
@@ -209,40 +207,40 @@ impl ShareFetcher {
     }
 }
 
-/// Handles a request that has failed as a whole.
+/// Handles a request that has failed as a whole: its response has an error code, or there is no response.
 fn handle_failure(
     session: &mut ShareSession,
     request: SessionRequest,
-    error: &LeaderRequestError,
+    result: Result<ErrorCode, RequestFailure>,
     turn: &mut ShareTurn<'_>,
 ) {
     let is_fetch = request.changes.is_some();
     if is_fetch {
         session.fetch_retry.back_off(turn.now);
     }
-    let may_pass = match error {
-        LeaderRequestError::Refused(code)
-            if code.is_retriable() && session.is_open() && !ends_session(*code) =>
-        {
+    let may_pass = match &result {
+        Ok(code) if code.is_retriable() && session.is_open() && !ends_session(*code) => {
             session.advance(request.changes);
             session.acknowledge_retry.back_off(turn.now);
             session.queue.splice(..0, request.acknowledgements);
             return;
         }
-        LeaderRequestError::Refused(code) => code.is_retriable(),
-        LeaderRequestError::Request(failure) if is_retriable_failure(failure) => {
+        Ok(code) => code.is_retriable(),
+        Err(failure) if is_retriable_failure(failure) => {
             turn.client.metadata.request_update(RefreshReason::Requested);
             true
         }
-        _ => false,
+        Err(_) => false,
     };
     // A renewal that the broker does not support was never sent.
-    if is_fetch || !matches!(error, LeaderRequestError::Request(RequestFailure::UnsupportedVersion { .. })) {
-        session.end(error);
+    let is_unsent = !is_fetch && matches!(result, Err(RequestFailure::UnsupportedVersion { .. }));
+    let error = result.map_or_else(Error::from, Error::from_code);
+    if !is_unsent {
+        session.end(&error);
     }
     complete(request.acknowledgements.into_iter().map(|one| (one, Err(error.clone()))).collect(), turn);
     if is_fetch && !may_pass {
-        turn.state.publish(|buffer| buffer.report(ShareError::Fetch(error.clone())));
+        turn.state.publish(|buffer| buffer.report(errors::share_fetch_failed(error)));
     } else {
         tracing::info!(node = session.lane.id, %error, "a request of the share session has failed");
     }
@@ -261,9 +259,9 @@ fn handle_acknowledged(
         match code_of(one.source.key) {
             Some(ErrorCode::NONE) => ends.push((one, Ok(period))),
             Some(code) if code.is_retriable() && !ends_locks(code) => repeated.push(one),
-            Some(code) => ends.push((one, Err(LeaderRequestError::Refused(code)))),
+            Some(code) => ends.push((one, Err(Error::from_code(code)))),
             None => {
-                let error = LeaderRequestError::Incomplete(one.source.partition.clone());
+                let error = errors::partition_missing(&one.source.partition);
                 ends.push((one, Err(error)));
             }
         }
@@ -366,16 +364,14 @@ impl RequestManager<ShareState> for ShareFetcher {
             Ok(response) if response.error_code.is_ok() => {
                 self.handle_response(lane.id, request, response, turn);
             }
-            Ok(response) => {
-                handle_failure(session, request, &LeaderRequestError::Refused(response.error_code), turn);
-            }
-            Err(failure) => handle_failure(session, request, &failure.into(), turn),
+            Ok(response) => handle_failure(session, request, Ok(response.error_code), turn),
+            Err(failure) => handle_failure(session, request, Err(failure), turn),
         }
         // The engine reports the end of a connection before its last response.
         if turn.client.network.state(lane) == ConnectionState::Disconnected
             && let Some(session) = self.sessions.get_mut(&lane.id)
         {
-            session.end(&LeaderRequestError::Refused(ErrorCode::SHARE_SESSION_NOT_FOUND));
+            session.end(&Error::from_code(ErrorCode::SHARE_SESSION_NOT_FOUND));
         }
     }
 

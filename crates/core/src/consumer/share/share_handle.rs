@@ -11,13 +11,14 @@ use rand::{RngExt, SeedableRng};
 
 use super::acknowledgements::AcknowledgementResults;
 use super::acquired_batches::AcquiredBatches;
-use super::error::ShareError;
 use super::locked_record::{AcknowledgeType, LockedRecord, RecordStage};
 use super::share_buffer::{ShareBuffer, SharePhase, ShareState, publish};
 use super::share_config::{AcknowledgementMode, ShareConfig};
 use super::share_fetcher::ShareFetcher;
 use super::share_membership::ShareMembership;
 use crate::client::{ClientEngine, ClientHandle};
+use crate::consumer::errors;
+use crate::error::Result;
 use crate::metadata::MetadataTopics;
 use crate::metrics::{MetricsRole, SensorId};
 use crate::time::Instant;
@@ -93,10 +94,10 @@ impl ShareHandle {
     ///
     /// # Errors
     /// There is no subscription, or a record lacks its explicit acknowledgement.
-    pub fn begin_poll(&self, now: Instant) -> Result<(), ShareError> {
+    pub fn begin_poll(&self, now: Instant) -> Result<()> {
         let mut buffer = self.buffer.lock();
         if buffer.topics.is_empty() {
-            return Err(ShareError::NotSubscribed);
+            return Err(errors::not_subscribed());
         }
         buffer.flush(self.default_acknowledgement());
         // Otherwise all polls would fail after the application has dropped such a record.
@@ -104,7 +105,7 @@ impl ShareHandle {
             record.lock.lock().stage = RecordStage::Lost;
         }
         if let Some(open) = buffer.polled.first() {
-            return Err(ShareError::Unacknowledged(open.partition().clone(), open.record.offset));
+            return Err(errors::unacknowledged(open.partition(), open.record.offset));
         }
         buffer.phase = buffer.phase.max(SharePhase::Active);
         buffer.pace.begin_poll(now);
@@ -116,7 +117,7 @@ impl ShareHandle {
         &self,
         cx: &mut Context<'_>,
         now: Instant,
-    ) -> Poll<Option<Result<Vec<LockedRecord>, ShareError>>> {
+    ) -> Poll<Option<Result<Vec<LockedRecord>>>> {
         let max_records = self.config.consumer.max_poll_records;
         let mut buffer = self.buffer.lock();
         (buffer.pace.is_waiting, buffer.pace.polled_at) = (false, now);

@@ -9,13 +9,14 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::error::ShareError;
 use super::locked_record::PartitionKey;
 use super::share_buffer::{SharePhase, ShareState, ShareTurn};
 use super::share_config::ShareConfig;
 use crate::client::{Completion, RequestManager, Target, UnsentRequest};
-use crate::consumer::group::{MembershipError, RetrySchedule, is_temporary};
+use crate::consumer::errors;
+use crate::consumer::group::{RetrySchedule, is_temporary};
 use crate::consumer::missing_topics::{MissingTopics, refused_topics};
+use crate::error::Error;
 use crate::metrics::SensorId;
 use crate::network::{RequestFailure, RequestToken};
 use crate::time::Instant;
@@ -147,17 +148,16 @@ impl ShareMembership {
                 turn.client.note_coordinator_error(&self.coordinator, code);
                 self.retry.back_off_if_repeated(turn.now);
             }
-            code => self.refuse(code, response.error_message, turn),
+            code => self.refuse(code, response.error_message.as_deref(), turn),
         }
     }
 
-    fn refuse(&mut self, code: ErrorCode, message: Option<String>, turn: &ShareTurn<'_>) {
-        let message = message.unwrap_or_else(|| code.message().to_owned());
-        self.fail(ShareError::Refused { group: turn.state.config.group_id.clone(), code, message }, turn);
+    fn refuse(&mut self, code: ErrorCode, message: Option<&str>, turn: &ShareTurn<'_>) {
+        self.fail(errors::share_member_refused(&turn.state.config.group_id, code, message), turn);
     }
 
     /// Ends the membership until the next poll.
-    fn fail(&mut self, error: ShareError, turn: &ShareTurn<'_>) {
+    fn fail(&mut self, error: Error, turn: &ShareTurn<'_>) {
         self.retry.back_off(turn.now);
         turn.state.publish(|buffer| {
             buffer.report(error);
@@ -178,8 +178,7 @@ impl ShareMembership {
         for (topic, code) in
             missing.chain(refused_topics(metadata)).filter(|(topic, _)| self.topics.contains(*topic))
         {
-            let error = MembershipError::Topic { topic: Arc::clone(topic), code };
-            turn.state.publish(|buffer| buffer.report(ShareError::Membership(error)));
+            turn.state.publish(|buffer| buffer.report(errors::topic_refused(topic, code)));
         }
     }
 }
@@ -245,12 +244,9 @@ impl RequestManager<ShareState> for ShareMembership {
                     self.retry.back_off_if_repeated(turn.now);
                 }
                 Err(failure @ RequestFailure::UnsupportedVersion { .. }) => {
-                    self.refuse(ErrorCode::UNSUPPORTED_VERSION, Some(failure.to_string()), turn);
+                    self.refuse(ErrorCode::UNSUPPORTED_VERSION, Some(&failure.to_string()), turn);
                 }
-                Err(source) => {
-                    let group = turn.state.config.group_id.clone();
-                    self.fail(ShareError::Membership(MembershipError::Request { group, source }), turn);
-                }
+                Err(failure) => self.fail(errors::join_failed(&turn.state.config.group_id, failure), turn),
             }
         }
     }

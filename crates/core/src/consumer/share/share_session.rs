@@ -16,8 +16,8 @@ use super::share_buffer::ShareTurn;
 use super::share_config::AcquireMode;
 use crate::cluster::{Cluster, NodeId, TopicPartition};
 use crate::config::ClientConfig;
-use crate::consumer::LeaderRequestError;
 use crate::consumer::group::{RetrySchedule, to_millis};
+use crate::error::Error;
 use crate::metrics::SensorId;
 use crate::network::{ClientRequest, Lane, NodeLane, RequestFailure, RequestToken, Versioned};
 use crate::time::Instant;
@@ -116,15 +116,12 @@ impl ShareSession {
         source
     }
 
-    pub(super) fn lose_locks(
-        &mut self,
-        error: &LeaderRequestError,
-        is_affected: impl Fn(&LockSource) -> bool,
-    ) {
+    /// Marks locks as lost. `loss_of` returns the reason, if the locks of a source are affected.
+    pub(super) fn lose_locks(&mut self, loss_of: impl Fn(&LockSource) -> Option<Error>) {
         self.sources.retain(|_, source| {
             source.upgrade().is_some_and(|source| {
-                if is_affected(&source) {
-                    source.loss.get_or_init(|| error.clone());
+                if let Some(error) = loss_of(&source) {
+                    source.loss.get_or_init(|| error);
                 }
                 source.loss.get().is_none()
             })
@@ -133,17 +130,16 @@ impl ShareSession {
 
     /// Marks the locks of partitions with another leader as lost. A new leader knows no locks.
     pub(super) fn check_leaders(&mut self, cluster: &Cluster) {
-        self.lose_locks(&LeaderRequestError::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER), |source| {
-            cluster
-                .leader(&source.partition.topic, source.key.1)
-                .is_some_and(|leader| leader.id != source.node)
+        self.lose_locks(|source| {
+            let leader = cluster.leader(&source.partition.topic, source.key.1)?;
+            (leader.id != source.node).then(|| Error::from_code(ErrorCode::NOT_LEADER_OR_FOLLOWER))
         });
     }
 
     /// Ends the session with all its locks. The next fetch opens a new one.
-    pub(super) fn end(&mut self, error: &LeaderRequestError) {
+    pub(super) fn end(&mut self, error: &Error) {
         self.epoch = OPENING;
-        self.lose_locks(error, |_| true);
+        self.lose_locks(|_| Some(error.clone()));
     }
 
     /// Moves to the next epoch after a response. The next fetch repeats the `unconfirmed` changes.

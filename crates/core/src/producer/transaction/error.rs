@@ -7,6 +7,7 @@ use milena_protocol::ErrorCode;
 
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::TopicPartition;
+use crate::error::{Error, ErrorKind, Fault};
 use crate::producer::ProduceError;
 
 /// The error of a call of a transactional producer. The variant says how the application continues.
@@ -44,6 +45,38 @@ pub enum TransactionError {
     Fatal(TransactionFailure),
 }
 
+impl From<TransactionError> for Error {
+    fn from(error: TransactionError) -> Self {
+        let of_failure = |failure: &TransactionFailure| {
+            let kind = match failure.code {
+                Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT) => ErrorKind::Config,
+                code => code.map_or(ErrorKind::Closed, ErrorKind::of),
+            };
+            let fault = if failure.is_temporary {
+                Fault::Environment
+            } else {
+                failure.code.map_or(Fault::Caller, ErrorCode::fault)
+            };
+            failure
+                .partition
+                .iter()
+                .fold(Self::new(kind, fault, error.clone()).with_code(failure.code), Self::at)
+        };
+        match &error {
+            TransactionError::WrongState { .. } => Self::new(ErrorKind::Refused, Fault::Caller, error),
+            TransactionError::TimedOut { .. } => {
+                Self::new(ErrorKind::Timeout, Fault::Environment, error).retriable(true)
+            }
+            TransactionError::Authentication(failure) => failure.clone().into(),
+            TransactionError::NotAuthorized(failure) => of_failure(failure),
+            TransactionError::Abortable(failure) => {
+                of_failure(failure).with_kind(ErrorKind::Aborted).into_abortable()
+            }
+            TransactionError::Fatal(failure) => of_failure(failure).fatal(true),
+        }
+    }
+}
+
 /// The cause of a [`TransactionError`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
@@ -59,6 +92,17 @@ pub struct TransactionFailure {
 }
 
 impl TransactionFailure {
+    /// The failure of a transaction in which a record was not queued.
+    pub fn of_unqueued(error: &Error) -> Self {
+        let partition = error.topic().zip(error.partition());
+        Self {
+            text: error.to_string().into(),
+            code: error.code(),
+            partition: partition.map(|(topic, index)| TopicPartition::new(topic, index)),
+            is_temporary: error.is_retriable() && error.kind() != ErrorKind::UnknownTopic,
+        }
+    }
+
     pub(crate) fn permanent(text: impl Into<Arc<str>>) -> Self {
         Self { text: text.into(), code: None, partition: None, is_temporary: false }
     }
@@ -115,4 +159,42 @@ fn is_temporary(code: ErrorCode) -> bool {
         ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
     ];
     code.is_retriable() || is_stale_membership(code) || ends_with_the_epoch.contains(&code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::error::ErrorClass;
+
+    #[test]
+    fn transactions_13_each_error_has_a_class() {
+        use ErrorClass::{ApplicationRecoverable, Configuration};
+        use TransactionError::{Abortable, Fatal, NotAuthorized, TimedOut};
+        let of = |code| TransactionFailure {
+            text: "".into(),
+            code: Some(code),
+            partition: None,
+            is_temporary: false,
+        };
+        for (error, class, kind) in [
+            (
+                TimedOut { call: "", timeout: Duration::ZERO, cause: "".into() },
+                ErrorClass::Retriable,
+                ErrorKind::Timeout,
+            ),
+            (Abortable(of(ErrorCode::INVALID_PRODUCER_EPOCH)), ErrorClass::Abortable, ErrorKind::Aborted),
+            (Fatal(of(ErrorCode::PRODUCER_FENCED)), ApplicationRecoverable, ErrorKind::Fenced),
+            (Fatal(of(ErrorCode::INVALID_PRODUCER_ID_MAPPING)), ApplicationRecoverable, ErrorKind::Refused),
+            (Fatal(of(ErrorCode::INVALID_TRANSACTION_TIMEOUT)), Configuration, ErrorKind::Config),
+            (Fatal(of(ErrorCode::UNSUPPORTED_VERSION)), Configuration, ErrorKind::Unsupported),
+            (
+                NotAuthorized(of(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
+                Configuration,
+                ErrorKind::NotAuthorized,
+            ),
+        ] {
+            let error = Error::from(error);
+            assert_eq!((error.class(), error.kind()), (class, kind), "{:?}", error.code());
+        }
+    }
 }

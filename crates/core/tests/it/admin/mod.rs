@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
-use milena_core::admin::{AdminEngine, AdminError, PendingResponse, RetryPolicy, Target, Verdict};
+use milena_core::admin::{AdminEngine, PendingResponse, RetryPolicy, Target, Verdict};
 use milena_core::engine::Engine;
+use milena_core::error::{Error, ErrorKind};
 use milena_core::metadata::{MetadataError, MetadataTopics, MetadataWait};
-use milena_core::network::RequestFailure;
 use milena_protocol::messages::{
     DescribeClusterRequest, DescribeClusterResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
     ListOffsetsResponse,
@@ -51,7 +51,7 @@ fn answered_by(client: &mut Client, mut pending: PendingResponse) -> i32 {
 }
 
 #[track_caller]
-fn failure(client: &mut Client, mut pending: PendingResponse) -> AdminError {
+fn failure(client: &mut Client, mut pending: PendingResponse) -> Error {
     let mut outcome = None;
     client.harness.run_until(secs(600), |_| {
         outcome = pending.try_take();
@@ -140,7 +140,7 @@ fn request_without_a_response_is_retried_only_if_allowed() {
             assert_eq!(answered_by(&mut client, pending), 2);
         } else {
             let failed = failure(&mut client, pending);
-            assert!(matches!(failed, AdminError::Request(RequestFailure::Disconnected { .. })), "{failed}");
+            assert!(failed.to_string().starts_with("disconnected from"), "{failed}");
         }
     }
 }
@@ -247,7 +247,7 @@ fn unsupported_api_fails_at_once() {
     let mut client = Client::connected(peer, &config(1));
     let pending = describe(&client, Target::Node(1), RetryPolicy::lost());
     let failed = failure(&mut client, pending);
-    assert!(matches!(failed, AdminError::Request(RequestFailure::UnsupportedVersion { .. })), "{failed}");
+    assert_eq!(failed.kind(), ErrorKind::Unsupported, "{failed}");
     assert!(client.harness.now <= START + secs(1));
 }
 
@@ -294,9 +294,9 @@ fn close_ends_all_requests() {
     client.handle.close();
     client.harness.poll();
     assert!(client.harness.engine.is_closed());
-    assert!(matches!(waiting.try_take(), Some(Err(AdminError::Closed))));
+    assert!(matches!(waiting.try_take(), Some(Err(error)) if error.kind() == ErrorKind::Closed));
     let mut late = describe(&client, Target::Any, RetryPolicy::lost());
-    assert!(matches!(late.try_take(), Some(Err(AdminError::Closed))));
+    assert!(matches!(late.try_take(), Some(Err(error)) if error.kind() == ErrorKind::Closed));
     assert!(client.handle.metadata().view().closed);
     assert_eq!(client.harness.engine.next_timeout(), None);
     assert_eq!(client.harness.peer.closes.len(), client.harness.peer.connects.len());
@@ -337,7 +337,10 @@ fn dropped_engine_ends_all_waiting_calls() {
     let mut refused =
         handle.submit(Target::Any, DescribeClusterRequest::default(), now + secs(30), RetryPolicy::lost());
     for pending in [&mut in_flight, &mut queued, &mut refused] {
-        assert!(matches!(pending.try_take(), Some(Err(AdminError::DriverLost))), "the caller closed nothing");
+        assert!(
+            matches!(pending.try_take(), Some(Err(error)) if error.kind() == ErrorKind::Bug),
+            "the caller closed nothing"
+        );
     }
     let mut wait = MetadataWait::new("new", None, now + secs(30));
     let Poll::Ready(Err(error)) = wait.poll(handle.metadata(), now) else { panic!("it waits") };

@@ -158,7 +158,8 @@ fn consumer_27_corrupt_message_names_the_offset() {
     let mut consumer = Consumer::reading(&[]);
     consumer.refuse(ErrorCode::CORRUPT_MESSAGE);
     consumer.run(secs(1));
-    assert!(matches!(consumer.errors[..], [(_, PartitionError::Records { offset: 5, .. })]));
+    let error = consumer.only_error();
+    assert_eq!((error.kind(), error.offset()), (ErrorKind::Corrupt, Some(5)));
     assert_eq!(consumer.handle.position(&partition(0)), Some(5));
 }
 
@@ -308,7 +309,7 @@ fn consumer_74_denied_fetch_is_one_error_and_recovers() {
     (0..5).for_each(|_| consumer.refuse(code));
     consumer.append(0, 5);
     consumer.run(secs(5));
-    assert!(matches!(consumer.errors[..], [(_, PartitionError::Refused(refused))] if refused == code));
+    assert_eq!(consumer.only_error().code(), Some(code));
     assert_eq!(consumer.read[&0], all(0..10));
 }
 

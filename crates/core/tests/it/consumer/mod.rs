@@ -11,14 +11,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::admin::AdminError;
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::{
-    ConsumerConfig, ConsumerEngine, ConsumerHandle, FetchOutcome, FetchedBatches, LATEST_TIMESTAMP,
-    LeaderRequestError, Offsets, PartitionError, PendingOffsets, StartAt,
+    ConsumerConfig, ConsumerEngine, ConsumerHandle, FetchedBatches, LATEST_TIMESTAMP, Offsets,
+    PendingOffsets, StartAt,
 };
 use milena_core::engine::Engine;
-use milena_core::network::RequestFailure;
+use milena_core::error::{Error, ErrorKind};
 use milena_core::time::{Instant, WallClock};
 use milena_protocol::messages::fetch_request::FetchPartition;
 use milena_protocol::messages::fetch_response::PartitionData;
@@ -243,7 +242,7 @@ struct Consumer {
     logs: Arc<Mutex<Logs>>,
     /// The offsets that were read from each partition, in order.
     read: BTreeMap<i32, Vec<i64>>,
-    errors: Vec<(TopicPartition, PartitionError)>,
+    errors: Vec<Error>,
 }
 
 impl Consumer {
@@ -312,7 +311,7 @@ impl Consumer {
         self.harness.peer.count(api)
     }
 
-    fn poll(&self) -> Poll<Option<FetchOutcome>> {
+    fn poll(&self) -> Poll<Option<Result<FetchedBatches, Error>>> {
         self.handle.poll_next(&mut Context::from_waker(Waker::noop()))
     }
 
@@ -332,6 +331,12 @@ impl Consumer {
         }
     }
 
+    #[track_caller]
+    fn only_error(&self) -> &Error {
+        let [error] = &self.errors[..] else { panic!("{:?}", self.errors) };
+        error
+    }
+
     /// Lets time pass, and reads the records that arrive.
     fn run(&mut self, time: Duration) {
         let end = self.harness.now + time;
@@ -348,13 +353,13 @@ impl Consumer {
     }
 
     #[track_caller]
-    fn offsets(&mut self, mut pending: PendingOffsets) -> Result<Offsets, LeaderRequestError> {
+    fn offsets(&mut self, mut pending: PendingOffsets) -> Result<Offsets, Error> {
         let mut found = None;
         self.harness.run_until(secs(120), |_| {
             found = pending.try_take();
             found.is_some()
         });
-        found.expect("just checked").expect("the client is open")
+        found.expect("just checked")
     }
 
     fn find(&self, start: StartAt, partitions: i32, deadline: Instant) -> PendingOffsets {
@@ -459,13 +464,9 @@ fn consumer_13_position_out_of_range_is_an_error() {
     consumer.append(1, 3);
     consumer.assign(&[(0, 7), (1, 0)]);
     consumer.run(secs(1));
-    assert!(
-        matches!(
-            consumer.errors[..],
-            [(_, PartitionError::OffsetOutOfRange { offset: 7, range: Some((0, 0)) })]
-        ),
-        "{:?}",
-        consumer.errors
+    assert_eq!(
+        consumer.only_error().to_string(),
+        "offset 7 of t-0 is not in the log; the log starts at 0 and ends at 0"
     );
     assert_eq!(consumer.read, BTreeMap::from([(1, all(0..3))]), "others are read");
     assert_eq!(consumer.handle.position(&partition(0)), Some(7));
@@ -570,8 +571,8 @@ fn topic_that_is_missing_for_the_timeout_ends_with_an_error() {
         consumer.run(secs(9));
         assert!(consumer.errors.is_empty(), "too early: {:?}", consumer.errors);
         consumer.run(secs(5));
-        let deleted = |error: &PartitionError| matches!(error, PartitionError::TopicDeleted);
-        assert_eq!(consumer.errors.iter().filter(|(_, error)| deleted(error)).count(), expected);
+        let deleted = |error: &Error| error.to_string().contains("no longer exists");
+        assert_eq!(consumer.errors.iter().filter(|error| deleted(error)).count(), expected);
     }
 }
 
@@ -593,8 +594,8 @@ fn consumer_20_topic_created_again_is_read_by_the_policy() {
             consumer.append(0, 3);
             consumer.run(secs(1));
             assert_eq!(consumer.read.remove(&0).unwrap_or_default(), expected, "{policy} {time_between:?}");
-            let recreated = |error: &PartitionError| matches!(error, PartitionError::TopicRecreated);
-            let errors = consumer.errors.iter().filter(|(_, error)| recreated(error)).count();
+            let recreated = |error: &Error| error.to_string().contains("was deleted and created again");
+            let errors = consumer.errors.iter().filter(|error| recreated(error)).count();
             assert_eq!(errors, if policy == "none" { 2 } else { 0 }, "{:?}", consumer.errors);
         }
     }
@@ -648,9 +649,9 @@ fn consumer_16_truncated_position_moves_back_to_the_common_log() {
         match expected {
             Some(expected) => assert_eq!(consumer.read[&0], expected),
             None => {
-                let error = &consumer.errors[0].1;
+                let error = &consumer.errors[0];
                 assert!(
-                    matches!(error, PartitionError::LogTruncated { offset: 10, diverging_offset: 6 }),
+                    error.to_string().contains("truncated to offset 6, below the position 10"),
                     "{error}"
                 );
             }
@@ -709,7 +710,7 @@ fn permanent_failure_of_a_fetch_reaches_its_partitions() {
         consumer.run(secs(1));
         assert_eq!(consumer.errors.len(), 2);
         assert!(
-            consumer.errors.iter().all(|(_, error)| error.to_string().contains(reason)),
+            consumer.errors.iter().all(|error| error.to_string().contains(reason)),
             "{:?}",
             consumer.errors
         );
@@ -791,10 +792,10 @@ fn consumer_13_seek_after_an_error_continues_the_partition() {
     consumer.append(0, 5);
     consumer.assign(&[(0, 77), (1, 0)]);
     consumer.run(secs(1));
-    assert!(matches!(
-        consumer.errors[..],
-        [(_, PartitionError::OffsetOutOfRange { offset: 77, range: Some((0, 5)) })]
-    ));
+    assert_eq!(
+        consumer.only_error().to_string(),
+        "offset 77 of t-0 is not in the log; the log starts at 0 and ends at 5"
+    );
     assert!(consumer.handle.seek(&partition(0), StartAt::Beginning));
     consumer.run(secs(1));
     assert_eq!(consumer.read[&0], all(0..5));
@@ -807,9 +808,7 @@ fn consumer_18_offset_timeout_names_the_partition_and_cause() {
     let deadline = consumer.harness.now + secs(5);
     let pending = consumer.find(StartAt::End, 2, deadline);
     let error = consumer.offsets(pending).expect_err("one has no leader");
-    let LeaderRequestError::Request(RequestFailure::DeadlinePassed { .. }) = &error else {
-        panic!("{error}")
-    };
+    assert_eq!(error.kind(), ErrorKind::Timeout);
     assert_eq!(error.to_string(), "no answer from the leader of t-1 within 5000 ms: t-1 has no leader");
     assert_eq!(consumer.harness.now, deadline);
 }
@@ -825,7 +824,10 @@ fn consumer_that_is_dropped_leaves_no_call_waiting() {
     drop(harness);
     let mut late = handle.find_offsets(BTreeMap::from([(partition(0), StartAt::End)]), deadline);
     for pending in [&mut pending, &mut late] {
-        assert!(matches!(pending.try_take(), Some(Err(AdminError::DriverLost))), "the caller closed nothing");
+        assert!(
+            matches!(pending.try_take(), Some(Err(error)) if error.kind() == ErrorKind::Bug),
+            "the caller closed nothing"
+        );
     }
     assert!(matches!(handle.poll_next(&mut Context::from_waker(Waker::noop())), Poll::Ready(None)));
     assert!(handle.metadata().view().fatal.is_some());

@@ -119,10 +119,8 @@ fn consumer_63_commit_in_a_rebalance_costs_no_partition() {
     for code in [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::ILLEGAL_GENERATION] {
         world.refuse(ApiKey::OffsetCommit, code, 1);
         let pending = world.members[0].commit(kept.partition, 0);
-        assert!(matches!(
-            outcome(&mut world, pending),
-            Err(CommitError::Refused { code: ErrorCode::REBALANCE_IN_PROGRESS, .. })
-        ));
+        let error = outcome(&mut world, pending).expect_err("the group rebalances");
+        assert_eq!((error.code(), error.partition()), (Some(ErrorCode::REBALANCE_IN_PROGRESS), None));
     }
     world.append(1);
     world.run(secs(1));

@@ -131,7 +131,7 @@ fn consumer_62_failed_asynchronous_commit_is_not_repeated() {
     member.harness.poll();
     let second = member.commit(0, 5);
     assert!(outcome(&mut world, second).is_ok());
-    assert!(matches!(first.try_take(), Some(Ok(Err(CommitError::Refused { code: LOADING, .. })))));
+    assert!(matches!(first.try_take(), Some(Err(error)) if error.code() == Some(LOADING)));
     assert_eq!(world.group().commits.iter().map(|commit| commit.offset).collect::<Vec<_>>(), [5]);
 }
 
@@ -165,7 +165,8 @@ fn consumer_63_unknown_topic_is_retried_while_it_exists() {
         world.peer().cluster.topics.clear();
         world.refuse(ApiKey::OffsetCommit, code, 10);
         let pending = world.members[0].commit(0, 6);
-        assert!(matches!(outcome(&mut world, pending), Err(CommitError::Partition { .. })));
+        let error = outcome(&mut world, pending).expect_err("refused");
+        assert_eq!((error.code(), error.partition()), (Some(code), Some(0)));
     }
 }
 
@@ -175,7 +176,7 @@ fn field_27_waiting_commit_ends_with_the_ownership() {
     world.refuse(ApiKey::OffsetCommit, LOADING, 1);
     world.refuse(ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION, 1);
     let pending = world.members[0].commit(0, 3);
-    assert!(matches!(outcome(&mut world, pending), Err(CommitError::NotOwned(_))));
+    assert!(is_not_owned(&outcome(&mut world, pending)));
     assert_eq!(
         (world.sizes(), world.group().commits.len()),
         (vec![1], 0),
@@ -207,7 +208,7 @@ fn consumer_73_error_of_auto_commit_is_returned_once() {
     world.append(5);
     world.run(secs(30));
     let [error] = &world.members[0].errors[..] else { panic!("{:?}", world.members[0].errors) };
-    assert!(error.to_string().starts_with("auto-commit has failed: the offset of t-0"), "{error}");
+    assert!(error.to_string().starts_with("the offset of t-0 was not committed"), "{error}");
 }
 
 #[test]
@@ -384,5 +385,5 @@ fn consumer_80_commit_after_revoked_leaves_its_partitions_out() {
     world.members[0].harness.poll();
     let pending = world.members[0].commit_all();
     let result = outcome(&mut world, pending);
-    assert!(!matches!(result, Err(CommitError::NotOwned(_))), "{result:?}");
+    assert!(!is_not_owned(&result), "{result:?}");
 }

@@ -12,13 +12,12 @@ mod world;
 
 use std::collections::BTreeMap;
 
-use milena_core::consumer::PartitionError;
-use milena_core::consumer::group::{CommitError, RebalanceEvent};
+use milena_core::consumer::group::RebalanceEvent;
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest};
 use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use world::{World, outcome, partition};
+use world::{World, is_not_owned, outcome, partition};
 
 use crate::support::{PeerRequest, ms, secs};
 
@@ -158,7 +157,7 @@ fn consumer_50_fenced_member_does_not_join_again() {
     world.run(secs(60));
     assert_eq!(world.members[0].harness.peer.count(ApiKey::JoinGroup), joins);
     assert!(
-        world.members[0].errors.len() > 1 && world.members[0].errors[1].is_fenced(),
+        world.members[0].errors.len() > 1 && world.members[0].errors[1].is_fatal(),
         "each poll returns the error"
     );
     assert!(world.members[0].owned.is_empty());
@@ -444,7 +443,10 @@ fn consumer_10_no_offset_and_no_policy_is_an_error() {
     world.add(&[("auto.offset.reset", "none")]);
     world.run(secs(5));
     let failed = &world.members[0].failed;
-    assert!(matches!(&failed[..], [PartitionError::NotCommitted { group }] if group == "g"), "{failed:?}");
+    assert!(
+        matches!(&failed[..], [error] if error.to_string().starts_with("group `g` has committed no offset")),
+        "{failed:?}"
+    );
 }
 
 /// Otherwise a group that starts at the end would miss records that arrive while no member runs.
@@ -488,8 +490,8 @@ fn consumer_63_commit_of_a_lost_partition_is_an_error() {
     world.group().refusals.push_back((ApiKey::Heartbeat, ErrorCode::UNKNOWN_MEMBER_ID));
     world.run(secs(4));
     for pending in [world.members[0].commit_all(), world.members[0].commit(0, 7)] {
-        let error = outcome(&mut world, pending).expect_err("the partition belongs to another member");
-        assert!(matches!(error, CommitError::NotOwned(_)), "field_27: {error}");
+        let result = outcome(&mut world, pending);
+        assert!(is_not_owned(&result), "field_27: {result:?}");
     }
     assert!(world.group().commits.is_empty());
 }

@@ -76,7 +76,7 @@ fn field_31_reader_of_a_lost_partition_cannot_commit() {
     let member = &world.members[0];
     let pending =
         member.handle.commit(CommitScope::Partition(partition(0)), CommitMode::Sync, member.harness.now);
-    assert!(matches!(outcome(&mut world, pending), Err(CommitError::NotOwned(_))));
+    assert!(is_not_owned(&outcome(&mut world, pending)));
     drop_reader(&world);
     world.run_until(secs(1), needs_reader);
     assert_eq!(read(&mut world), Some(0));

@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::admin::Pending;
+use milena_core::client::Pending;
 use milena_core::cluster::TopicPartition;
+use milena_core::consumer::ConsumerEngine;
 use milena_core::consumer::group::{
-    CommitError, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupHandle, MembershipError,
-    PendingCommit, PendingCommitted, RebalanceEvent, TopicSelection,
+    CommitMode, CommitScope, GroupConfig, GroupEvent, GroupHandle, PendingCommit, PendingCommitted,
+    RebalanceEvent, TopicSelection,
 };
-use milena_core::consumer::{ConsumerEngine, PartitionError};
 use milena_core::engine::Event;
+use milena_core::error::{Error, ErrorKind};
 use milena_core::time::WallClock;
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
@@ -35,8 +36,8 @@ pub struct Member {
     /// The partitions that the application owns, according to its callbacks.
     pub owned: BTreeSet<TopicPartition>,
     pub events: Vec<RebalanceEvent>,
-    pub errors: Vec<MembershipError>,
-    pub failed: Vec<PartitionError>,
+    pub errors: Vec<Error>,
+    pub failed: Vec<Error>,
     pub read: BTreeMap<TopicPartition, Vec<i64>>,
     /// Whether the application polls.
     pub polls: bool,
@@ -274,7 +275,7 @@ impl Member {
                         self.callback_commit = Some(pending);
                         return false;
                     };
-                    result.expect("the client is open").expect("the member may still commit");
+                    result.expect("the member may still commit");
                 }
                 match &event {
                     RebalanceEvent::Assigned(partitions) => self.owned.extend(partitions.iter().cloned()),
@@ -290,7 +291,7 @@ impl Member {
                 let read = self.read.entry(fetched.partition.clone()).or_default();
                 read.extend(fetched.from..fetched.next_offset);
             }
-            GroupEvent::Fetched(Err((_, error))) => self.failed.push(error),
+            GroupEvent::Fetched(Err(error)) => self.failed.push(error),
             GroupEvent::Failed(error) => {
                 self.errors.push(error);
                 // Stop here: otherwise the application would poll a fenced consumer without end.
@@ -351,16 +352,18 @@ impl Member {
     }
 }
 
-/// A commit, or a look-up of what was committed.
-pub type PendingOutcome<T> = Pending<Result<T, CommitError>>;
+/// Whether a commit has failed because its partition belongs to another member.
+pub fn is_not_owned<T>(result: &Result<T, Error>) -> bool {
+    result.as_ref().is_err_and(|error| error.to_string().contains("does not belong to this member"))
+}
 
 /// Advances the time until a commit has ended.
 #[track_caller]
-pub fn outcome<T>(world: &mut World, mut pending: PendingOutcome<T>) -> Result<T, CommitError> {
+pub fn outcome<T>(world: &mut World, mut pending: Pending<T>) -> Result<T, Error> {
     let mut outcome = None;
     world.run_until(secs(70), |_| {
         outcome = outcome.take().or_else(|| pending.try_take());
         outcome.is_some()
     });
-    outcome.expect("it has ended").expect("the client is open")
+    outcome.expect("it has ended").inspect_err(|error| assert_ne!(error.kind(), ErrorKind::Closed))
 }

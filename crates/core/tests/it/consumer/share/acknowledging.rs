@@ -32,7 +32,7 @@ fn share_08_poll_and_commit_accept_implicitly() {
 fn share_08_explicit_poll_fails_until_all_are_acknowledged() {
     let (mut worker, records) = Worker::holding(2, &[EXPLICIT]);
     worker.handle.acknowledge(&records[0], Accept);
-    assert!(matches!(worker.poll(), Err(ShareError::Unacknowledged(_, 1))));
+    assert!(worker.poll().unwrap_err().to_string().contains("offset 1 of t-0 is not acknowledged"));
     worker.handle.acknowledge(&records[1], Reject);
     worker.poll_nothing();
     assert_eq!(worker.script().acknowledged, [(0, 0, Accept), (1, 1, Reject)]);

@@ -108,7 +108,7 @@ fn share_06_unreadable_batch_is_rejected_or_released() {
         let mut worker = Worker::new(&[1], &[("check.crcs", check_crcs)]);
         assert_eq!(offsets(&worker.receive(1, PartitionData { records, ..locked(0, 0..3) })), [0, 2]);
         assert_eq!(worker.script().acknowledged, [(1, 1, kind)]);
-        assert!(worker.poll().unwrap_err().to_string().starts_with("t-0: at offset 1"));
+        assert!(worker.poll().unwrap_err().to_string().starts_with("t-0 at offset 1"));
     }
 }
 

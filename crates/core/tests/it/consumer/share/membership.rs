@@ -11,7 +11,7 @@ fn share_01_member_joins_with_its_own_id_and_leaves() {
     let first = worker.sent::<ShareGroupHeartbeatRequest>().remove(0);
     assert_eq!((first.member_id.len(), first.subscribed_topic_names), (22, Some(vec!["t".to_owned()])));
     assert_eq!(worker.member_epochs(), [0, 1, -1]);
-    assert!(matches!(worker.poll(), Err(ShareError::NotSubscribed)));
+    assert!(worker.poll().unwrap_err().to_string().contains("has no subscription"));
 }
 
 #[test]

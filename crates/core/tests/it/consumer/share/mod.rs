@@ -12,10 +12,10 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::consumer::LeaderRequestError;
 use milena_core::consumer::share::AcknowledgeType::{self, Accept, Gap, Reject, Release, Renew};
-use milena_core::consumer::share::{LockedRecord, ShareConfig, ShareEngine, ShareError, ShareHandle};
+use milena_core::consumer::share::{LockedRecord, ShareConfig, ShareEngine, ShareHandle};
 use milena_core::engine::Engine;
+use milena_core::error::Error;
 use milena_protocol::messages::find_coordinator_response::Coordinator;
 use milena_protocol::messages::share_fetch_response::PartitionData;
 use milena_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -228,7 +228,7 @@ impl Worker {
     }
 
     /// Polls for at most three seconds.
-    fn poll(&mut self) -> Result<Vec<LockedRecord>, ShareError> {
+    fn poll(&mut self) -> Result<Vec<LockedRecord>, Error> {
         let deadline = self.harness.now + secs(3);
         self.handle.begin_poll(self.harness.now)?;
         let outcome = loop {
@@ -258,10 +258,9 @@ impl Worker {
             polled.is_ready()
         });
         let Poll::Ready(results) = polled else { unreachable!() };
-        let code = |error| if let LeaderRequestError::Refused(code) = error { Some(code) } else { None };
         results
             .into_values()
-            .map(|result| result.map_err(|failed| (code(failed.error), failed.offsets)))
+            .map(|result| result.map_err(|failed| (failed.error.code(), failed.offsets)))
             .collect()
     }
 

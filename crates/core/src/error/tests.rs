@@ -1,23 +1,24 @@
 //! Compares the text, the kind and the retry rule of errors with `table.txt`. Applications depend on all of them.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_core::admin::{AdminEngine, AdminError};
-use milena_core::authentication::AuthenticationFailure;
-use milena_core::cluster::TopicPartition;
-use milena_core::config::ClientConfig;
-use milena_core::consumer::group::{CommitError, MembershipError};
-use milena_core::consumer::share::{ShareError, UnconfirmedOffsets};
-use milena_core::consumer::{LeaderRequestError, PartitionError};
-use milena_core::metadata::{MetadataError, MetadataTopics, MetadataView};
-use milena_core::network::RequestFailure;
-use milena_core::producer::{AppendError, ProduceError, TransactionError, TransactionFailure, Undelivered};
-use milena_core::time::Instant;
 use milena_protocol::records::RecordsError;
 use milena_protocol::{ApiKey, ErrorCode};
 
-use super::{Error, Fault};
+use super::{Error, ErrorKind, Fault};
+use crate::admin::AdminEngine;
+use crate::authentication::AuthenticationFailure;
+use crate::client::calls;
+use crate::cluster::TopicPartition;
+use crate::config::ClientConfig;
+use crate::consumer::errors;
+use crate::consumer::share::UnconfirmedOffsets;
+use crate::metadata::{MetadataError, MetadataTopics, MetadataView};
+use crate::network::RequestFailure;
+use crate::producer::{AppendError, ProduceError, TransactionError, TransactionFailure, Undelivered};
+use crate::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
 const DAMAGE: RecordsError = RecordsError::Malformed { what: "damage" };
@@ -146,10 +147,8 @@ fn transaction_errors() -> [TransactionError; 6] {
 }
 
 fn errors_of_all_clients(view: &MetadataView) -> Vec<Error> {
-    let mut errors = Vec::new();
-    errors.extend(request_failures().map(|failure| Error::of_request(failure.into(), view)));
-    let calls = [AdminError::QueueFull(9), AdminError::Closed, AdminError::DriverLost];
-    errors.extend(calls.map(|error| Error::of_request(error, view)));
+    let mut errors = Vec::from(request_failures().map(|failure| Error::from_failure(failure, &view.cluster)));
+    errors.extend([calls::queue_full(9), calls::closed(), calls::driver_lost()]);
     errors.extend(metadata_errors().map(|error| Error::of_metadata(&error, view)));
     errors
 }
@@ -158,63 +157,48 @@ fn errors_of_producers() -> Vec<Error> {
     let mut errors = Vec::from(append_errors().map(Error::from));
     errors.extend(produce_errors().map(|error| Error::of_delivery(&error, false)));
     let undelivered = |records| Undelivered { records, error: ProduceError::Closed, maybe_written: true };
-    errors.extend([1, 2].map(undelivered).map(Error::of_undelivered));
+    errors.extend([1, 2].map(undelivered).map(Error::from));
     errors.extend(transaction_errors().map(Error::from));
     errors
 }
 
 fn errors_of_consumers(view: &MetadataView) -> Vec<Error> {
-    let (at, group) = (TopicPartition::new("t", 3), || "g".to_owned());
+    let at = &TopicPartition::new("t", 3);
     let (code, denied) = (ErrorCode::INVALID_REQUEST, ErrorCode::GROUP_AUTHORIZATION_FAILED);
-    let of_leaders = [
-        LeaderRequestError::Refused(code),
-        LeaderRequestError::NotAuthorized(at.clone()),
-        LeaderRequestError::Incomplete(at.clone()),
-    ];
-    let of_partitions = [
-        PartitionError::OffsetOutOfRange { offset: 7, range: Some((0, 5)) },
-        PartitionError::OffsetOutOfRange { offset: 7, range: None },
-        PartitionError::LogTruncated { offset: 7, diverging_offset: 5 },
-        PartitionError::CommittedUnavailable { group: group(), source: LeaderRequestError::Refused(denied) },
-        PartitionError::NotCommitted { group: group() },
-        PartitionError::TopicDeleted,
-        PartitionError::TopicRecreated,
-        PartitionError::Refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
-        PartitionError::Records { offset: 7, source: DAMAGE },
-        PartitionError::Request(deadline_passed().into()),
-    ];
-    let of_members = [
-        MembershipError::Refused { group: group(), code: ErrorCode::FENCED_INSTANCE_ID, message: None },
-        MembershipError::Refused { group: group(), code, message: Some("Why.".into()) },
-        MembershipError::Topic { topic: "t".into(), code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION },
-        MembershipError::Request { group: group(), source: unsupported(ApiKey::ConsumerGroupHeartbeat) },
-    ];
-    let of_commits = [
-        CommitError::NotOwned(at.clone()),
-        CommitError::TopicRecreated(at.clone()),
-        CommitError::Incomplete(at.clone()),
-        CommitError::Refused { group: group(), code: ErrorCode::ILLEGAL_GENERATION },
-        CommitError::Partition { partition: at.clone(), code: ErrorCode::OFFSET_METADATA_TOO_LARGE },
-        CommitError::Unavailable { partition: Some(at.clone()), group: group(), code },
-        CommitError::Unavailable { partition: None, group: group(), code: denied },
-        CommitError::TimedOut { waited: SECOND, cause: "why".into() },
-    ];
-    let of_shares = [
-        ShareError::NotSubscribed,
-        ShareError::Unacknowledged(at.clone(), 7),
-        ShareError::Refused { group: group(), code: ErrorCode::GROUP_ID_NOT_FOUND, message: "Why.".into() },
-        ShareError::Fetch(LeaderRequestError::Refused(denied)),
-    ];
-    let unconfirmed =
-        [LeaderRequestError::Refused(ErrorCode::INVALID_RECORD_STATE), deadline_passed().into()];
-    let unconfirmed = unconfirmed.map(|error| UnconfirmedOffsets { error, offsets: vec![7..=8, 2..=3] });
-    let mut errors = Vec::from(of_leaders.map(|error| Error::of_leader(error, view)));
-    errors.extend(of_partitions.map(|error| Error::of_partition(&at, error)));
-    errors.extend(of_members.map(|error| Error::of_membership(error, view)));
-    errors.extend(of_commits.map(|error| Error::of_commit(error, view)));
-    errors.extend(of_shares.map(|error| Error::of_share(error, view)));
-    errors.extend(unconfirmed.map(|failed| Error::of_acknowledgements(&at, &failed)));
-    errors
+    let unconfirmed = |error| UnconfirmedOffsets { error, offsets: vec![7..=8, 2..=3] }.to_error(at);
+    vec![
+        Error::from_code(code),
+        errors::not_authorized(at),
+        errors::partition_missing(at),
+        errors::out_of_range(at, 7, Some((0, 5))),
+        errors::out_of_range(at, 7, None),
+        errors::log_truncated(at, 7, 5),
+        errors::start_unavailable(at, "g", Error::from_code(denied)),
+        errors::nothing_committed(at, "g"),
+        errors::topic_deleted(at),
+        errors::topic_recreated(at),
+        errors::partition_refused(at, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+        Error::of_records(at, 7, &DAMAGE),
+        errors::fetch_failed(at, deadline_passed().into()),
+        errors::member_refused("g", ErrorCode::FENCED_INSTANCE_ID, None),
+        errors::member_refused("g", code, Some("Why.")),
+        errors::topic_refused(&at.topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        errors::join_failed("g", unsupported(ApiKey::ConsumerGroupHeartbeat)),
+        errors::commit_not_owned(at),
+        errors::commit_of_deleted_topic(at),
+        errors::commit_unconfirmed(at),
+        errors::commit_refused("g", ErrorCode::ILLEGAL_GENERATION),
+        errors::offset_refused(at, ErrorCode::OFFSET_METADATA_TOO_LARGE),
+        errors::committed_unavailable("g", Some(at), code),
+        errors::committed_unavailable("g", None, denied),
+        errors::commit_timed_out(SECOND, "why", &view.cluster),
+        errors::not_subscribed(),
+        errors::unacknowledged(at, 7),
+        errors::share_member_refused("g", ErrorCode::GROUP_ID_NOT_FOUND, Some("Why.")),
+        errors::share_fetch_failed(Error::from_code(denied)),
+        unconfirmed(Error::from_code(ErrorCode::INVALID_RECORD_STATE)),
+        unconfirmed(deadline_passed().into()),
+    ]
 }
 
 #[test]
@@ -227,4 +211,40 @@ fn errors_keep_their_text_kind_and_retry_rule() {
         assert_eq!(line, expected);
     }
     assert_eq!(lines.len(), table.len(), "the whole table:\n{}\n", lines.join("\n"));
+}
+
+#[test]
+fn error_is_one_pointer() {
+    assert_eq!(size_of::<Result<(), Error>>(), size_of::<usize>());
+}
+
+#[test]
+fn error_of_the_application_keeps_its_text_and_type() {
+    let error = Error::other(fmt::Error);
+    assert_eq!((error.kind(), error.to_string()), (ErrorKind::Other, fmt::Error.to_string()));
+    assert_eq!(error.downcast_ref(), Some(&fmt::Error));
+}
+
+#[test]
+fn broker_error_has_code_kind_and_fault() {
+    for (code, kind, fault, is_retriable) in [
+        (ErrorCode::NOT_ENOUGH_REPLICAS, ErrorKind::Refused, Fault::Peer, true),
+        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorKind::NotAuthorized, Fault::Caller, false),
+        (ErrorCode::UNKNOWN_SERVER_ERROR, ErrorKind::Refused, Fault::Peer, false),
+    ] {
+        let error = Error::check_topic("t", code, None).expect_err("no success");
+        assert_eq!((error.code(), error.kind(), error.fault()), (Some(code), kind, fault));
+        assert_eq!(error.is_retriable(), is_retriable, "{error}");
+    }
+    let error = Error::check_topic("t", ErrorCode::POLICY_VIOLATION, Some("too many")).expect_err("refused");
+    assert_eq!(error.to_string(), "topic `t`: POLICY_VIOLATION (44): too many");
+    assert_eq!(error.topic(), Some("t"));
+}
+
+#[test]
+fn change_of_an_error_leaves_its_clones_alone() {
+    let original = Error::from_code(ErrorCode::INVALID_REQUEST);
+    let changed = original.clone().at_offset(7);
+    assert_eq!((original.offset(), changed.offset()), (None, Some(7)));
+    assert_eq!((changed.code(), changed.to_string()), (original.code(), original.to_string()));
 }

@@ -1,0 +1,420 @@
+//! [`Error`]: the one error type of the client. `milena` re-exports it.
+//!
+//! An error is created where its cause is known, with its text, kind and retry rule:
+//! `Error::from_code(code).at(&partition).context("cannot commit")`. The enums on which the core decides, such as `RequestFailure`
+//! and `ProduceError`, have their conversions beside them.
+
+#[cfg(test)]
+mod tests;
+
+use std::error::Error as StdError;
+use std::fmt;
+use std::sync::Arc;
+
+pub use milena_protocol::Fault;
+use milena_protocol::records::RecordsError;
+use milena_protocol::{DecodeError, ErrorCode};
+
+use crate::authentication::AuthenticationFailure;
+use crate::cluster::{Cluster, TopicPartition};
+use crate::config::ConfigError;
+
+/// The result type of the client.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Any error of the application's code, such as a `Serializer` or a `TokenProvider`.
+pub type BoxError = Box<dyn StdError + Send + Sync>;
+
+/// Why a call, a record or a partition failed. One pointer, and cheap to clone.
+///
+/// The text explains what failed, for which topic or address, why, and what to do. Use [`kind`](Self::kind) in a
+/// `match`.
+#[derive(Clone)]
+pub struct Error(Arc<Details>);
+
+/// The kinds of [`Error`]s that a program may handle differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// A setting is unknown or wrong, or settings contradict each other.
+    Config,
+    /// The operating system could not create a thread or a file descriptor.
+    System,
+    /// No broker can be reached, or a connection was lost.
+    Unreachable,
+    /// A time limit has passed.
+    Timeout,
+    /// buffer.memory or another limit is used up.
+    BufferFull,
+    /// Only from `try_` methods: the call would have to wait.
+    WouldBlock,
+    /// The record is larger than the client or the broker accepts.
+    RecordTooLarge,
+    /// The topic does not exist.
+    UnknownTopic,
+    /// The topic has no such partition.
+    UnknownPartition,
+    /// TLS or the login has failed: a certificate, the credentials or security.protocol are wrong. The client stays usable, and the
+    /// next call waits for a new attempt.
+    NotAuthenticated,
+    /// The client has no permission for this operation.
+    NotAuthorized,
+    /// The client or a broker has refused the call, and a retry would not help. If it was a broker, [`Error::code`] is the
+    /// reason.
+    Refused,
+    /// Another client with the same identity has replaced this one.
+    Fenced,
+    /// The transaction is not committed, and never will be. Abort or drop it, and begin another one.
+    Aborted,
+    /// The position is not in the partition's log, or the group has committed none.
+    OffsetOutOfRange,
+    /// The partition's new leader lacks records that were read. [`Error::offset`] is the first offset at which the logs differ.
+    LogTruncated,
+    /// The group is rebalancing. The call may succeed afterwards.
+    RebalanceInProgress,
+    /// Offsets were not committed, because the partitions have moved to other members of the group. These members get the
+    /// records again. In a share group: acknowledgements have failed, and their records may be delivered again.
+    CommitFailed,
+    /// Records or a response of a broker cannot be decoded.
+    Corrupt,
+    /// The broker and the client have no common version of a request, or the broker does not support a
+    /// feature.
+    Unsupported,
+    /// The client is closed.
+    Closed,
+    /// An error of the application, from [`Error::other`].
+    Other,
+    /// A bug in this client. Please report it.
+    Bug,
+}
+
+impl ErrorKind {
+    /// Returns the kind of a broker's error code.
+    pub(crate) fn of(code: ErrorCode) -> Self {
+        match code {
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => Self::UnknownTopic,
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            | ErrorCode::GROUP_AUTHORIZATION_FAILED
+            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+            | ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED => Self::NotAuthorized,
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => Self::RecordTooLarge,
+            ErrorCode::REQUEST_TIMED_OUT => Self::Timeout,
+            ErrorCode::CORRUPT_MESSAGE => Self::Corrupt,
+            ErrorCode::UNSUPPORTED_VERSION
+            | ErrorCode::UNSUPPORTED_COMPRESSION_TYPE
+            | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT => Self::Unsupported,
+            ErrorCode::INVALID_PRODUCER_EPOCH
+            | ErrorCode::PRODUCER_FENCED
+            | ErrorCode::FENCED_INSTANCE_ID => Self::Fenced,
+            ErrorCode::OFFSET_OUT_OF_RANGE => Self::OffsetOutOfRange,
+            ErrorCode::REBALANCE_IN_PROGRESS => Self::RebalanceInProgress,
+            ErrorCode::ILLEGAL_GENERATION
+            | ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::FENCED_MEMBER_EPOCH
+            | ErrorCode::STALE_MEMBER_EPOCH => Self::CommitFailed,
+            _ => Self::Refused,
+        }
+    }
+
+    /// Returns the kind of a timeout. If the client knows only bootstrap addresses, no broker has responded yet.
+    pub(crate) fn of_timeout(cluster: &Cluster) -> Self {
+        if cluster.is_bootstrap() { Self::Unreachable } else { Self::Timeout }
+    }
+}
+
+/// How an application continues after an error of a transaction (KIP-1050).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorClass {
+    /// Repeat the same call.
+    Retriable,
+    /// Abort or drop the transaction. The producer can then begin another one.
+    Abortable,
+    /// Build a new producer, and continue from the committed offsets.
+    ApplicationRecoverable,
+    /// A setting, a right or the program must be changed. A new producer would fail in the same way.
+    Configuration,
+}
+
+struct Details {
+    kind: ErrorKind,
+    fault: Fault,
+    code: Option<ErrorCode>,
+    topic: Option<Arc<str>>,
+    partition: Option<i32>,
+    offset: Option<i64>,
+    is_retriable: bool,
+    is_fatal: bool,
+    is_abortable: bool,
+    maybe_written: bool,
+    /// The text of the error, and its source.
+    cause: BoxError,
+}
+
+impl Error {
+    /// Wraps an error of the application, for example in a `RebalanceListener`.
+    pub fn other(error: impl Into<BoxError>) -> Self {
+        Self::new(ErrorKind::Other, Fault::Caller, error)
+    }
+
+    /// Returns the error that [`other`](Self::other) has wrapped, if it has this type.
+    pub fn downcast_ref<E: StdError + 'static>(&self) -> Option<&E> {
+        self.cause_as().filter(|_| self.0.kind == ErrorKind::Other)
+    }
+
+    /// Returns the kind of the error.
+    pub fn kind(&self) -> ErrorKind {
+        self.0.kind
+    }
+
+    /// The broker's error code, if a broker answered with one.
+    pub fn code(&self) -> Option<ErrorCode> {
+        self.0.code
+    }
+
+    /// Returns where the cause is: in the caller, in the broker or network, in a limit of time or memory, or
+    /// in this client.
+    pub fn fault(&self) -> Fault {
+        self.0.fault
+    }
+
+    /// Returns the topic, if the error concerns one.
+    pub fn topic(&self) -> Option<&str> {
+        self.0.topic.as_deref()
+    }
+
+    /// Returns the partition, if the error concerns one.
+    pub fn partition(&self) -> Option<i32> {
+        self.0.partition
+    }
+
+    /// Returns the offset, if the error concerns one.
+    pub fn offset(&self) -> Option<i64> {
+        self.0.offset
+    }
+
+    /// Whether the same call may succeed later. For a record see [`maybe_written`](Self::maybe_written) first.
+    pub fn is_retriable(&self) -> bool {
+        self.0.is_retriable
+    }
+
+    /// Whether the client is unusable. All further calls fail: create a new client.
+    pub fn is_fatal(&self) -> bool {
+        self.0.is_fatal
+    }
+
+    /// Whether the record may have been written despite the error. Sending it again may then write it twice.
+    ///
+    /// False only if the record was never sent, or brokers have refused every attempt. For `flush` and `close` it covers all their records.
+    pub fn maybe_written(&self) -> bool {
+        self.0.maybe_written
+    }
+
+    /// Whether the transaction cannot be committed, but the producer can begin another one after an abort.
+    pub fn is_abortable(&self) -> bool {
+        self.0.is_abortable
+    }
+
+    /// Returns how to continue after this error of a `TransactionalProducer`.
+    pub fn class(&self) -> ErrorClass {
+        let is_of_setup =
+            matches!(self.kind(), ErrorKind::Config | ErrorKind::NotAuthorized | ErrorKind::Unsupported);
+        if self.is_abortable() {
+            ErrorClass::Abortable
+        } else if self.is_retriable() {
+            ErrorClass::Retriable
+        } else if self.is_fatal() && !is_of_setup {
+            ErrorClass::ApplicationRecoverable
+        } else {
+            ErrorClass::Configuration
+        }
+    }
+}
+
+/// Creates errors. Not part of the API.
+#[doc(hidden)]
+impl Error {
+    /// Creates an error that is neither retriable nor fatal. `cause` is its text.
+    pub fn new(kind: ErrorKind, fault: Fault, cause: impl Into<BoxError>) -> Self {
+        Self::of_cause(kind, fault, cause.into())
+    }
+
+    fn of_cause(kind: ErrorKind, fault: Fault, cause: BoxError) -> Self {
+        Self(Arc::new(Details {
+            kind,
+            fault,
+            code: None,
+            topic: None,
+            partition: None,
+            offset: None,
+            is_retriable: false,
+            is_fatal: false,
+            is_abortable: false,
+            maybe_written: false,
+            cause,
+        }))
+    }
+
+    /// The error of an invalid setting.
+    pub fn config(cause: impl Into<BoxError>) -> Self {
+        Self::new(ErrorKind::Config, Fault::Caller, cause)
+    }
+
+    /// The error of a broker, with the usual text of its code.
+    pub fn from_code(code: ErrorCode) -> Self {
+        Self::of_code(code, format!("{code}: {}", code.message()))
+    }
+
+    /// The error of a broker, with another text. The code determines the kind, the fault and the retry rule.
+    pub fn of_code(code: ErrorCode, cause: impl Into<BoxError>) -> Self {
+        Self::new(ErrorKind::of(code), code.fault(), cause)
+            .with_code(Some(code))
+            .retriable(code.is_retriable())
+    }
+
+    /// The error of a response that lacks a requested item.
+    pub fn incomplete(missing: &str) -> Self {
+        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's answer lacks {missing}"))
+    }
+
+    /// The error of records that cannot be decoded.
+    pub fn of_records(partition: &TopicPartition, offset: i64, error: &RecordsError) -> Self {
+        let text = format!("{partition} at offset {offset}: {error}");
+        Self::new(ErrorKind::Corrupt, Fault::Peer, text).at(partition).at_offset(offset)
+    }
+
+    /// The error of an invalid call for a partition.
+    pub fn misuse(partition: &TopicPartition, what: &str) -> Self {
+        Self::new(ErrorKind::Refused, Fault::Caller, format!("{partition}: {what}")).at(partition)
+    }
+
+    /// The error that a broker returned for a topic, if `code` is one; `message` is the broker's text.
+    pub fn check_topic(topic: &str, code: ErrorCode, message: Option<&str>) -> Result<()> {
+        if code.is_ok() {
+            return Ok(());
+        }
+        let text = format!("topic `{topic}`: {code}: {}", message.unwrap_or(code.message()));
+        Err(Self::of_code(code, text).in_topic(&topic.into()))
+    }
+
+    /// The error that a broker returned for a request or one of its entries, if `code` is one.
+    pub fn check_response(code: ErrorCode, message: Option<String>) -> Result<()> {
+        match message.filter(|message| !message.is_empty()) {
+            _ if code.is_ok() => Ok(()),
+            Some(message) => Err(Self::of_code(code, format!("{code}: {message}"))),
+            None => Err(Self::from_code(code)),
+        }
+    }
+
+    /// The error that a broker returned for a partition, if `code` is one.
+    pub fn check_partition(partition: &TopicPartition, code: ErrorCode) -> Result<()> {
+        if code.is_ok() { Ok(()) } else { Err(Self::from_code(code).at(partition).context(partition)) }
+    }
+
+    /// Returns the value that was passed as the text, if it has this type.
+    pub fn cause_as<E: StdError + 'static>(&self) -> Option<&E> {
+        self.0.cause.downcast_ref()
+    }
+
+    /// Puts `context` and a colon before the text.
+    pub fn context(self, context: impl fmt::Display) -> Self {
+        let text = format!("{context}: {self}");
+        self.with_text(text)
+    }
+
+    pub fn with_text(self, cause: impl Into<BoxError>) -> Self {
+        self.edit(|details| details.cause = cause.into())
+    }
+
+    pub fn in_topic(self, topic: &Arc<str>) -> Self {
+        self.edit(|details| details.topic = Some(Arc::clone(topic)))
+    }
+
+    pub fn at(self, partition: &TopicPartition) -> Self {
+        self.in_partition(&partition.topic, partition.partition)
+    }
+
+    pub(crate) fn in_partition(self, topic: &Arc<str>, partition: i32) -> Self {
+        self.in_topic(topic).edit(|details| details.partition = Some(partition))
+    }
+
+    pub fn at_offset(self, offset: i64) -> Self {
+        self.edit(|details| details.offset = Some(offset))
+    }
+
+    pub(crate) fn with_code(self, code: Option<ErrorCode>) -> Self {
+        self.edit(|details| details.code = code)
+    }
+
+    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
+        self.edit(|details| details.kind = kind)
+    }
+
+    pub fn with_maybe_written(self, maybe_written: bool) -> Self {
+        self.edit(|details| details.maybe_written = maybe_written)
+    }
+
+    pub fn retriable(self, is_retriable: bool) -> Self {
+        self.edit(|details| details.is_retriable = is_retriable)
+    }
+
+    pub fn fatal(self, is_fatal: bool) -> Self {
+        self.edit(|details| details.is_fatal = is_fatal)
+    }
+
+    /// Marks an error that has ended its transaction.
+    pub fn into_abortable(self) -> Self {
+        self.retriable(false).edit(|details| details.is_abortable = !details.is_fatal)
+    }
+
+    /// Changes this error, but not its clones.
+    fn edit(mut self, change: impl FnOnce(&mut Details)) -> Self {
+        if Arc::strong_count(&self.0) > 1 {
+            let (topic, cause) = (self.0.topic.clone(), self.clone().into());
+            self.0 = Arc::new(Details { topic, cause, ..*self.0 });
+        }
+        if let Some(details) = Arc::get_mut(&mut self.0) {
+            change(details);
+        }
+        self
+    }
+}
+
+impl From<ConfigError> for Error {
+    fn from(error: ConfigError) -> Self {
+        Self::config(error)
+    }
+}
+
+impl From<AuthenticationFailure> for Error {
+    fn from(failure: AuthenticationFailure) -> Self {
+        let code = failure.code;
+        Self::new(ErrorKind::NotAuthenticated, Fault::Caller, failure).with_code(code)
+    }
+}
+
+impl From<DecodeError> for Error {
+    fn from(error: DecodeError) -> Self {
+        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's answer cannot be read: {error}"))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.cause.fmt(f)
+    }
+}
+
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}({})", self.0.kind, self.0.cause)
+    }
+}
+
+impl StdError for Error {
+    /// Returns the source of the error, without the errors that are already in its text.
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        self.0.cause.source()
+    }
+}
