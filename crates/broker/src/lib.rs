@@ -38,10 +38,6 @@
 
 mod authorizer;
 mod broker;
-#[cfg(test)]
-mod broker_cluster_tests;
-#[cfg(test)]
-mod broker_login_tests;
 mod cluster;
 mod cluster_state;
 mod configs;
@@ -63,7 +59,7 @@ mod share_partition;
 pub mod simulation;
 mod tasks;
 #[cfg(test)]
-mod test_cluster;
+mod tests;
 
 /// The pure state machines of a cluster, for the simulation. Not part of the stable API.
 #[doc(hidden)]

@@ -1,14 +1,8 @@
 //! [`EmbeddedCluster`]: several brokers in one process. They communicate over real sockets, and tests can kill them.
 
 mod builder;
-#[cfg(test)]
-mod data_loss_tests;
 mod error;
 mod faults;
-#[cfg(test)]
-mod faults_tests;
-#[cfg(test)]
-mod intercept_tests;
 mod ports;
 mod records;
 mod secured;

@@ -49,8 +49,6 @@ mod describe_user_scram_credentials;
 mod elect_leaders;
 mod end_txn;
 mod error_counts;
-#[cfg(test)]
-mod error_response_tests;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
@@ -69,8 +67,6 @@ mod list_offsets;
 mod list_partition_reassignments;
 mod list_transactions;
 mod metadata;
-#[cfg(test)]
-mod metadata_tests;
 mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
@@ -78,8 +74,6 @@ mod offset_for_leader_epoch;
 mod produce;
 mod push_telemetry;
 mod raft_voters;
-#[cfg(test)]
-mod rights_tests;
 mod sasl_authenticate;
 mod sasl_handshake;
 mod share_acknowledge;
@@ -90,6 +84,8 @@ mod share_group_state;
 mod share_requests;
 mod stop_replica;
 mod sync_group;
+#[cfg(test)]
+mod tests;
 mod throttling;
 mod transactional_produce;
 mod txn_offset_commit;

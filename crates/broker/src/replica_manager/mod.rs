@@ -1,27 +1,19 @@
 //! [`ReplicaManager`]: the partitions of this broker, and their roles.
 
 mod disk_write_monitor;
-#[cfg(test)]
-mod failover_tests;
 pub(crate) mod fetch_session;
 mod leader_and_isr;
 mod local_logs;
 mod log_dir;
 mod log_reports;
 mod partition;
-#[cfg(test)]
-mod partition_tests;
 mod purgatory;
-#[cfg(test)]
-mod recreation_tests;
 pub mod replica;
 mod replication;
 mod replication_queues;
 mod replication_quota;
 #[cfg(test)]
-mod replication_tests;
-#[cfg(test)]
-pub(crate) mod view_tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
     use crate::configs::{ShareConfig, SharedConfigs};
     use crate::coordinator::share::SharePartitionKey;
-    use crate::replica_manager::view_tests::{append_aborted, during_next_read, expire_all, leader_on};
+    use crate::replica_manager::tests::view::{append_aborted, during_next_read, expire_all, leader_on};
 
     #[tokio::test]
     async fn log_70_share_fetch_during_retention_skips_aborts() {

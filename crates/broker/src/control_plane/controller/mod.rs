@@ -17,8 +17,6 @@
 
 mod batch;
 mod channel_manager;
-#[cfg(test)]
-mod cluster_tests;
 mod commit;
 mod driver;
 mod election;
@@ -26,8 +24,6 @@ mod eligibility;
 mod engine;
 mod fence;
 mod leadership;
-#[cfg(test)]
-mod random_tests;
 mod reassignment;
 mod rebalance;
 mod requests;

@@ -8,8 +8,6 @@ mod cluster;
 mod engine;
 mod store;
 #[cfg(test)]
-mod store_tests;
-#[cfg(test)]
 mod tests;
 
 pub(crate) use cluster::{ClusterRegistry, ClusterRegistryError};

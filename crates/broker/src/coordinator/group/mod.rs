@@ -31,8 +31,6 @@ mod membership;
 mod offsets;
 mod pending_offsets;
 mod records;
-#[cfg(test)]
-mod request_tests;
 mod shard;
 mod share;
 mod state;

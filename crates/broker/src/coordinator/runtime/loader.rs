@@ -100,7 +100,7 @@ mod tests {
 
     use super::super::{EncodedRecord, ShardContext};
     use super::*;
-    use crate::replica_manager::view_tests::{append, during_next_read, leader_on};
+    use crate::replica_manager::tests::view::{append, during_next_read, leader_on};
 
     /// A shard whose state is the keys that have a value.
     struct KeyShard;

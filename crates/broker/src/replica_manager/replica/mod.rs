@@ -6,13 +6,9 @@
 //! The tasks of `replication.rs` connect them to sockets and to the logs of `milena_storage`.
 
 mod fetcher;
-#[cfg(test)]
-mod fetcher_tests;
 mod partition_state;
 #[cfg(test)]
-mod partition_state_tests;
-#[cfg(test)]
-mod replication_tests;
+mod tests;
 
 pub use fetcher::{
     FetcherConfig, FetcherRequest, FollowedPartition, FollowerAppend, FollowerLogs, LogEnd, ReplicaFetcher,

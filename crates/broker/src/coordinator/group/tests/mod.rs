@@ -9,6 +9,7 @@ mod migration;
 mod offsets;
 mod random;
 mod random_mixed;
+mod requests;
 mod share;
 mod transactions;
 

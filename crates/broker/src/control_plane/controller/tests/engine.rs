@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use milena_storage::fs::MemoryFileSystem;
 
-use super::{
+use crate::cluster_state::ClusterState;
+use crate::control_plane::controller::{
     ConfigChange, ConfigOp, ControlBody, ControllerConfig, ControllerEngine, CreateTopic, Effect,
     TopicSelector,
 };
-use crate::cluster_state::ClusterState;
 use crate::control_plane::registry::{RegisteredBroker, RegistryState, RegistryStore};
 use crate::metadata_cache::{BrokerInfo, LEADER_DURING_DELETE, MetadataUpdate};
 use crate::{Broker, BrokerConfig};

@@ -6,8 +6,8 @@ use milena_protocol::messages::metadata_response::{MetadataResponsePartition, Me
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::metadata::MetadataQuery;
 use crate::authorizer::Rights;
+use crate::kafka_apis::metadata::MetadataQuery;
 use crate::metadata_cache::{
     BrokerEndpoint, BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, PartitionUpdate,
     TopicUpdate,

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::{
+use crate::cluster_state::{ClusterState, PartitionRegistration};
+use crate::control_plane::controller::{
     ConfigChange, ConfigOp, ControlBody, ControlRequest, ControllerConfig, ControllerEngine, CreateTopic,
     Effect, ElectionKind, IsrChange, LeaderRebalance, RequestId,
 };
-use crate::cluster_state::{ClusterState, PartitionRegistration};
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo, MetadataUpdate, NO_LEADER};
 use crate::replica_manager::{IntactLogs, LeaderAndIsr, LeaderlessLog, StopReplica};
@@ -774,7 +774,10 @@ fn failed_log_does_not_affect_a_recreated_topic() {
     fail(&mut cluster);
     cluster.requests();
     assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2]));
-    cluster.engine.handle_delete_topic(&super::TopicSelector::Name(TOPIC.to_owned())).unwrap();
+    cluster
+        .engine
+        .handle_delete_topic(&crate::control_plane::controller::TopicSelector::Name(TOPIC.to_owned()))
+        .unwrap();
     cluster.requests();
     cluster.create(TOPIC, vec![vec![1, 2]]);
     let requests = cluster.requests();
@@ -847,7 +850,7 @@ fn failed_log_directory_moves_all_leaderships() {
 #[test]
 fn new_controller_completes_a_deletion() {
     let mut cluster = Cluster::with_partition([1, 2, 3], &[1, 2]);
-    let selector = super::TopicSelector::Name(TOPIC.to_owned());
+    let selector = crate::control_plane::controller::TopicSelector::Name(TOPIC.to_owned());
     cluster.engine.handle_delete_topic(&selector).unwrap();
     let name = TOPIC.to_owned();
     let again = CreateTopic {

@@ -12,11 +12,11 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
-use super::*;
+use crate::cluster::*;
 use crate::faults::FaultGuard;
 use crate::network::InterBrokerConnection;
 use crate::node::{start_controlled_shutdown, wait_for_new_controller};
-use crate::test_cluster::{self, record};
+use crate::tests::test_cluster::{self, record};
 
 const SESSION: Duration = Duration::from_millis(400);
 

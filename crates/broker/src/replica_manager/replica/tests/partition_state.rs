@@ -1,6 +1,6 @@
 //! One partition's state in virtual time.
 
-use super::*;
+use crate::replica_manager::replica::*;
 use std::sync::Arc;
 use std::time::Duration;
 

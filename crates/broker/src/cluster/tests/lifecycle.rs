@@ -1,6 +1,6 @@
 //! Behaviour of a cluster that the tests of its brokers do not cover.
 
-use super::*;
+use crate::cluster::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn created_topic_is_ready_at_once() {

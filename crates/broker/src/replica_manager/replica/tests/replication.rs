@@ -21,7 +21,6 @@ use milena_storage::{AppendOrigin, Log, LogOptions, StorageError, TopicPartition
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use super::*;
 use crate::cluster_state::ClusterState;
 use crate::control_plane::controller::{
     ControlBody, ControllerConfig, ControllerEngine, CreateTopic, Effect, ElectionKind, IsrChange, RequestId,
@@ -29,6 +28,7 @@ use crate::control_plane::controller::{
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::BrokerInfo;
 use crate::replica_manager::IntactLogs;
+use crate::replica_manager::replica::*;
 
 const TOPIC: Uuid = Uuid([7; 16]);
 const LAG: Duration = Duration::from_secs(30);

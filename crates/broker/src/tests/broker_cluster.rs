@@ -25,7 +25,7 @@ use crate::control_plane::controller::TopicSelector;
 use crate::metadata_cache::NO_LEADER;
 use crate::network::InterBrokerConnection;
 use crate::node::BrokerContext;
-use crate::test_cluster::{INTERNAL, TestCluster, WAIT_TIMEOUT, connect};
+use crate::tests::test_cluster::{INTERNAL, TestCluster, WAIT_TIMEOUT, connect};
 use crate::{Broker, BrokerConfig};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,7 +11,7 @@ use milena_storage::FsyncPolicy;
 use milena_storage::fs::{DiskFaults, MemoryFileSystem};
 use tokio::time::{interval, timeout};
 
-use crate::test_cluster::{TestCluster, WAIT_TIMEOUT, connect, produce_request, record};
+use crate::tests::test_cluster::{TestCluster, WAIT_TIMEOUT, connect, produce_request, record};
 
 /// A cluster, and the records that it has acknowledged.
 struct Produced {

@@ -11,9 +11,9 @@ use milena_storage::fs::{
 };
 use parking_lot::Mutex;
 
-use super::{RegistryState, RegistryStore};
 use crate::cluster_state::{PartitionRegistration, TopicState};
 use crate::configs::SettingResource;
+use crate::control_plane::registry::{RegistryState, RegistryStore};
 
 const LOG: &str = "cluster.log";
 

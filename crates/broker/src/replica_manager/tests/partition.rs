@@ -12,13 +12,13 @@ use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem, Shared
 use milena_storage::{PRODUCER_ID_EXPIRATION_MS, TopicPartition};
 use tokio::time::timeout;
 
-use super::local_logs::LocalLogs;
-use super::purgatory::Waiter;
-use super::recreation_tests::{OTHER, OWN, leader_append, manager, records, role};
-use super::view_tests::append_aborted;
-use super::{LeaderAppend, Partition, ReplicaManager};
+use super::recreation::{OTHER, OWN, leader_append, manager, records, role};
+use super::view::append_aborted;
 use crate::configs::DEFAULT_REPLICA_LAG_TIME_MAX;
+use crate::replica_manager::local_logs::LocalLogs;
+use crate::replica_manager::purgatory::Waiter;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerFetch, FollowerLogs};
+use crate::replica_manager::{LeaderAppend, Partition, ReplicaManager};
 
 const TOPIC: Uuid = Uuid([1; 16]);
 

@@ -14,9 +14,9 @@ use milena_storage::AppendOrigin;
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
 use parking_lot::Mutex;
 
-use super::recreation_tests::{OLD, OTHER, OWN, leader_append, manager, role};
-use super::{LeaderAppend, Partition, ReplicaManager};
-use crate::test_cluster::{connect, record};
+use super::recreation::{OLD, OTHER, OWN, leader_append, manager, role};
+use crate::replica_manager::{LeaderAppend, Partition, ReplicaManager};
+use crate::tests::test_cluster::{connect, record};
 use crate::{Broker, BrokerConfig};
 
 /// Returns a manager that leads partition 0 of the topic `t`, with the topic's settings.

@@ -7,8 +7,8 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ApiKey, Request};
 
-use super::faults_tests::{address, connect, end_offset, produce, produce_request, three_brokers};
-use super::*;
+use super::faults::{address, connect, end_offset, produce, produce_request, three_brokers};
+use crate::cluster::*;
 use crate::{Intercept, InterceptAction};
 
 /// The client id of all connections in these tests.

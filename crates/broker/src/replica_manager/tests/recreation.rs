@@ -10,12 +10,12 @@ use milena_storage::checkpoint::MetaProperties;
 use milena_storage::fs::{MemoryFileSystem, SharedFileSystem};
 use milena_storage::{AppendOrigin, LogConfig, LogManager, LogManagerOptions, TopicPartition};
 
-use super::local_logs::LocalLogs;
-use super::{LeaderAppend, ReplicaManager};
 use crate::cluster_state::{ClusterState, PartitionRegistration};
 use crate::configs::SharedConfigs;
+use crate::replica_manager::local_logs::LocalLogs;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerLogs};
 use crate::replica_manager::{LeaderAndIsrTopic, StopReplica, StopReplicaPartition, StopReplicaTopic};
+use crate::replica_manager::{LeaderAppend, ReplicaManager};
 use crate::tasks::Clock;
 
 pub(super) const OWN: i32 = 1;

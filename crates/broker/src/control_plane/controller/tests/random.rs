@@ -8,11 +8,11 @@ use milena_protocol::Uuid;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::{
+use crate::cluster_state::ClusterState;
+use crate::control_plane::controller::{
     ConfigChange, ConfigOp, ControlBody, ControlFence, ControlRequest, ControllerConfig, ControllerEngine,
     CreateTopic, Effect, ElectionKind, IsrChange, TopicSelector,
 };
-use crate::cluster_state::ClusterState;
 use crate::control_plane::registry::{RegistryConfig, RegistryEngine, RegistryState};
 use crate::metadata_cache::{
     BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, NO_LEADER, TopicUpdate,

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use milena_protocol::records::Seal;
 use tempfile::TempDir;
 
-use super::*;
-use crate::test_cluster::{connect, produce_request, record};
+use crate::cluster::*;
+use crate::tests::test_cluster::{connect, produce_request, record};
 
 const RECORDS: i64 = 10;
 /// Three records fit into a segment.

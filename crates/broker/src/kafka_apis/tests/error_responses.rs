@@ -4,8 +4,8 @@ use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::*;
 use milena_protocol::{Decoder, Message, Uuid, encode_request};
 
-use super::*;
 use crate::faults::InterceptedCall;
+use crate::kafka_apis::*;
 
 /// Checks the error response to `request` in all versions that can encode it. Returns the number of these versions.
 fn check<R: Request>(request: &R) -> usize {

@@ -3,7 +3,7 @@
 use milena_security::acl::{AclPermission, PatternType, ResourceType};
 
 use super::*;
-use crate::test_cluster::TestCluster;
+use crate::tests::test_cluster::TestCluster;
 
 async fn create(broker: &Broker, acls: &[AclBinding]) -> Vec<ErrorCode> {
     let creations = each(acls, |acl| AclCreation {

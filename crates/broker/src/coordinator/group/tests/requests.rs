@@ -35,7 +35,7 @@ use crate::node::{DataDir, RegistryOwner, create_context};
 use crate::replica_manager::LeaderAppend;
 use crate::simulation::{Stream, World, enter};
 use crate::tasks::{BoxFuture, TaskGate};
-use crate::test_cluster::{TestCluster, WAIT_TIMEOUT};
+use crate::tests::test_cluster::{TestCluster, WAIT_TIMEOUT};
 
 /// A simulated machine whose disk can be delayed.
 #[derive(Debug, Default)]

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use milena_storage::fs::MemoryFileSystem;
 
-use super::{RegistryConfig, RegistryEngine, RegistryError, RegistryState, RegistryStore};
 use crate::cluster_state::ClusterState;
+use crate::control_plane::registry::{
+    RegistryConfig, RegistryEngine, RegistryError, RegistryState, RegistryStore,
+};
 use crate::metadata_cache::BrokerInfo;
 
 const TIMEOUT: Duration = Duration::from_secs(9);

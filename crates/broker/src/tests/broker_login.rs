@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use milena_protocol::messages::StopReplicaRequest;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::test_cluster::{INTERNAL, TestCluster, connect};
+use crate::tests::test_cluster::{INTERNAL, TestCluster, connect};
 
 #[tokio::test]
 async fn security_55_plain_cluster_refuses_other_programs() {

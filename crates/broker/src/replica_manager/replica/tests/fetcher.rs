@@ -1,6 +1,6 @@
 //! The fetcher alone, with hand-made responses.
 
-use super::*;
+use crate::replica_manager::replica::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,0 +1,6 @@
+//! Tests of an embedded cluster.
+
+mod data_loss;
+mod faults;
+mod intercept;
+mod lifecycle;

@@ -1,0 +1,5 @@
+//! Tests of the controller, without sockets.
+
+mod cluster;
+mod engine;
+mod random;

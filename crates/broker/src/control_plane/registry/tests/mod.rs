@@ -1,0 +1,4 @@
+//! Tests of the registry.
+
+mod engine;
+mod store;

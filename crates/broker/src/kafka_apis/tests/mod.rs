@@ -1,0 +1,5 @@
+//! Tests of the APIs that need their internals.
+
+mod error_responses;
+mod metadata;
+mod rights;

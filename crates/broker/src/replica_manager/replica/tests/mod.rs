@@ -1,0 +1,5 @@
+//! Tests of replication in virtual time.
+
+mod fetcher;
+mod partition_state;
+mod replication;
