@@ -10,7 +10,7 @@
 //! 4. [`metadata_cache`]: the state of the cluster as this broker knows it, an immutable snapshot. All metadata responses come from it,
 //!    with the endpoints of the client's listener.
 //! 5. `control_plane`: the registry (in place of ZooKeeper), the controller, and the handling of the controller's requests.
-//! 6. `coordinator`: groups, transactions and the state of share groups. `share_partition` has the locks of their records.
+//! 6. `coordinator`: groups, transactions and the state of share groups. `node/share_partition` has the locks of their records.
 //! 7. `replica_manager`: the partitions of this broker, with their roles, their logs (`milena_storage`) and their waiting requests.
 //! 8. `cluster`: [`EmbeddedCluster`] starts several brokers with one registry, and can kill, stop, restart and pause them. `faults`
 //!    contains further faults.
@@ -53,7 +53,6 @@ mod node;
 mod os;
 mod principal;
 mod replica_manager;
-mod share_partition;
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
 pub mod simulation;

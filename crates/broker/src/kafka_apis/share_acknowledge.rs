@@ -13,7 +13,7 @@ use super::leader_hints::LeaderHints;
 use super::share_requests::{ShareSessionRequest, acknowledgements};
 use crate::authorizer::Rights;
 use crate::network::{CloseReason, Reply};
-use crate::share_partition::OPENING_EPOCH;
+use crate::node::share_partition::OPENING_EPOCH;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
 

@@ -22,7 +22,7 @@ use crate::configs::QuotaType;
 use crate::coordinator::group::TopicIdPartition;
 use crate::network::{CloseReason, Reply};
 use crate::node::share_groups::attach;
-use crate::share_partition::{
+use crate::node::share_partition::{
     AcquireLimit, FINAL_EPOCH, OPENING_EPOCH, SharePartition, ShareRead, ShareReader,
 };
 use crate::tasks::MemoryReservation;

@@ -12,8 +12,10 @@ use super::RequestContext;
 use crate::authorizer::{Resource, Rights};
 use crate::configs::ShareGroupSettings;
 use crate::coordinator::group::TopicIdPartition;
+use crate::node::share_partition::{
+    AcknowledgedRanges, FINAL_EPOCH, OPENING_EPOCH, PendingSave, ShareSession,
+};
 use crate::replica_manager::Partition;
-use crate::share_partition::{AcknowledgedRanges, FINAL_EPOCH, OPENING_EPOCH, PendingSave, ShareSession};
 
 pub(super) fn check_group(context: &RequestContext, group_id: &str) -> Result<(), ErrorCode> {
     context.node.shares.check_enabled()?;

@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::data_dir::DataDir;
+use super::share_partition::SharePartitionManager;
 use crate::authorizer::{Authorized, Authorizer};
 use crate::configs::{BrokerConfig, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
@@ -26,7 +27,6 @@ use crate::metrics::BrokerCounters;
 use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool, SharedListenerSecurity};
 use crate::replica_manager::fetch_session::FetchSessionCache;
 use crate::replica_manager::{Partition, ReplicaManager};
-use crate::share_partition::SharePartitionManager;
 use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate, TaskSet};
 
 /// Timeout for a request to the controller.

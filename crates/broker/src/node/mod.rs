@@ -24,6 +24,7 @@ mod membership;
 mod reconfiguration;
 mod remembered_settings;
 pub(crate) mod share_groups;
+pub(crate) mod share_partition;
 mod startup;
 pub(crate) mod transactions;
 

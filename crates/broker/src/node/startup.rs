@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, mpsc};
 use super::context::{BrokerContext, LARGE_READS, TransactionChannels};
 use super::data_dir::{DataDir, LOGS};
 use super::remembered_settings::apply_remembered_settings;
+use super::share_partition::SharePartitionManager;
 use crate::BrokerError;
 use crate::authorizer::Authorizer;
 use crate::configs::{BrokerConfig, GroupConfigs, ShareConfig, SharedConfigs};
@@ -30,7 +31,6 @@ use crate::faults::BrokerFaults;
 use crate::metadata_cache::{BrokerInfo, MetadataCache};
 use crate::network::{BrokerConnector, ClientQuotaManager, ConnectionPool};
 use crate::replica_manager::{ReplicaManager, rename_stray_logs};
-use crate::share_partition::SharePartitionManager;
 use crate::tasks::{ClientMemory, Clock, DiskReserve, MAX_TIMEOUT, TaskGate, TaskSet, random_uuid};
 
 /// The file with the cluster id of a log directory (`MetaPropertiesEnsemble.META_PROPERTIES_NAME`).

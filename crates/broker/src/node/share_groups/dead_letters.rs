@@ -16,8 +16,8 @@ use super::persister::RetrySchedule;
 use crate::network::BROKER_CLIENT_ID;
 use crate::node::auto_create;
 use crate::node::context::BrokerContext;
+use crate::node::share_partition::{DeadLetters, SharePartition};
 use crate::replica_manager::{LeaderAppend, Partition};
-use crate::share_partition::{DeadLetters, SharePartition};
 use crate::tasks::blocking;
 
 const TOPIC_ENABLE: &str = "errors.deadletterqueue.group.enable";

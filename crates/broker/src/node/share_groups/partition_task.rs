@@ -17,8 +17,8 @@ use crate::coordinator::share::{
 };
 use crate::metadata_cache::SHARE_STATE_TOPIC;
 use crate::node::context::BrokerContext;
+use crate::node::share_partition::{InFlightRecords, ShareAttachment, SharePartition};
 use crate::replica_manager::Partition;
-use crate::share_partition::{InFlightRecords, ShareAttachment, SharePartition};
 use crate::tasks::blocking;
 
 /// Attaches a session to a share partition, and loads that if it is not in memory.

@@ -20,7 +20,7 @@ use milena_security::acl::AclOperation::{self, *};
 use milena_security::acl::{AclBinding, ResourcePattern};
 use milena_storage::fs::MemoryFileSystem;
 
-use super::{KafkaApis, each};
+use crate::kafka_apis::{KafkaApis, each};
 use crate::Broker;
 use crate::configs::{BrokerConfig, DEFAULT_LISTENER, DynamicSettings};
 use crate::network::{ConnectionSession, Reply, RequestHandler};
