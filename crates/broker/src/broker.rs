@@ -48,7 +48,7 @@ pub struct Broker {
     /// The registration in a cluster; `None` for a single broker.
     membership: Option<Membership>,
     listeners: Vec<BoundAddress>,
-    node: Arc<BrokerContext>,
+    context: Arc<BrokerContext>,
 }
 
 /// A listener of a running broker, with its addresses.
@@ -172,26 +172,32 @@ impl Broker {
             .iter()
             .map(|listener| (listener.config.name.to_uppercase(), Arc::clone(&listener.security)))
             .collect();
-        let node = blocking(move || {
-            let node = create_context(config, data_dir, own, &cluster, gate, faults, connector)?;
-            node.attach_listeners(secured).map(|()| node)
+        let context = blocking(move || {
+            let context = create_context(config, data_dir, own, &cluster, gate, faults, connector)?;
+            context.attach_listeners(secured).map(|()| context)
         })
         .await?;
-        let node = Arc::new(node);
-        let handler: Arc<dyn RequestHandler> = Arc::new(KafkaApis::new(node.clone()));
-        let sockets =
-            SocketServer::start(bound, &node.config.socket, &handler, &node.gate, &node.configs, &node.clock);
-        let background = Background::start(&node);
+        let context = Arc::new(context);
+        let handler: Arc<dyn RequestHandler> = Arc::new(KafkaApis::new(context.clone()));
+        let sockets = SocketServer::start(
+            bound,
+            &context.config.socket,
+            &handler,
+            &context.gate,
+            &context.configs,
+            &context.clock,
+        );
+        let background = Background::start(&context);
         // The clients of a broker that was restarted need not ask again.
-        node.groups.runtime().wait_until_loaded().await;
-        node.transactions.runtime().wait_until_loaded().await;
-        let period = node.registry.heartbeat_interval();
-        let membership = is_member.then(|| Membership::start(node.clone(), info, period));
-        let broker = Self { sockets, background, membership, listeners, node };
-        let (node, announcement) = (broker.node.clone(), broker.announcement());
+        context.groups.runtime().wait_until_loaded().await;
+        context.transactions.runtime().wait_until_loaded().await;
+        let period = context.registry.heartbeat_interval();
+        let membership = is_member.then(|| Membership::start(context.clone(), info, period));
+        let broker = Self { sockets, background, membership, listeners, context };
+        let (context, announcement) = (broker.context.clone(), broker.announcement());
         let announced = blocking(move || {
             // The disk may have become full since the reserve was allocated.
-            node.disk_reserve.write(|| node.data_dir.announce(&announcement), is_disk_full)
+            context.disk_reserve.write(|| context.data_dir.announce(&announcement), is_disk_full)
         })
         .await;
         match announced {
@@ -207,29 +213,29 @@ impl Broker {
 
     /// The id of this broker.
     pub fn node_id(&self) -> i32 {
-        self.node.config.node_id
+        self.context.config.node_id
     }
 
     /// The id of its cluster.
     pub fn cluster_id(&self) -> String {
-        self.node.metadata_cache.load().cluster_id().to_owned()
+        self.context.metadata_cache.load().cluster_id().to_owned()
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.
     pub fn metrics(&self) -> impl Future<Output = Metrics> + Send + use<> {
         let mut metrics = Metrics::default();
         self.sockets.write_metrics(&mut MetricsWriter::new(&mut metrics, self.node_id()));
-        Arc::clone(&self.node).add_metrics(metrics)
+        Arc::clone(&self.context).add_metrics(metrics)
     }
 
     /// The data directory.
     pub fn data_dir(&self) -> PathBuf {
-        self.node.data_dir.path().to_owned()
+        self.context.data_dir.path().to_owned()
     }
 
     /// The context for handling requests, for tests.
-    pub(crate) fn node(&self) -> &Arc<BrokerContext> {
-        &self.node
+    pub(crate) fn context(&self) -> &Arc<BrokerContext> {
+        &self.context
     }
 
     /// The address of the first listener.
@@ -267,27 +273,27 @@ impl Broker {
     /// # Errors
     /// If data could not be flushed. The broker has stopped anyway, and the next start recovers the logs.
     pub async fn shutdown(self) -> Result<(), BrokerError> {
-        let Self { sockets, background, membership, node, .. } = self;
+        let Self { sockets, background, membership, context, .. } = self;
         // A paused broker must run again for a controlled shutdown.
-        node.gate.open();
-        let withdrawn = node.data_dir.remove_announcement();
+        context.gate.open();
+        let withdrawn = context.data_dir.remove_announcement();
         if membership.is_some() {
-            start_controlled_shutdown(&node).await;
+            start_controlled_shutdown(&context).await;
         }
-        node.replica_manager.complete_waiting_requests();
-        node.groups.runtime().stop();
-        node.transactions.runtime().stop();
+        context.replica_manager.complete_waiting_requests();
+        context.groups.runtime().stop();
+        context.transactions.runtime().stop();
         sockets.shutdown(DRAIN_TIMEOUT).await;
         // After the sockets, because the last acknowledgements still need it.
-        node.share_coordinator.stop();
+        context.share_coordinator.stop();
         drop(background);
         let is_member = membership.is_some();
         drop(membership);
         let closed = blocking(move || {
             if is_member {
-                unregister(&node);
+                unregister(&context);
             }
-            node.replica_manager.close_logs().map_err(|error| BrokerError::Log(error.to_string()))
+            context.replica_manager.close_logs().map_err(|error| BrokerError::Log(error.to_string()))
         })
         .await;
         tracing::info!("the broker is stopped");
@@ -320,11 +326,11 @@ fn is_disk_full(error: &BrokerError) -> bool {
 }
 
 /// Removes the broker from the registry. Blocking.
-fn unregister(node: &BrokerContext) {
-    let id = node.config.node_id;
-    if node.faults.host.is_unreachable() {
+fn unregister(context: &BrokerContext) {
+    let id = context.config.node_id;
+    if context.faults.host.is_unreachable() {
         tracing::debug!(id, "cannot unregister: the registry is unreachable, so the session will time out");
-    } else if let Err(error) = node.registry.unregister(id, node.control_requests.broker_epoch()) {
+    } else if let Err(error) = context.registry.unregister(id, context.control_requests.broker_epoch()) {
         tracing::debug!(%error, "cannot unregister: the session has already timed out");
     }
 }

@@ -108,7 +108,7 @@ pub struct SimulatedBroker {
 impl std::fmt::Debug for SimulatedBroker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("SimulatedBroker")
-            .field("id", &self.session.node.config.node_id)
+            .field("id", &self.session.broker.config.node_id)
             .finish_non_exhaustive()
     }
 }
@@ -130,7 +130,7 @@ impl SimulatedBroker {
             endpoints: config.listeners.iter().map(endpoint).collect(),
         };
         let connector = BrokerConnector::new(faults.host.clone(), &[]);
-        let node = create_context(
+        let broker = create_context(
             config,
             data_dir,
             info.clone(),
@@ -139,31 +139,31 @@ impl SimulatedBroker {
             faults,
             connector,
         )?;
-        let node = Arc::new(node);
-        let apis = Arc::new(KafkaApis::new(node.clone()));
-        let background = Background::start(&node);
-        Ok(Self { background, session: RegistrySession { node, info }, apis })
+        let broker = Arc::new(broker);
+        let apis = Arc::new(KafkaApis::new(broker.clone()));
+        let background = Background::start(&broker);
+        Ok(Self { background, session: RegistrySession { broker, info }, apis })
     }
 
     /// Spawns a task that stops while the broker is paused.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-        self.session.node.gate.spawn(task).abort_handle()
+        self.session.broker.gate.spawn(task).abort_handle()
     }
 
     /// Pauses all tasks of the broker.
     pub fn pause(&self) {
-        self.session.node.gate.close();
+        self.session.broker.gate.close();
     }
 
     /// Resumes all tasks.
     pub fn resume(&self) {
-        self.session.node.gate.open();
+        self.session.broker.gate.open();
     }
 
     /// Whether it is paused.
     #[must_use]
     pub fn is_paused(&self) -> bool {
-        self.session.node.gate.is_closed()
+        self.session.broker.gate.is_closed()
     }
 
     /// Returns the handler for this broker's requests. Poll it from a task of the broker.
@@ -181,7 +181,7 @@ impl SimulatedBroker {
     /// Whether it is the active controller.
     #[must_use]
     pub fn is_controller(&self) -> bool {
-        self.session.node.controller.is_active()
+        self.session.broker.controller.is_active()
     }
 
     /// Creates a topic as the controller, and waits until all brokers know it.
@@ -190,7 +190,7 @@ impl SimulatedBroker {
         topic: CreateTopic,
         wait: Duration,
     ) -> impl Future<Output = Result<(), ControllerError>> + Send + use<> {
-        let controller = self.session.node.controller.clone();
+        let controller = self.session.broker.controller.clone();
         async move {
             let answer = controller.create_topics(vec![topic], false, wait).await.pop();
             answer.map_or(Ok(()), |answer| answer.map(drop))
@@ -203,7 +203,7 @@ impl SimulatedBroker {
         id: Uuid,
         wait: Duration,
     ) -> impl Future<Output = Result<(), ControllerError>> + Send + use<> {
-        let controller = self.session.node.controller.clone();
+        let controller = self.session.broker.controller.clone();
         async move {
             let topic = TopicSelector::Id(id);
             let answer = controller.delete_topics(vec![topic], wait).await.pop();
@@ -216,19 +216,20 @@ impl SimulatedBroker {
         &self,
         partitions: Vec<(String, i32, Option<Vec<i32>>)>,
     ) -> impl Future<Output = Result<(), ControllerError>> + Send + use<> {
-        let controller = self.session.node.controller.clone();
+        let controller = self.session.broker.controller.clone();
         async move { controller.alter_reassignments(partitions, false).await.map(drop) }
     }
 
     /// Moves the leaderships to other brokers and leaves the cluster. Drop the broker afterwards.
     pub fn leave(&self) -> impl Future<Output = ()> + Send + use<> {
-        let node = self.session.node.clone();
+        let broker = self.session.broker.clone();
         async move {
-            start_controlled_shutdown(&node).await;
-            node.replica_manager.complete_waiting_requests();
+            start_controlled_shutdown(&broker).await;
+            broker.replica_manager.complete_waiting_requests();
             // Ignore the error: the session may have timed out.
-            let _left = node.registry.unregister(node.config.node_id, node.control_requests.broker_epoch());
-            if let Err(error) = node.replica_manager.close_logs() {
+            let _left =
+                broker.registry.unregister(broker.config.node_id, broker.control_requests.broker_epoch());
+            if let Err(error) = broker.replica_manager.close_logs() {
                 tracing::warn!(%error, "cannot close the logs: the next start recovers them");
             }
         }
@@ -237,7 +238,7 @@ impl SimulatedBroker {
     /// All replicas that are online, sorted.
     #[must_use]
     pub fn replicas(&self) -> Vec<ReplicaView> {
-        let partitions = self.session.node.replica_manager.partitions();
+        let partitions = self.session.broker.replica_manager.partitions();
         let view = |partition: &Arc<crate::replica_manager::Partition>| {
             let (leader, leader_epoch) = partition.leader();
             ReplicaView {
@@ -260,7 +261,7 @@ impl SimulatedBroker {
     /// All logs on disk, online or not: topic, partition, and the topic id if the log has one.
     #[must_use]
     pub fn logs(&self) -> Vec<(String, i32, Option<Uuid>)> {
-        let logs = self.session.node.replica_manager.logs().logs().into_iter();
+        let logs = self.session.broker.replica_manager.logs().logs().into_iter();
         let logs = logs.map(|handle| {
             let name = handle.topic_partition();
             (name.topic.clone(), name.partition, handle.log().lock().topic_id())
@@ -271,7 +272,7 @@ impl SimulatedBroker {
     /// All batches of a replica, from its log start offset on.
     #[must_use]
     pub fn batches(&self, topic: &str, partition: i32) -> Vec<Bytes> {
-        let Ok(partition) = self.session.node.replica_manager.partition(topic, partition) else {
+        let Ok(partition) = self.session.broker.replica_manager.partition(topic, partition) else {
             return Vec::new();
         };
         let reader = partition.reader();
@@ -292,7 +293,7 @@ impl SimulatedBroker {
     /// The logs that accept no appends, with the reason.
     #[must_use]
     pub fn poisoned(&self) -> BTreeMap<String, String> {
-        let partitions = self.session.node.replica_manager.partitions();
+        let partitions = self.session.broker.replica_manager.partitions();
         let poisoned = partitions.iter().filter_map(|partition| {
             let log = partition.log().log().lock();
             log.poisoned().map(|reason| (partition.name().to_string(), reason.to_owned()))
@@ -302,14 +303,14 @@ impl SimulatedBroker {
 
     /// Wraps a task that other code spawns, so that it stops while the broker is paused.
     pub fn guard(&self, task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
-        Box::pin(self.session.node.gate.guard(task))
+        Box::pin(self.session.broker.gate.guard(task))
     }
 
     /// Ends the broker's own tasks. The caller must abort the tasks that it has spawned.
     #[must_use]
     pub fn kill(self) -> KilledBroker {
         let Self { background, session, apis } = self;
-        let remains = KilledBroker(Arc::downgrade(&session.node));
+        let remains = KilledBroker(Arc::downgrade(&session.broker));
         drop((background, session, apis));
         remains
     }
@@ -344,7 +345,7 @@ impl RequestEntry {
         frame: Bytes,
     ) -> Result<SimulatedReply, String> {
         // The streams of the simulation count as logged in.
-        let is_broker = !self.apis.node.config.is_for_clients(listener);
+        let is_broker = !self.apis.broker.config.is_for_clients(listener);
         let session = Arc::new(ConnectionSession {
             is_broker,
             reading: reading.clone(),
@@ -379,7 +380,7 @@ impl SimulatedMembership {
     /// Sends a heartbeat. Registers again if the session has timed out.
     pub fn send_heartbeat(&self) {
         if self.session.send_heartbeat() == HeartbeatOutcome::NoController {
-            let view = self.session.node.registry.watch().borrow().clone();
+            let view = self.session.broker.registry.watch().borrow().clone();
             self.session.apply_registry_view(&view);
         }
     }

@@ -427,48 +427,48 @@ impl EmbeddedCluster {
     fn with_gate(&self, id: i32, work: impl FnOnce(&TaskGate)) -> Result<(), ClusterError> {
         self.member(id)?;
         let brokers = self.brokers.lock();
-        work(&brokers.get(&id).ok_or(ClusterError::NotRunning(id))?.node().gate);
+        work(&brokers.get(&id).ok_or(ClusterError::NotRunning(id))?.context().gate);
         Ok(())
     }
 
     fn active_controller(&self) -> Option<(i32, Arc<Controller>)> {
         let id = self.registry.watch().borrow().controller?.id;
         let brokers = self.brokers.lock();
-        let node = brokers.get(&id)?.node();
-        let acts = node.controller.is_active() && !is_unavailable(node);
-        acts.then(|| (id, node.controller.clone()))
+        let context = brokers.get(&id)?.context();
+        let acts = context.controller.is_active() && !is_unavailable(context);
+        acts.then(|| (id, context.controller.clone()))
     }
 
     /// Returns the controller, unless it still counts a dead, paused or cut-off broker as alive: it would assign partitions to that broker.
     fn up_to_date_controller(&self) -> Option<Arc<Controller>> {
         let (id, controller) = self.active_controller()?;
         let brokers = self.brokers.lock();
-        let cache = brokers.get(&id)?.node().metadata_cache.load();
+        let cache = brokers.get(&id)?.context().metadata_cache.load();
         let view = self.registry.watch().borrow().clone();
         let counts = |id: &i32| cache.broker(*id).is_some() || view.brokers.contains_key(id);
-        let takes_part = |id: &i32| brokers.get(id).is_some_and(|broker| !is_unavailable(broker.node()));
+        let takes_part = |id: &i32| brokers.get(id).is_some_and(|broker| !is_unavailable(broker.context()));
         self.members.keys().all(|id| takes_part(id) || !counts(id)).then_some(controller)
     }
 
     fn all_brokers_known(&self) -> bool {
         let brokers = self.brokers.lock();
         let knows_all = |broker: &Broker| {
-            let cache = broker.node().metadata_cache.load();
+            let cache = broker.context().metadata_cache.load();
             cache.controller_id().is_some() && brokers.keys().all(|id| cache.broker(*id).is_some())
         };
-        brokers.values().filter(|broker| !is_unavailable(broker.node())).all(knows_all)
+        brokers.values().filter(|broker| !is_unavailable(broker.context())).all(knows_all)
     }
 
     /// Whether all running brokers know the leader of each partition of a topic, and the leaders have their roles. Ignores brokers that are
     /// paused or in a black hole.
     fn is_ready(&self, topic: &str) -> bool {
         let brokers = self.brokers.lock();
-        let knows = |node: &BrokerContext| {
-            let cache = node.metadata_cache.load();
+        let knows = |context: &BrokerContext| {
+            let cache = context.metadata_cache.load();
             let Some(known) = cache.topic(topic) else { return false };
             known.partitions().iter().all(|known| leads(&brokers, known.leader, topic, known.partition))
         };
-        brokers.values().map(Broker::node).all(|node| is_unavailable(node) || knows(node))
+        brokers.values().map(Broker::context).all(|context| is_unavailable(context) || knows(context))
     }
 
     /// Describes why a topic is not ready: the partitions without a leader, or else the brokers that do not know it.
@@ -477,7 +477,8 @@ impl EmbeddedCluster {
         let brokers = self.brokers.lock();
         let partitions = state.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
         let leaderless = (0..).zip(partitions).filter(|(number, partition)| {
-            let is_here = brokers.get(&partition.leader).is_some_and(|broker| !is_unavailable(broker.node()));
+            let is_here =
+                brokers.get(&partition.leader).is_some_and(|broker| !is_unavailable(broker.context()));
             !is_here || !leads(&brokers, partition.leader, topic, *number)
         });
         let mut lacking: Vec<String> = leaderless
@@ -499,13 +500,13 @@ impl EmbeddedCluster {
 
 /// Whether a broker leads a partition and has received its role.
 fn leads(brokers: &BTreeMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
-    let partition = brokers.get(&id).map(|broker| broker.node().replica_manager.partition(topic, number));
+    let partition = brokers.get(&id).map(|broker| broker.context().replica_manager.partition(topic, number));
     matches!(partition, Some(Ok(partition)) if partition.check_leader(-1).is_ok())
 }
 
 /// Whether a broker is paused or in a black hole. Such a broker may not know yet that it was replaced.
-fn is_unavailable(node: &BrokerContext) -> bool {
-    node.gate.is_closed() || node.faults.host.is_unreachable()
+fn is_unavailable(context: &BrokerContext) -> bool {
+    context.gate.is_closed() || context.faults.host.is_unreachable()
 }
 
 /// Rejects the directory of a single broker or of a cluster with more brokers, because a part of the data would be unavailable.

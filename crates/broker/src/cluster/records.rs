@@ -76,9 +76,9 @@ impl EmbeddedCluster {
     /// Returns the leader's replica, once its high watermark includes the records that former leaders have acknowledged.
     fn leader_replica(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
         let leader = self.leader(topic, partition)?;
-        let node = Arc::clone(self.brokers.lock().get(&leader)?.node());
-        let replica = node.replica_manager.partition(topic, partition).ok()?;
-        let is_leader = !is_unavailable(&node) && replica.check_leader(-1).is_ok();
+        let context = Arc::clone(self.brokers.lock().get(&leader)?.context());
+        let replica = context.replica_manager.partition(topic, partition).ok()?;
+        let is_leader = !is_unavailable(&context) && replica.check_leader(-1).is_ok();
         (is_leader && replica.knows_high_watermark()).then_some(replica)
     }
 }

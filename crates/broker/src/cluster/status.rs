@@ -71,12 +71,14 @@ impl EmbeddedCluster {
             bootstrap: member.bootstrap.clone(),
             state: match brokers.get(id) {
                 None => BrokerState::Down,
-                Some(broker) if broker.node().gate.is_closed() => BrokerState::Paused,
+                Some(broker) if broker.context().gate.is_closed() => BrokerState::Paused,
                 Some(_) => BrokerState::Running,
             },
             is_controller: controller == Some(*id),
             leads: leaders().filter(|partition| partition.leader == *id).count(),
-            has_failed_disk: brokers.get(id).is_some_and(|broker| broker.node().replica_manager.is_offline()),
+            has_failed_disk: brokers
+                .get(id)
+                .is_some_and(|broker| broker.context().replica_manager.is_offline()),
             faults: self.faults(*id).unwrap_or_default(),
         };
         self.members.iter().map(status).collect()
@@ -90,7 +92,7 @@ impl EmbeddedCluster {
                 .brokers
                 .lock()
                 .get(id)
-                .filter(|broker| !broker.node().gate.is_closed())
+                .filter(|broker| !broker.context().gate.is_closed())
                 .map(crate::Broker::metrics);
             if let Some(snapshot) = snapshot {
                 metrics.extend(snapshot.await);

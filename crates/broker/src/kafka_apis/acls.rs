@@ -9,7 +9,7 @@ use crate::configs::STANDARD_AUTHORIZER;
 use crate::control_plane::controller::{ControllerError, refuse};
 
 pub(super) fn check_authorizer(context: &RequestContext) -> Result<(), ControllerError> {
-    if context.node.config.authorizer.enabled {
+    if context.broker.config.authorizer.enabled {
         return Ok(());
     }
     let message = format!(

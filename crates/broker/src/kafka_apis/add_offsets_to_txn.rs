@@ -37,9 +37,9 @@ async fn add_offsets(
     rights: &Rights,
 ) -> Result<(), ErrorCode> {
     rights.authorize(AclOperation::Read, Resource::Group(&request.group_id))?;
-    let partition = || context.node.groups.runtime().partition_for(&request.group_id);
+    let partition = || context.broker.groups.runtime().partition_for(&request.group_id);
     if partition().is_none() {
-        auto_create::create(&context.node, vec![OFFSETS_TOPIC.to_owned()]).await;
+        auto_create::create(&context.broker, vec![OFFSETS_TOPIC.to_owned()]).await;
     }
     let partition = partition().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
     let add = AddPartitions {
@@ -47,5 +47,5 @@ async fn add_offsets(
         partitions: [TopicPartition::new(OFFSETS_TOPIC, partition)].into(),
         mode: AddPartitionsMode::ByProducer,
     };
-    context.node.transactions.add_partitions(&request.transactional_id, add).await.receive().await.map(drop)
+    context.broker.transactions.add_partitions(&request.transactional_id, add).await.receive().await.map(drop)
 }

@@ -43,7 +43,7 @@ pub(super) async fn handle(
         };
         return response;
     }
-    if let Err(code) = context.node.authorizer.authorize_broker(&context.session, context.api) {
+    if let Err(code) = context.broker.authorizer.authorize_broker(&context.session, context.api) {
         return error_response(&request, code);
     }
     for transaction in request.transactions {
@@ -68,7 +68,7 @@ fn refusals(
     {
         return Some(results(&transaction.topics, |_, _| denied.code()));
     }
-    let cluster = context.node.registry.cluster_state();
+    let cluster = context.broker.registry.cluster_state();
     let topics = results(&transaction.topics, |topic, partition| {
         if is_internal_topic(topic) || rights.authorize(AclOperation::Write, Resource::Topic(topic)).is_err()
         {
@@ -97,7 +97,7 @@ async fn add_partitions(
             .extend(topic.partitions.iter().map(|number| TopicPartition::new(&topic.name, *number)));
     }
     let answer =
-        context.node.transactions.add_partitions(&transaction.transactional_id, add).await.receive().await;
+        context.broker.transactions.add_partitions(&transaction.transactional_id, add).await.receive().await;
     results(&transaction.topics, |topic, partition| match &answer {
         Ok(missing) if missing.contains(&TopicPartition::new(topic, partition)) => {
             ErrorCode::TRANSACTION_ABORTABLE

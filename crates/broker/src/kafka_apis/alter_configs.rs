@@ -61,7 +61,7 @@ fn unnamed_settings(
     rights: &Rights,
     resource: &alter_configs_request::AlterConfigsResource,
 ) -> Vec<String> {
-    let (snapshot, name) = (context.node.configs.load(), resource.resource_name.as_str());
+    let (snapshot, name) = (context.broker.configs.load(), resource.resource_name.as_str());
     let current = match ConfigTarget::authorize(
         context,
         rights,

@@ -20,7 +20,7 @@ pub(super) async fn handle(
     let refused = |error_code| AlterPartitionResponse { error_code, ..Default::default() };
     let requested: Vec<(Uuid, Vec<i32>)> = request.topics.iter().map(partition_numbers).collect();
     let changes = request.topics.into_iter().flat_map(changes).collect();
-    let controller = &context.node.controller;
+    let controller = &context.broker.controller;
     let answers = match controller.alter_partition(request.broker_id, request.broker_epoch, changes).await {
         Ok(answers) => answers,
         Err(error) => return refused(error.code),

@@ -27,7 +27,7 @@ pub(super) async fn handle(
         let name = topic.name;
         topic.partitions.into_iter().map(move |p| (name.clone(), p.partition_index, p.replicas))
     });
-    let answers = context.node.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
+    let answers = context.broker.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
     let mut answers = match answers {
         Ok(answers) => answers.into_iter(),
         Err(error) => {

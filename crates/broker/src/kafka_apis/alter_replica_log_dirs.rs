@@ -16,7 +16,7 @@ pub(super) fn handle(
     context: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let replicas = &context.node.replica_manager;
+    let replicas = &context.broker.replica_manager;
     respond(&request, |path, topic, partition| match replicas.partition(topic, partition) {
         _ if Path::new(path) != replicas.logs().dir() => ErrorCode::LOG_DIR_NOT_FOUND,
         Ok(_) => ErrorCode::NONE,

@@ -41,7 +41,7 @@ async fn alter(
     let allowed: Vec<_> =
         topics.iter().zip(&ids).filter(|(_, id)| id.is_ok()).map(|(topic, _)| topic.clone()).collect();
     let begun = context
-        .node
+        .broker
         .groups
         .submit_to_share_group(&group_id, move |context, id| share_state::begin_alter(context, id, &allowed));
     let change = begun.await.receive().await?;
@@ -57,5 +57,5 @@ async fn alter(
         }),
     });
     let results = results.collect();
-    apply_state_change(&context.node, &group_id, change).await.and(Ok(results))
+    apply_state_change(&context.broker, &group_id, change).await.and(Ok(results))
 }

@@ -44,7 +44,7 @@ pub(super) async fn handle(
         ));
         changes.entry(user.clone()).and_modify(|change| *change = duplicate).or_insert(change);
     }
-    let altered = context.node.controller.alter_settings(move |settings| {
+    let altered = context.broker.controller.alter_settings(move |settings| {
         let result = |(user, change): (String, UserResult<_>)| {
             let (error_code, message) =
                 change.and_then(|change| apply(settings, &user, change)).err().unzip();

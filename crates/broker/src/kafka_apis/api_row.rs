@@ -60,20 +60,20 @@ macro_rules! row {
         row!(@$run $module, $context, $request)
     };
     (@authorize [brokers] $run:ident $module:ident, $context:ident, $request:ident, $error:expr) => {
-        match $context.node.authorizer.authorize_broker(&$context.session, $context.api) {
+        match $context.broker.authorizer.authorize_broker(&$context.session, $context.api) {
             Ok(()) => row!(@$run $module, $context, $request),
             Err(code) => $context.reply(($error)(&$request, code)).map(Reply::from),
         }
     };
     (@authorize [rights] $run:ident $module:ident, $context:ident, $request:ident, $error:expr) => {{
-        let rights = $context.node.authorizer.rights_of(&$context.session);
+        let rights = $context.broker.authorizer.rights_of(&$context.session);
         row!(@$run $module, $context, $request, rights)
     }};
     (
         @authorize [$operation:ident on $resource:ident $(, $rights:ident)?]
         $run:ident $module:ident, $context:ident, $request:ident, $error:expr
     ) => {{
-        let rights = $context.node.authorizer.rights_of(&$context.session);
+        let rights = $context.broker.authorizer.rights_of(&$context.session);
         if let Err(denied) = rights.authorize(AclOperation::$operation, row!(@$resource $request)) {
             let mut response = ($error)(&$request, denied.code());
             response.set_error_message(&denied.to_string());

@@ -28,7 +28,7 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
     } else {
         check_identity(context, &request)
     };
-    if error.is_ok() && context.node.config.is_for_clients(&context.session.listener) {
+    if error.is_ok() && context.broker.config.is_for_clients(&context.session.listener) {
         let library = format!("{} {}", request.client_software_name, request.client_software_version);
         context.client_activity(library.trim());
     }
@@ -39,8 +39,8 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
         let (name, version) = (request.client_software_name, request.client_software_version);
         context.session.software.get_or_init(|| (format!("{name:.100}"), format!("{version:.100}")));
     }
-    let config = &context.node.config;
-    let features = features(&context.node);
+    let config = &context.broker.config;
+    let features = features(&context.broker);
     let mut api_keys = each(APIS, |row| match row.api {
         ApiKey::InitProducerId if !config.transactions.two_phase_commit => {
             listed(row.api, init_producer_id::STABLE_VERSIONS)
@@ -71,11 +71,11 @@ pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> A
 }
 
 /// The enabled features with their levels. Level 1 of group.version is the consumer protocol (KIP-848).
-pub(super) fn features(node: &BrokerContext) -> Vec<(&'static str, i16)> {
+pub(super) fn features(broker: &BrokerContext) -> Vec<(&'static str, i16)> {
     let all = [
         ("group.version", 1),
-        ("share.version", node.shares.config.version),
-        ("transaction.version", node.config.transactions.version),
+        ("share.version", broker.shares.config.version),
+        ("transaction.version", broker.config.transactions.version),
     ];
     all.into_iter().filter(|(_, level)| *level > 0).collect()
 }
@@ -113,9 +113,9 @@ fn check_identity(context: &RequestContext, request: &ApiVersionsRequest) -> Err
     match (request.cluster_id.as_deref(), request.node_id) {
         (None, ANY_NODE) => ErrorCode::NONE,
         (None, _) | (Some(_), ANY_NODE) => ErrorCode::INVALID_REQUEST,
-        (Some(cluster), node) => {
-            let is_here = cluster == context.node.metadata_cache.load().cluster_id()
-                && node == context.node.config.node_id;
+        (Some(cluster), node_id) => {
+            let is_here = cluster == context.broker.metadata_cache.load().cluster_id()
+                && node_id == context.broker.config.node_id;
             if is_here { ErrorCode::NONE } else { ErrorCode::REBOOTSTRAP_REQUIRED }
         }
     }

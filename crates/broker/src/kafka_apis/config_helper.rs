@@ -30,7 +30,7 @@ static DEFAULTS: LazyLock<BrokerConfig> =
     LazyLock::new(|| BrokerConfig { node_id: -1, ..BrokerConfig::new("") });
 
 pub(super) struct ConfigHelper<'a> {
-    node: &'a BrokerContext,
+    broker: &'a BrokerContext,
     pub(super) snapshot: Arc<ConfigSnapshot>,
     /// The settings of the listeners and the log directory, from the broker's start.
     of_listeners: SettingValues,
@@ -38,11 +38,11 @@ pub(super) struct ConfigHelper<'a> {
 }
 
 impl<'a> ConfigHelper<'a> {
-    pub(super) fn new(node: &'a BrokerContext) -> Self {
+    pub(super) fn new(broker: &'a BrokerContext) -> Self {
         let helper = Self {
-            node,
-            snapshot: Arc::clone(&node.configs.load()),
-            of_listeners: listener_settings(node),
+            broker,
+            snapshot: Arc::clone(&broker.configs.load()),
+            of_listeners: listener_settings(broker),
             topic_defaults: Vec::new(),
         };
         let inherited = ConfigKey::all().iter().map(|key| helper.inherit(key.name, broker_name(key.name)));
@@ -85,7 +85,8 @@ impl<'a> ConfigHelper<'a> {
             .flat_map(|id| self.snapshot.settings.of(&SettingResource::Broker(id)).keys());
         let mut names: BTreeSet<&str> = dynamic.map(String::as_str).collect();
         if id.is_some() {
-            names.extend(self.of_listeners.keys().chain(self.node.config.stored.keys()).map(String::as_str));
+            names
+                .extend(self.of_listeners.keys().chain(self.broker.config.stored.keys()).map(String::as_str));
             names.extend(BrokerSetting::all().iter().map(|setting| setting.name));
             names.extend(ConfigKey::all().iter().map(|key| broker_name(key.name)));
         }
@@ -96,7 +97,7 @@ impl<'a> ConfigHelper<'a> {
         Entry {
             name: name.to_owned(),
             read_only: false,
-            ..self.broker_setting(Some(self.node.config.node_id), of_broker)
+            ..self.broker_setting(Some(self.broker.config.node_id), of_broker)
         }
     }
 
@@ -122,7 +123,7 @@ impl<'a> ConfigHelper<'a> {
         if id.is_some() {
             let (default, at_start) = (
                 DEFAULTS.get(name),
-                self.of_listeners.get(name).cloned().or_else(|| self.node.config.get(name)),
+                self.of_listeners.get(name).cloned().or_else(|| self.broker.config.get(name)),
             );
             set_value(&mut entry, default.as_deref(), DEFAULT);
             set_value(&mut entry, at_start.as_deref().filter(|_| at_start != default), STATIC_BROKER);
@@ -133,13 +134,13 @@ impl<'a> ConfigHelper<'a> {
     }
 }
 
-fn listener_settings(node: &BrokerContext) -> SettingValues {
-    let config = &node.config;
+fn listener_settings(broker: &BrokerContext) -> SettingValues {
+    let config = &broker.config;
     let lists = [
         ("listeners", each(&config.listeners, |listener| format!("{}://{}", listener.name, listener.bind))),
         (
             "advertised.listeners",
-            each(&node.info.endpoints, |at| {
+            each(&broker.info.endpoints, |at| {
                 format!("{}://{}", at.listener, HostPort { host: &at.host, port: at.port })
             }),
         ),
@@ -150,7 +151,7 @@ fn listener_settings(node: &BrokerContext) -> SettingValues {
             }),
         ),
         ("inter.broker.listener.name", vec![config.inter_broker_listener().to_owned()]),
-        ("log.dirs", vec![node.replica_manager.logs().dir().display().to_string()]),
+        ("log.dirs", vec![broker.replica_manager.logs().dir().display().to_string()]),
     ];
     lists
         .into_iter()

@@ -40,7 +40,7 @@ impl ConfigTarget {
             _ => Resource::Cluster,
         };
         rights.authorize(operation, protected)?;
-        let id = context.node.config.node_id;
+        let id = context.broker.config.node_id;
         match resource_type {
             TOPIC => Ok(Self::Topic),
             BROKER if name.is_empty() => Ok(Self::Broker(None)),

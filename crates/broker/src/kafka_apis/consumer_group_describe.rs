@@ -22,7 +22,7 @@ pub(super) async fn handle(
     let mut answers = Vec::new();
     for group_id in distinct(request.group_ids, String::clone) {
         let answer = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
-            Ok(_) => context.node.groups.describe_consumer_group(group_id.clone()).await,
+            Ok(_) => context.broker.groups.describe_consumer_group(group_id.clone()).await,
             Err(denied) => PendingAnswer::failed(denied.code()),
         };
         answers.push((group_id, answer));

@@ -45,7 +45,7 @@ pub(super) async fn handle(
         client_host: format!("/{}", context.session.address.ip()),
         may_describe: Arc::new(move |topic| rights.can_describe_topic(topic)),
     };
-    let answer = context.node.groups.consumer_heartbeat(heartbeat).await;
+    let answer = context.broker.groups.consumer_heartbeat(heartbeat).await;
     Ok(context.reply_later(async move { answer.receive().await.unwrap_or_else(coordinator_error) }))
 }
 

@@ -14,7 +14,7 @@ impl RequestContext {
         &self,
         work: impl FnOnce(&ControlRequestHandler) -> Result<T, ErrorCode> + Send + 'static,
     ) -> Result<T, ErrorCode> {
-        let handler = Arc::clone(&self.node.control_requests);
+        let handler = Arc::clone(&self.broker.control_requests);
         let done = blocking(move || work(&handler)).await;
         // The task was cancelled: the broker is stopping.
         done.unwrap_or(Err(ErrorCode::BROKER_NOT_AVAILABLE))

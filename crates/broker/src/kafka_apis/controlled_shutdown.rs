@@ -12,7 +12,7 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: ControlledShutdownRequest,
 ) -> ControlledShutdownResponse {
-    match context.node.controller.controlled_shutdown(request.broker_id, request.broker_epoch).await {
+    match context.broker.controller.controlled_shutdown(request.broker_id, request.broker_epoch).await {
         Ok(remaining) => ControlledShutdownResponse {
             remaining_partitions: remaining
                 .into_iter()

@@ -23,7 +23,7 @@ pub(super) async fn handle(
         if repeated.contains(name) {
             return Err(repeated_topic(name));
         }
-        let current = context.node.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
+        let current = context.broker.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
         let added = current.and_then(|current| usize::try_from(*count).ok()?.checked_sub(current));
         context.record_mutations(added.filter(|_| !request.validate_only).unwrap_or(0))
     };
@@ -36,7 +36,7 @@ pub(super) async fn handle(
     }
     let names = each(&accepted, |topic| topic.name.clone());
     let wait = timeout(request.timeout_ms);
-    let results = context.node.controller.create_partitions(accepted, request.validate_only, wait).await;
+    let results = context.broker.controller.create_partitions(accepted, request.validate_only, wait).await;
     let results = names.into_iter().zip(results).chain(rejected).map(|(name, result)| {
         let (error_code, error_message) = error_fields(&result);
         CreatePartitionsTopicResult { name, error_code, error_message }

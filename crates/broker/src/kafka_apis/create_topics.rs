@@ -38,8 +38,8 @@ pub(super) async fn handle(
     }
     let names = each(&accepted, |topic| topic.name.clone());
     let wait = timeout(request.timeout_ms);
-    let results = context.node.controller.create_topics(accepted, request.validate_only, wait).await;
-    let helper = ConfigHelper::new(&context.node);
+    let results = context.broker.controller.create_topics(accepted, request.validate_only, wait).await;
+    let helper = ConfigHelper::new(&context.broker);
     let answered =
         names.into_iter().zip(results).map(|(name, result)| to_response(&helper, &rights, name, result));
     CreateTopicsResponse { topics: answered.chain(rejected).collect(), ..Default::default() }
@@ -47,8 +47,8 @@ pub(super) async fn handle(
 
 fn new_partitions(context: &RequestContext, topic: &CreatableTopic) -> usize {
     match (topic.assignments.len(), topic.num_partitions) {
-        _ if context.node.metadata_cache.load().topic(&topic.name).is_some() => 0,
-        (0, -1) => context.node.config.num_partitions as usize,
+        _ if context.broker.metadata_cache.load().topic(&topic.name).is_some() => 0,
+        (0, -1) => context.broker.config.num_partitions as usize,
         (0, count) => count.try_into().unwrap_or(0),
         (assigned, _) => assigned,
     }

@@ -14,7 +14,7 @@ use super::{RequestContext, each, error_fields};
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
 
 pub(super) async fn handle(context: &RequestContext, request: DeleteAclsRequest) -> DeleteAclsResponse {
-    let configs = context.node.configs.load();
+    let configs = context.broker.configs.load();
     let mut remaining = configs.acls.all();
     let matching = request.filters.into_iter().map(|filter| {
         let filter = parse_filter(context, filter)?;

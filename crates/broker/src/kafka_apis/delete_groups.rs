@@ -25,17 +25,17 @@ pub(super) async fn handle(
     let mut answers = Vec::new();
     for group_id in request.groups_names {
         let answer = match rights.authorize(AclOperation::Delete, Resource::Group(&group_id)) {
-            Ok(_) => context.node.groups.delete(group_id.clone()).await,
+            Ok(_) => context.broker.groups.delete(group_id.clone()).await,
             Err(denied) => PendingAnswer::failed(denied.code()),
         };
         answers.push((group_id, answer));
     }
-    let node = Arc::clone(&context.node);
+    let broker = Arc::clone(&context.broker);
     Ok(context.reply_later(async move {
         let mut results = Vec::with_capacity(answers.len());
         for (group_id, answer) in answers {
             let deleted = match answer.receive().await {
-                Err(ErrorCode::GROUP_ID_NOT_FOUND) => delete_share_group(&node, &group_id).await,
+                Err(ErrorCode::GROUP_ID_NOT_FOUND) => delete_share_group(&broker, &group_id).await,
                 deleted => deleted,
             };
             let error_code = deleted.err().unwrap_or(ErrorCode::NONE);

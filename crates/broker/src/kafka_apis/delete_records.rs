@@ -38,12 +38,12 @@ pub(super) async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let deadline = Instant::now() + timeout(request.timeout_ms).min(MAX_WAIT);
-    let node = context.node.clone();
-    let (mut response, waiting) = blocking(move || delete_here(&node, request, &rights))
+    let broker = context.broker.clone();
+    let (mut response, waiting) = blocking(move || delete_here(&broker, request, &rights))
         .await
         .map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
     Ok(Reply::Later(Box::pin(async move {
-        wait_for_replication(&mut response, waiting, &context.node, deadline).await;
+        wait_for_replication(&mut response, waiting, &context.broker, deadline).await;
         context.reply(response).map(Some)
     })))
 }
@@ -59,7 +59,7 @@ struct DelayedDeleteRecords {
 
 /// Moves the log start offsets of this broker's logs.
 fn delete_here(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     request: DeleteRecordsRequest,
     rights: &Rights,
 ) -> (DeleteRecordsResponse, Vec<DelayedDeleteRecords>) {
@@ -75,7 +75,7 @@ fn delete_here(
                 low_watermark: INVALID_LOW_WATERMARK,
                 ..Default::default()
             };
-            match name.and_then(|name| delete(node, name, requested.partition_index, requested.offset)) {
+            match name.and_then(|name| delete(broker, name, requested.partition_index, requested.offset)) {
                 Ok((partition, offset)) => waiting.push(DelayedDeleteRecords {
                     topic: number,
                     partition_result: partitions.len(),
@@ -90,7 +90,7 @@ fn delete_here(
     }
     let mut response = DeleteRecordsResponse { topics, ..Default::default() };
     if !waiting.is_empty()
-        && let Err(error) = node.replica_manager.logs().checkpoint_log_start_offsets()
+        && let Err(error) = broker.replica_manager.logs().checkpoint_log_start_offsets()
     {
         tracing::error!(%error, "cannot write log-start-offset-checkpoint");
         for delayed in waiting.drain(..) {
@@ -101,7 +101,7 @@ fn delete_here(
 }
 
 fn delete(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     topic: Authorized<'_>,
     number: i32,
     offset: i64,
@@ -109,7 +109,7 @@ fn delete(
     if is_internal_topic(topic.name()) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
-    let partition = node.partition(topic, number)?;
+    let partition = broker.partition(topic, number)?;
     let offset = partition.delete_records(offset)?;
     Ok((partition, offset))
 }
@@ -119,7 +119,7 @@ fn delete(
 async fn wait_for_replication(
     response: &mut DeleteRecordsResponse,
     mut waiting: Vec<DelayedDeleteRecords>,
-    node: &BrokerContext,
+    broker: &BrokerContext,
     deadline: Instant,
 ) {
     let waiter = Arc::new(Waiter::default());
@@ -130,7 +130,7 @@ async fn wait_for_replication(
         .map(|(index, delayed)| delayed.partition.register(&waiter, index))
         .collect();
     loop {
-        let alive = node.metadata_cache.snapshot();
+        let alive = broker.metadata_cache.snapshot();
         waiting.retain(|delayed| match delayed.partition.low_watermark(|id| alive.broker(id).is_some()) {
             Ok(low_watermark) if low_watermark < delayed.offset => true,
             outcome => {
@@ -141,7 +141,7 @@ async fn wait_for_replication(
         if waiting.is_empty() {
             return;
         }
-        let over = node.replica_manager.is_stopping()
+        let over = broker.replica_manager.is_stopping()
             || timeout_at(deadline, waiter.wait_for_changes()).await.is_err();
         if over {
             for delayed in &waiting {

@@ -41,7 +41,7 @@ async fn delete(
         )
     });
     let allowed = topics.iter().filter(|(_, id)| id.is_ok()).map(|(name, _)| name.clone()).collect();
-    let begun = context.node.groups.submit_to_share_group(&request.group_id, move |context, id| {
+    let begun = context.broker.groups.submit_to_share_group(&request.group_id, move |context, id| {
         share_state::begin_delete(context, id, Some(&allowed))
     });
     let change = begun.await.receive().await?;
@@ -51,5 +51,5 @@ async fn delete(
         error_code: missing_as_error(id.map(|id| change.deleted.contains(&(id, 0)))),
         error_message: None,
     });
-    apply_state_change(&context.node, &request.group_id, change).await.and(Ok(results))
+    apply_state_change(&context.broker, &request.group_id, change).await.and(Ok(results))
 }

@@ -35,7 +35,7 @@ pub(super) async fn handle(
     }
     reject_repeated(context, &mut wanted, &mut responses);
     let (requested, selectors): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
-    let results = context.node.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
+    let results = context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
     responses
         .extend(requested.into_iter().zip(results).map(|(requested, result)| to_response(requested, result)));
     DeleteTopicsResponse { responses, ..Default::default() }
@@ -48,7 +48,7 @@ fn reject_repeated(
     wanted: &mut Vec<(NamedTopic, TopicSelector)>,
     responses: &mut Vec<DeletableTopicResult>,
 ) {
-    let snapshot = context.node.metadata_cache.snapshot();
+    let snapshot = context.broker.metadata_cache.snapshot();
     // The request may contain a topic once by name and once by id.
     let identify = |(name, id): &NamedTopic| match snapshot.topic_by_id(*id) {
         Some(topic) => (Some(topic.name.to_string()), Uuid::ZERO),
@@ -83,7 +83,7 @@ fn admit(
     selector: TopicSelector,
 ) -> Result<TopicSelector, ControllerError> {
     // The saved state, because the controller may know a topic id that the metadata cache does not have yet.
-    let state = context.node.registry.cluster_state();
+    let state = context.broker.registry.cluster_state();
     let name = match &selector {
         TopicSelector::Name(name) => name,
         TopicSelector::Id(id) => match state.topic_by_id(*id) {
@@ -100,7 +100,7 @@ fn admit(
 }
 
 fn selector(context: &RequestContext, requested: &NamedTopic) -> Result<TopicSelector, ControllerError> {
-    if !context.node.config.delete_topics {
+    if !context.broker.config.delete_topics {
         return refuse(
             ErrorCode::TOPIC_DELETION_DISABLED,
             "Topic deletion is disabled: set delete.topic.enable=true on the broker.",

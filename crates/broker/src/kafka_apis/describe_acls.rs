@@ -21,7 +21,7 @@ pub(super) fn handle(context: &RequestContext, request: DescribeAclsRequest) -> 
         permission_type: request.permission_type,
     };
     let filter = parse_filter(context, filter);
-    let configs = context.node.configs.load();
+    let configs = context.broker.configs.load();
     let mut acls = configs.acls.all();
     acls.retain(|acl| filter.as_ref().is_ok_and(|filter| filter.matches(acl)));
     let resources = acls.chunk_by(|a, b| a.pattern == b.pattern).map(|acls| DescribeAclsResource {

@@ -45,7 +45,7 @@ fn describe(
         });
         has_parts && (!request.strict || entity.len() == filter.len())
     };
-    let configs = context.node.configs.load();
+    let configs = context.broker.configs.load();
     let entries = configs.settings.iter().filter_map(|(resource, values)| match resource {
         SettingResource::Quota(entity) if matches(entity) => Some(to_response(entity, values)),
         _ => None,

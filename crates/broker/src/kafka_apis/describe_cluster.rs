@@ -20,7 +20,7 @@ pub(super) fn handle(
     request: DescribeClusterRequest,
     rights: Rights,
 ) -> DescribeClusterResponse {
-    let snapshot = context.node.metadata_cache.load();
+    let snapshot = context.broker.metadata_cache.load();
     let cluster_id = snapshot.cluster_id().to_owned();
     if request.endpoint_type != BROKER_ENDPOINTS {
         let error_code = match request.endpoint_type {
@@ -30,7 +30,7 @@ pub(super) fn handle(
         let error_message = Some("This endpoint belongs to a broker: use endpoint_type 1.".to_owned());
         return DescribeClusterResponse { error_code, error_message, cluster_id, ..Default::default() };
     }
-    let mut fenced = context.node.registry.known_brokers();
+    let mut fenced = context.broker.registry.known_brokers();
     fenced.retain(|id, _| request.include_fenced_brokers && snapshot.broker(*id).is_none());
     let brokers = snapshot.brokers().chain(fenced.values()).filter_map(|broker| {
         let endpoint = broker.endpoint(&context.session.listener)?;

@@ -21,7 +21,7 @@ pub(super) fn handle(
     request: DescribeConfigsRequest,
     rights: Rights,
 ) -> DescribeConfigsResponse {
-    let helper = ConfigHelper::new(&context.node);
+    let helper = ConfigHelper::new(&context.broker);
     let unknown = request
         .resources
         .iter()
@@ -61,7 +61,7 @@ pub(super) fn handle(
 
 fn check_topic(context: &RequestContext, name: &str) -> Result<(), ControllerError> {
     validate_topic_name(name).or_else(|message| refuse(ErrorCode::INVALID_TOPIC_EXCEPTION, message))?;
-    match context.node.metadata_cache.load().topic(name) {
+    match context.broker.metadata_cache.load().topic(name) {
         Some(_) => Ok(()),
         None => {
             refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition.")

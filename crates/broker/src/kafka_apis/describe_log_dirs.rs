@@ -20,7 +20,7 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 5);
 const UNKNOWN_VOLUME_BYTES: i64 = -1;
 
 pub(super) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let replicas = &context.node.replica_manager;
+    let replicas = &context.broker.replica_manager;
     let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     let offline = replicas.is_offline();
     let requested: Option<BTreeSet<(&str, i32)>> =
@@ -41,7 +41,7 @@ pub(super) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) 
         });
     }
     let topics = topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
-    let is_on_disk = context.node.config.file_system.uses_descriptors() && !offline;
+    let is_on_disk = context.broker.config.file_system.uses_descriptors() && !offline;
     let volume = is_on_disk.then(|| volume_bytes(replicas.logs().dir())).flatten();
     let (total_bytes, usable_bytes) = volume.unwrap_or((UNKNOWN_VOLUME_BYTES, UNKNOWN_VOLUME_BYTES));
     let dir = DescribeLogDirsResult {

@@ -26,8 +26,9 @@ pub(super) fn handle(
         topic.partition_indexes.dedup();
     }
     response(&request, |topic, number| {
-        let partition =
-            context.node.partition(rights.authorize(AclOperation::Read, Resource::Topic(topic))?, number)?;
+        let partition = context
+            .broker
+            .partition(rights.authorize(AclOperation::Read, Resource::Topic(topic))?, number)?;
         let log = partition.log().log().lock();
         let producers = log.producer_state().producers().map(|(producer_id, entry)| ProducerState {
             producer_id,

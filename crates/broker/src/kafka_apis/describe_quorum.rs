@@ -19,7 +19,7 @@ pub(super) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -
             && request.topics.len() == 1
             && topic.partitions.len() == 1;
         let partitions = each(&topic.partitions, |partition| match partition.partition_index {
-            0 if is_metadata_log => describe(&context.node),
+            0 if is_metadata_log => describe(&context.broker),
             partition_index => PartitionData {
                 partition_index,
                 error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -31,13 +31,13 @@ pub(super) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -
     DescribeQuorumResponse { topics, ..Default::default() }
 }
 
-fn describe(node: &BrokerContext) -> PartitionData {
-    let view = node.registry.watch().borrow().clone();
+fn describe(broker: &BrokerContext) -> PartitionData {
+    let view = broker.registry.watch().borrow().clone();
     let Some(controller) = view.controller else {
         return PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..Default::default() };
     };
-    let (high_watermark, now_ms) = (node.configs.load().version.cast_signed(), node.clock.now_ms());
-    let voters = node.registry.known_brokers().into_keys().map(|replica_id| {
+    let (high_watermark, now_ms) = (broker.configs.load().version.cast_signed(), broker.clock.now_ms());
+    let voters = broker.registry.known_brokers().into_keys().map(|replica_id| {
         let (log_end_offset, at) =
             if view.brokers.contains_key(&replica_id) { (high_watermark, now_ms) } else { (-1, -1) };
         ReplicaState {

@@ -42,10 +42,10 @@ async fn describe(
     group: &DescribeShareGroupOffsetsRequestGroup,
     rights: &Rights,
 ) -> Result<Vec<TopicResult>, ErrorCode> {
-    let (node, group_id) = (&context.node, &group.group_id);
-    node.shares.check_enabled()?;
+    let (broker, group_id) = (&context.broker, &group.group_id);
+    broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(group_id))?;
-    let answer = node
+    let answer = broker
         .groups
         .submit_to_share_group(group_id, |context, id| Ok(share_state::initialized_partitions(context, id)));
     let mut initialized = answer.await.receive().await?;
@@ -70,7 +70,7 @@ async fn describe(
             numbers.into_iter().map(|partition_index| PartitionResult { partition_index, ..unknown.clone() });
         topics.push(TopicResult { topic_name, topic_id, partitions: partitions.collect() });
     }
-    let mut described = describe_offsets(node, group_id, &with_state).await?;
+    let mut described = describe_offsets(broker, group_id, &with_state).await?;
     for topic in &mut topics {
         for partition in &mut topic.partitions {
             if let Some(found) = described.remove(&(topic.topic_id, partition.partition_index)) {

@@ -28,8 +28,8 @@ pub(super) fn handle(
     request: DescribeTopicPartitionsRequest,
     rights: Rights,
 ) -> DescribeTopicPartitionsResponse {
-    let snapshot = context.node.metadata_cache.snapshot();
-    let saved = context.node.registry.cluster_state();
+    let snapshot = context.broker.metadata_cache.snapshot();
+    let saved = context.broker.registry.cluster_state();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) =
         request.cursor.as_ref().map_or(("", 0), |at| (at.topic_name.as_str(), at.partition_index));
@@ -43,7 +43,7 @@ pub(super) fn handle(
         );
     }
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
-    let mut room = limit.min(context.node.config.max_request_partition_size_limit).max(1);
+    let mut room = limit.min(context.broker.config.max_request_partition_size_limit).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names.split_off(first_topic) {
         let topic = match find(&snapshot, &rights, name) {

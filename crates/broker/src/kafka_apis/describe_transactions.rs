@@ -32,7 +32,7 @@ async fn describe(
     rights: &Rights,
 ) -> Result<TransactionState, ErrorCode> {
     rights.authorize(AclOperation::Describe, Resource::TransactionalId(id))?;
-    let metadata = context.node.transactions.describe(id).await.receive().await?;
+    let metadata = context.broker.transactions.describe(id).await.receive().await?;
     let mut topics = by_topic(&metadata.partitions, |topic, partitions| TopicData { topic, partitions });
     topics.retain(|topic| rights.can_describe_topic(&topic.topic));
     Ok(TransactionState {

@@ -18,7 +18,7 @@ pub(super) fn handle(
     context: &RequestContext,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    let configs = context.node.configs.load();
+    let configs = context.broker.configs.load();
     let mut mentions = BTreeMap::<&str, usize>::new();
     for user in request.users.iter().flatten() {
         *mentions.entry(&user.name).or_default() += 1;

@@ -32,7 +32,7 @@ pub(super) async fn handle(context: &RequestContext, request: ElectLeadersReques
         });
         named.collect()
     });
-    let answers = match context.node.controller.elect_leaders(kind, partitions).await {
+    let answers = match context.broker.controller.elect_leaders(kind, partitions).await {
         Ok(answers) => answers,
         Err(error) => return refused(error.code),
     };

@@ -79,7 +79,7 @@ async fn answer(
         let answer = context.reply(FetchResponse { error_code, ..Default::default() })?;
         Ok((answer, None))
     };
-    let is_client = *context.session.listener != *context.node.config.inter_broker_listener();
+    let is_client = *context.session.listener != *context.broker.config.inter_broker_listener();
     if replica_id(&request, &context) >= 0
         && (is_client || rights.authorize(AclOperation::ClusterAction, Resource::Cluster).is_err())
     {
@@ -87,7 +87,7 @@ async fn answer(
         return refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     }
     let fetch = Arc::new(FetchParams::new(&request, &context, rights));
-    let sessions = &context.node.fetch_sessions;
+    let sessions = &context.broker.fetch_sessions;
     let owner = sessions.lock().owner(&context.session.principal);
     let client = FetchClient { by_id: fetch.by_id, follower: fetch.follower.map(|(id, _)| id), owner };
     let begun = FetchContext::begin(sessions, &request, client, fetch.replicas.now(), random_session_id);
@@ -161,7 +161,7 @@ struct FetchParams {
     is_debugging_consumer: bool,
     /// The consumer's rack, if it sends one: it may then read from followers.
     rack: Option<String>,
-    node: Arc<BrokerContext>,
+    broker: Arc<BrokerContext>,
     /// The listener that the request arrived on.
     listener: Arc<str>,
     replicas: Arc<ReplicaManager>,
@@ -206,15 +206,15 @@ impl FetchParams {
             follower: (replica_id >= 0).then_some((replica_id, request.replica_state.replica_epoch)),
             is_debugging_consumer: replica_id == DEBUGGING_CONSUMER,
             rack: (replica_id < 0 && !request.rack_id.is_empty()).then(|| request.rack_id.clone()),
-            node: context.node.clone(),
+            broker: context.broker.clone(),
             listener: context.session.listener.clone(),
             rights,
-            replicas: context.node.replica_manager.clone(),
+            replicas: context.broker.replica_manager.clone(),
         }
     }
 
     fn count_bytes(&self, response: &FetchResponse) {
-        let metadata = &self.node.metadata_cache;
+        let metadata = &self.broker.metadata_cache;
         for topic in &response.responses {
             let bytes: usize = topic.partitions.iter().flat_map(|data| &data.records).map(Bytes::len).sum();
             let id = if self.by_id {
@@ -223,7 +223,7 @@ impl FetchParams {
                 metadata.load().topic(&topic.topic).map(|topic| topic.id)
             };
             let Some(id) = id.filter(|_| bytes > 0) else { continue };
-            self.node.counters.topics.record(id, metadata, |traffic| match self.follower {
+            self.broker.counters.topics.record(id, metadata, |traffic| match self.follower {
                 Some(_) => traffic.replication_bytes_out += bytes as u64,
                 None => traffic.bytes_out += bytes as u64,
             });
@@ -236,11 +236,11 @@ impl FetchParams {
 
     fn find(&self, topic: &TopicKey, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         if !self.by_id {
-            return self.node.partition(self.authorize(&topic.name)?, partition);
+            return self.broker.partition(self.authorize(&topic.name)?, partition);
         }
-        let snapshot = self.node.metadata_cache.load();
+        let snapshot = self.broker.metadata_cache.load();
         let name = &snapshot.topic_by_id(topic.id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name;
-        self.node.partition_of(self.authorize(name)?, topic.id, partition)
+        self.broker.partition_of(self.authorize(name)?, topic.id, partition)
     }
 
     /// Ends the idle state of a follower in partitions that it removes from its session.
@@ -294,7 +294,7 @@ impl FetchParams {
             let Some(bytes) = result.first_batch_bytes_needed else { return Ok(result) };
             // Free all memory before waiting for more: two waiting requests could block each other otherwise.
             drop(result);
-            reserved = Some(self.node.fetch_memory.reserve(bytes).await);
+            reserved = Some(self.broker.fetch_memory.reserve(bytes).await);
         }
     }
 
@@ -310,9 +310,9 @@ impl FetchParams {
         }
         // Followers need no permit: they are few, and producers wait for them. But on a listener that clients use, any client could fetch
         // as a follower.
-        let needs_permit = self.follower.is_none() || self.node.config.is_for_clients(&self.listener);
+        let needs_permit = self.follower.is_none() || self.broker.config.is_for_clients(&self.listener);
         let permit = match needs_permit {
-            true => self.node.large_reads.clone().acquire_owned().await.ok(),
+            true => self.broker.large_reads.clone().acquire_owned().await.ok(),
             false => None,
         };
         let (fetch, due) = (self.clone(), std::mem::take(partitions));
@@ -366,7 +366,7 @@ impl FetchParams {
             Ok(Role::Follower(_)) if mocked.follower_start > Some(requested.fetch_offset) => {
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE)
             }
-            role if mocked.read_replica == Some(self.node.config.node_id) => role,
+            role if mocked.read_replica == Some(self.broker.config.node_id) => role,
             Ok(Role::Follower(_)) if self.rack.is_none() && !self.is_debugging_consumer => {
                 Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
@@ -377,7 +377,7 @@ impl FetchParams {
             // This broker may have stopped serving the partition since the lookup.
             Err(code) => {
                 let code =
-                    self.node.error_for_other_replicas(&partition.name().topic, requested.partition, code);
+                    self.broker.error_for_other_replicas(&partition.name().topic, requested.partition, code);
                 return refused(requested, code, result);
             }
         };
@@ -453,7 +453,9 @@ impl FetchParams {
     fn mocked(&self, partition: &Partition, requested: &FetchPartition) -> MockedPartition {
         match self.follower {
             Some(_) => MockedPartition::default(),
-            None => self.node.faults.intercepts.partitions.get(&partition.name().topic, requested.partition),
+            None => {
+                self.broker.faults.intercepts.partitions.get(&partition.name().topic, requested.partition)
+            }
         }
     }
 
@@ -506,7 +508,7 @@ impl FetchParams {
             }
             return Ok(read);
         }
-        let memory = &self.node.fetch_memory;
+        let memory = &self.broker.fetch_memory;
         let mut reservation = memory.reserve_free(limit);
         let mut read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
         if first && read.first_batch_bytes > reservation.bytes() {
@@ -548,7 +550,7 @@ impl FetchParams {
     /// An in-sync follower in the consumer's rack, if this broker is in another rack and the consumer can reach the follower (Kafka:
     /// `ReplicaManager.findPreferredReadReplica`).
     fn find_preferred_read_replica(&self, partition: &Partition, requested: &FetchPartition) -> Option<i32> {
-        let config = &self.node.config;
+        let config = &self.broker.config;
         if let Some(id) = self.mocked(partition, requested).read_replica {
             return (id != config.node_id && partition.is_in_sync(id)).then_some(id);
         }
@@ -556,7 +558,7 @@ impl FetchParams {
         if config.replica_selector != ReplicaSelector::RackAware || config.rack.as_ref() == Some(rack) {
             return None;
         }
-        let snapshot = self.node.metadata_cache.load();
+        let snapshot = self.broker.metadata_cache.load();
         let is_close = |id: &i32| {
             let broker = snapshot.broker(*id).filter(|broker| broker.rack.as_ref() == Some(rack));
             broker.is_some_and(|broker| broker.endpoint(&self.listener).is_some())

@@ -24,8 +24,8 @@ pub(super) async fn handle(
     request: FindCoordinatorRequest,
     rights: Rights,
 ) -> FindCoordinatorResponse {
-    let missing =
-        topic_of(request.key_type).filter(|topic| context.node.metadata_cache.load().topic(topic).is_none());
+    let missing = topic_of(request.key_type)
+        .filter(|topic| context.broker.metadata_cache.load().topic(topic).is_none());
     let keys =
         if context.version() >= 4 { &request.coordinator_keys } else { std::slice::from_ref(&request.key) };
     let is_allowed = |key: &String| {
@@ -35,7 +35,7 @@ pub(super) async fn handle(
     if let Some(topic) = missing
         && keys.iter().any(is_allowed)
     {
-        for (topic, code) in auto_create::create(&context.node, vec![topic.to_owned()]).await {
+        for (topic, code) in auto_create::create(&context.broker, vec![topic.to_owned()]).await {
             if !code.is_ok() && code != ErrorCode::TOPIC_ALREADY_EXISTS {
                 tracing::warn!(topic, %code, "cannot create the coordinators' topic");
             }
@@ -95,7 +95,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         );
     };
     let partition = match key_type {
-        TRANSACTION => context.node.transactions.runtime().partition_for(&key),
+        TRANSACTION => context.broker.transactions.runtime().partition_for(&key),
         SHARE if SharePartitionKey::parse(&key).is_none() => {
             return no_coordinator(
                 key,
@@ -103,10 +103,10 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
                 "The key must be GROUP:TOPIC_ID:PARTITION.",
             );
         }
-        SHARE => context.node.share_coordinator.partition_for(&key),
-        _ => context.node.groups.runtime().partition_for(&key),
+        SHARE => context.broker.share_coordinator.partition_for(&key),
+        _ => context.broker.groups.runtime().partition_for(&key),
     };
-    let snapshot = context.node.metadata_cache.load();
+    let snapshot = context.broker.metadata_cache.load();
     let leader = partition.and_then(|partition| snapshot.leader(topic, partition));
     let endpoint = leader.and_then(|broker| Some((broker.id, broker.endpoint(&context.session.listener)?)));
     match endpoint {

@@ -20,11 +20,11 @@ pub(super) fn handle(
     context: &RequestContext,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
-    let node = &context.node;
+    let broker = &context.broker;
     let id = Some(request.client_instance_id).filter(|id| !id.is_zero()).unwrap_or_else(random_uuid);
     let subscription = subscription_of(context, id);
-    let allowed = match node.config.telemetry_receiver {
-        Some(_) => node.counters.clients.lock().subscribe(id, &subscription, node.replica_manager.now()),
+    let allowed = match broker.config.telemetry_receiver {
+        Some(_) => broker.counters.clients.lock().subscribe(id, &subscription, broker.replica_manager.now()),
         None => Err(ErrorCode::UNSUPPORTED_VERSION),
     };
     if let Err(error_code) = allowed {
@@ -35,7 +35,7 @@ pub(super) fn handle(
         subscription_id: subscription.id,
         accepted_compression_types: CODECS.map(|codec| codec.id() as i8).into(),
         push_interval_ms: i32::try_from(subscription.interval.as_millis()).unwrap_or(i32::MAX),
-        telemetry_max_bytes: i32::try_from(node.config.telemetry_max_bytes).unwrap_or(i32::MAX),
+        telemetry_max_bytes: i32::try_from(broker.config.telemetry_max_bytes).unwrap_or(i32::MAX),
         requested_metrics: subscription.metrics,
         ..Default::default()
     }
@@ -45,7 +45,7 @@ pub(super) fn subscription_of(context: &RequestContext, id: Uuid) -> ClientSubsc
     let session = &context.session;
     let (name, version) =
         session.software.get().map_or(("unknown", "unknown"), |(name, version)| (name, version));
-    context.node.configs.load().telemetry.of_client(&[
+    context.broker.configs.load().telemetry.of_client(&[
         ("client_instance_id", &id.to_string()),
         ("client_id", context.head.client_id.as_deref().unwrap_or_default()),
         ("client_software_name", name),

@@ -19,7 +19,7 @@ pub(super) async fn handle(request: HeartbeatRequest, context: RequestContext) -
         generation: request.generation_id,
         supports_member_epochs: false,
     };
-    let answer = context.node.groups.heartbeat(member).await;
+    let answer = context.broker.groups.heartbeat(member).await;
     Ok(context.reply_later(async move {
         let error_code = answer.receive().await.err().unwrap_or(ErrorCode::NONE);
         HeartbeatResponse { error_code, ..Default::default() }

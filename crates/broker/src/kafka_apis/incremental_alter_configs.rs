@@ -80,8 +80,8 @@ async fn alter_broker(
     changes: Vec<ConfigChange>,
     validate_only: bool,
 ) -> AlterResult {
-    let node = Arc::clone(&context.node);
-    let altered = blocking(move || node.alter_broker_settings(id, &changes, validate_only)).await;
+    let broker = Arc::clone(&context.broker);
+    let altered = blocking(move || broker.alter_broker_settings(id, &changes, validate_only)).await;
     altered.unwrap_or_else(|_| refuse(ErrorCode::BROKER_NOT_AVAILABLE, "The broker is stopping."))
 }
 
@@ -103,13 +103,13 @@ async fn alter_topics(
     if topics.is_empty() {
         return Ok(Vec::new());
     }
-    if context.node.controller.is_active() {
+    if context.broker.controller.is_active() {
         let topics = topics.into_iter().map(|(topic, changes)| (topic.resource_name, changes));
-        return context.node.controller.alter_configs(topics.collect(), validate_only).await;
+        return context.broker.controller.alter_configs(topics.collect(), validate_only).await;
     }
     let resources = topics.into_iter().map(|(topic, _)| topic).collect();
     let request = IncrementalAlterConfigsRequest { resources, validate_only };
-    let response = context.node.send_to_controller(VERSIONS.max, &request).await.map_err(|error| {
+    let response = context.broker.send_to_controller(VERSIONS.max, &request).await.map_err(|error| {
         let message = format!("Cannot reach the controller: {error}");
         ControllerError { code: ErrorCode::NOT_CONTROLLER, message }
     })?;
@@ -127,8 +127,8 @@ async fn alter_named(
     if resources.is_empty() {
         return Ok(Vec::new());
     }
-    let limits = context.node.config.groups.clone();
-    let share_limits = context.node.shares.config.clone();
+    let limits = context.broker.config.groups.clone();
+    let share_limits = context.broker.shares.config.clone();
     let alter = move |settings: &mut DynamicSettings| {
         let alter_one = |(resource, changes)| {
             let is_group = matches!(resource, SettingResource::Group(_));
@@ -150,7 +150,7 @@ async fn alter_named(
         };
         resources.into_iter().map(alter_one).collect()
     };
-    context.node.controller.alter_settings(alter).await
+    context.broker.controller.alter_settings(alter).await
 }
 
 fn validate_subscription(values: &SettingValues) -> AlterResult {

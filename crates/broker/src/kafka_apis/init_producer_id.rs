@@ -43,13 +43,13 @@ async fn init_producer(
     request: &InitProducerIdRequest,
     rights: &Rights,
 ) -> Result<InitializedProducer, ErrorCode> {
-    let node = &context.node;
+    let broker = &context.broker;
     let Some(id) = &request.transactional_id else {
         if !rights.allows_on_any_topic(AclOperation::Write) {
             rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster)?;
         }
         return Ok(InitializedProducer {
-            producer: ProducerInstance::new(node.new_producer_id().await?, 0),
+            producer: ProducerInstance::new(broker.new_producer_id().await?, 0),
             ongoing: None,
         });
     };
@@ -57,7 +57,7 @@ async fn init_producer(
     if request.enable2_pc {
         rights.authorize(AclOperation::TwoPhaseCommit, Resource::TransactionalId(id))?;
     }
-    if (request.enable2_pc || request.keep_prepared_txn) && !node.config.transactions.two_phase_commit {
+    if (request.enable2_pc || request.keep_prepared_txn) && !broker.config.transactions.two_phase_commit {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
     let sender = match ProducerInstance::new(request.producer_id, request.producer_epoch) {
@@ -69,7 +69,7 @@ async fn init_producer(
         timeout_ms: (!request.enable2_pc).then_some(request.transaction_timeout_ms),
         sender,
         keeps_transaction: request.keep_prepared_txn,
-        new_id: node.new_producer_id().await?,
+        new_id: broker.new_producer_id().await?,
     };
-    node.transactions.init_producer(id, init).await.receive().await
+    broker.transactions.init_producer(id, init).await.receive().await
 }

@@ -39,7 +39,7 @@ pub(super) async fn handle(request: JoinGroupRequest, context: RequestContext) -
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
-    let answer = context.node.groups.join(join).await;
+    let answer = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
         match answer.receive().await {
             Ok(JoinAnswer::Joined(joined)) => response(joined, version),

@@ -42,13 +42,13 @@ impl<'a> LeaderHints<'a> {
         if !LEADER_MOVED.contains(&error) {
             return None;
         }
-        let (topic, node) = (topic()?, &self.context.node);
-        let snapshot = node.metadata_cache.load();
+        let (topic, broker) = (topic()?, &self.context.broker);
+        let snapshot = broker.metadata_cache.load();
         let cached = || {
             let partition = snapshot.topic(&topic)?.partition(partition)?;
             Some((partition.leader, partition.leader_epoch))
         };
-        let hosted = node.replica_manager.partition(&topic, partition);
+        let hosted = broker.replica_manager.partition(&topic, partition);
         let (id, epoch) = hosted.ok().map(|partition| partition.leader()).or_else(cached)?;
         // Use the listener that the request arrived on. The leader may not have it.
         let leader = snapshot.broker(id).filter(|_| id != NO_LEADER);

@@ -30,7 +30,7 @@ pub(super) async fn handle(
     } else {
         vec![LeavingMember { member_id: request.member_id, instance_id: None }]
     };
-    let answer = context.node.groups.leave(request.group_id, members.clone()).await;
+    let answer = context.broker.groups.leave(request.group_id, members.clone()).await;
     Ok(context.reply_later(async move {
         match answer.receive().await {
             Ok(left) if names_members => {

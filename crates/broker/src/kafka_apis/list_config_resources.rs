@@ -22,7 +22,7 @@ pub(super) fn handle(
             ..Default::default()
         };
     }
-    let (configs, metadata) = (context.node.configs.load(), context.node.metadata_cache.load());
+    let (configs, metadata) = (context.broker.configs.load(), context.broker.metadata_cache.load());
     let topics = configs.cluster.topics.keys().map(|name| (TOPIC, name.clone()));
     let brokers = metadata
         .brokers()

@@ -20,7 +20,7 @@ pub(super) async fn handle(
     let wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
-    let (error_code, mut groups) = match context.node.groups.list().await {
+    let (error_code, mut groups) = match context.broker.groups.list().await {
         Ok(groups) => (ErrorCode::NONE, groups),
         Err(code) => (code, Vec::new()),
     };

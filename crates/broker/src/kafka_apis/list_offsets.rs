@@ -98,7 +98,7 @@ fn partition_offset(
     if context.version() < first_version(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    let partition = context.node.partition(topic, requested.partition_index)?;
+    let partition = context.broker.partition(topic, requested.partition_index)?;
     let view = partition.view();
     partition.check_leader(requested.current_leader_epoch)?;
     let bound = match client {

@@ -18,7 +18,7 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    let moving = match context.node.controller.reassignments().await {
+    let moving = match context.broker.controller.reassignments().await {
         Ok(moving) => moving,
         Err(error) => {
             return ListPartitionReassignmentsResponse {

@@ -43,12 +43,12 @@ async fn list(
         pattern.map(compile_pattern).transpose().map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
     let states = BTreeSet::from_iter(request.state_filters);
     let producer_ids = BTreeSet::from_iter(request.producer_id_filters);
-    let now_ms = context.node.clock.now_ms();
+    let now_ms = context.broker.clock.now_ms();
     let is_known = |name: &str| {
         UNUSED_STATES.contains(&name) || TransactionStatus::ALL.map(TransactionStatus::name).contains(&name)
     };
     let unknown_state_filters = states.iter().filter(|name| !is_known(name)).cloned().collect();
-    let listed = context.node.transactions.list(move |metadata| {
+    let listed = context.broker.transactions.list(move |metadata| {
         (states.is_empty() || states.contains(metadata.status.name()))
             && (producer_ids.is_empty() || producer_ids.contains(&metadata.producer.id))
             && (request.duration_filter < 0

@@ -35,12 +35,12 @@ pub(super) async fn handle(
     request: MetadataRequest,
     rights: Rights,
 ) -> MetadataResponse {
-    let create = request.allow_auto_topic_creation && context.node.config.auto_create_topics;
+    let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {
         Some(topics) if create => auto_create(context, topics, &rights).await,
         _ => BTreeMap::new(),
     };
-    let snapshot = context.node.metadata_cache.snapshot();
+    let snapshot = context.broker.metadata_cache.snapshot();
     let view = MetadataQuery {
         snapshot: &snapshot,
         listener: &context.session.listener,
@@ -65,7 +65,7 @@ async fn auto_create(
     rights: &Rights,
 ) -> BTreeMap<String, ErrorCode> {
     let missing: BTreeSet<&str> = {
-        let snapshot = context.node.metadata_cache.load();
+        let snapshot = context.broker.metadata_cache.load();
         let names = topics.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|t| t.name.as_deref());
         // Skip other internal topics: clients may not use them, so do not let the request wait for their creation.
         let is_served = |name: &str| name == OFFSETS_TOPIC || !is_internal_topic(name);
@@ -81,14 +81,14 @@ async fn auto_create(
     for name in missing {
         if let Err(denied) = rights.authorize_creation(name) {
             refused.insert(name.to_owned(), denied.code());
-        } else if context.record_mutations(context.node.config.num_partitions as usize).is_ok() {
+        } else if context.record_mutations(context.broker.config.num_partitions as usize).is_ok() {
             names.push(name.to_owned());
         }
     }
     if names.is_empty() {
         return refused;
     }
-    let mut answers = create(&context.node, names).await;
+    let mut answers = create(&context.broker, names).await;
     answers.retain(|(name, code)| {
         if code.is_ok() {
             tracing::info!(topic = name, "created, because a client requested its metadata");

@@ -293,13 +293,13 @@ pub(crate) fn is_served(api: ApiKey) -> bool {
 
 /// Handles the requests of one broker's clients (Kafka: `KafkaApis`).
 pub(crate) struct KafkaApis {
-    pub(crate) node: Arc<BrokerContext>,
+    pub(crate) broker: Arc<BrokerContext>,
     large_requests: LargeRequests,
 }
 
 impl KafkaApis {
-    pub(crate) fn new(node: Arc<BrokerContext>) -> Self {
-        Self { node, large_requests: LargeRequests::new() }
+    pub(crate) fn new(broker: Arc<BrokerContext>) -> Self {
+        Self { broker, large_requests: LargeRequests::new() }
     }
 
     /// Decodes the request header, and finds the row of the API.
@@ -322,11 +322,11 @@ impl KafkaApis {
                 "unsupported version {version} of {api}: this broker supports {versions}"
             )));
         }
-        let (node, large_requests) = (self.node.clone(), self.large_requests.clone());
+        let (broker, large_requests) = (self.broker.clone(), self.large_requests.clone());
         Ok((
             row,
             RequestContext {
-                node,
+                broker,
                 session,
                 api: row.api,
                 head,
@@ -350,7 +350,7 @@ impl KafkaApis {
             | ApiKey::ListTransactions
             | ApiKey::DeleteAcls => true,
             ApiKey::Metadata => {
-                let snapshot = self.node.metadata_cache.load();
+                let snapshot = self.broker.metadata_cache.load();
                 let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());
                 let sum =
                     |sum, partitions| Some(sum + partitions).filter(|sum| *sum < LARGE_RESPONSE_PARTITIONS);
@@ -363,7 +363,7 @@ impl KafkaApis {
 
 impl RequestHandler for KafkaApis {
     fn client_quotas(&self) -> Option<&Arc<ClientQuotaManager>> {
-        Some(&self.node.quotas)
+        Some(&self.broker.quotas)
     }
 
     fn handle(
@@ -382,7 +382,8 @@ impl RequestHandler for KafkaApis {
         let is_large = !context.session.is_broker
             && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
         let client_id = context.head.client_id.as_deref();
-        let intercepted = self.node.faults.intercepts.intercept(self.node.config.node_id, row.api, client_id);
+        let intercepted =
+            self.broker.faults.intercepts.intercept(self.broker.config.node_id, row.api, client_id);
         let time_quota = context.quota(QuotaType::Request);
         let mut serving = match intercepted {
             None => (row.serve)(context, body),
@@ -397,7 +398,7 @@ impl RequestHandler for KafkaApis {
 
 /// A request that is being handled.
 struct RequestContext {
-    node: Arc<BrokerContext>,
+    broker: Arc<BrokerContext>,
     session: Arc<ConnectionSession>,
     api: ApiKey,
     head: RequestHead,
@@ -429,7 +430,7 @@ impl RequestContext {
     /// Adds the request to the metrics.
     fn count(&self, response: &impl ApiResponse) {
         let time = self.received_at.elapsed();
-        self.node.counters.requests.record(self.api, self.version(), time, &response.error_counts());
+        self.broker.counters.requests.record(self.api, self.version(), time, &response.error_counts());
     }
 
     /// Like [`reply`](Self::reply), in another version.
@@ -457,7 +458,7 @@ impl RequestContext {
     ) -> Vec<Result<T, ControllerError>> {
         let valid: Vec<T> = parts.iter().flatten().cloned().collect();
         let alter = move |settings: &mut DynamicSettings| valid.iter().for_each(|part| apply(settings, part));
-        match self.node.controller.alter_settings(alter).await {
+        match self.broker.controller.alter_settings(alter).await {
             Ok(()) => parts,
             Err(error) => parts.into_iter().map(|part| part.and(Err(error.clone()))).collect(),
         }
@@ -476,12 +477,12 @@ impl RequestContext {
     /// Returns the connection's entry in the table of clients. The first call of a connection sets its library.
     fn client_activity(&self, library: &str) -> &Arc<ClientActivity> {
         let client_id = self.head.client_id.as_deref().unwrap_or_default();
-        self.session.activity.get_or_init(|| self.node.faults.clients.connect(client_id, library))
+        self.session.activity.get_or_init(|| self.broker.faults.clients.connect(client_id, library))
     }
 
     /// The topic with this id, for versions that identify topics by id.
     fn topic_name(&self, id: Uuid) -> Result<Arc<str>, ErrorCode> {
-        let snapshot = self.node.metadata_cache.load();
+        let snapshot = self.broker.metadata_cache.load();
         snapshot.topic_by_id(id).map(|topic| topic.name.clone()).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)
     }
 }

@@ -62,7 +62,7 @@ pub(super) async fn handle(
         generation: request.generation_id_or_member_epoch,
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
-    let answer = context.node.groups.commit(committer, accepted, None).await;
+    let answer = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
         if let Err(error) = answer.receive().await {
             let error = commit_error(error, version);
@@ -99,13 +99,13 @@ pub(super) fn accept_offset(
     match topic {
         Err(error) => *error,
         Ok(topic) if topic.partition(partition).is_none() => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        Ok(_) if offset.metadata.len() > context.node.config.groups.offset_metadata_max_bytes => {
+        Ok(_) if offset.metadata.len() > context.broker.config.groups.offset_metadata_max_bytes => {
             ErrorCode::OFFSET_METADATA_TOO_LARGE
         }
         Ok(topic) => {
             let offset = OffsetCommitValue {
                 topic_id: topic.id,
-                commit_timestamp: context.node.clock.now_ms(),
+                commit_timestamp: context.broker.clock.now_ms(),
                 ..offset
             };
             accepted.push((topic.name.to_string(), partition, offset));
@@ -121,7 +121,7 @@ pub(super) fn known_topic(
     name: &str,
     id: Option<Uuid>,
 ) -> Result<Arc<TopicMetadata>, ErrorCode> {
-    let snapshot = context.node.metadata_cache.load();
+    let snapshot = context.broker.metadata_cache.load();
     let name: &str = match id {
         Some(id) => &snapshot.topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name,
         None => name,

@@ -21,7 +21,7 @@ pub(super) async fn handle(
     context: RequestContext,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let snapshot = context.node.metadata_cache.snapshot();
+    let snapshot = context.broker.metadata_cache.snapshot();
     let asked: Vec<(String, Vec<i32>)> = request
         .topics
         .into_iter()
@@ -30,7 +30,7 @@ pub(super) async fn handle(
     let is_denied = |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
     let denied: BTreeSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
     let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
-    let answer = context.node.groups.delete_offsets(request.group_id, authorized).await;
+    let answer = context.broker.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {
         let allowed = match answer.receive().await {
             Ok(allowed) => allowed,

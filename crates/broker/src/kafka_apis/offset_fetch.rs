@@ -52,7 +52,7 @@ pub(super) async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
-    let snapshot = context.node.metadata_cache.snapshot();
+    let snapshot = context.broker.metadata_cache.snapshot();
     if version >= SEVERAL_GROUPS_VERSION {
         let mut fetches = Vec::new();
         for group in distinct(request.groups, |group| group.group_id.clone()) {
@@ -169,7 +169,7 @@ async fn start_fetch(
             .filter_map(|requested| Some((requested.topic.clone().ok()?, requested.partitions.clone())));
         known.collect()
     });
-    GroupFetch { requested, answer: context.node.groups.offsets(group_id, member, topics).await }
+    GroupFetch { requested, answer: context.broker.groups.offsets(group_id, member, topics).await }
 }
 
 /// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are left out.

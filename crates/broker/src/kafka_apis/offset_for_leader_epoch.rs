@@ -35,7 +35,7 @@ fn epoch_end(
     topic: Result<Authorized<'_>, ErrorCode>,
     requested: &OffsetForLeaderPartition,
 ) -> EpochEndOffset {
-    let partition = topic.and_then(|topic| context.node.partition(topic, requested.partition));
+    let partition = topic.and_then(|topic| context.broker.partition(topic, requested.partition));
     let found = partition.and_then(|partition| {
         let view = partition.view();
         partition.check_leader(requested.current_leader_epoch)?;

@@ -78,9 +78,10 @@ async fn append(
     }
     // The response may come much later, or never.
     context.throttle_response();
-    let client = context.node.faults.clients.is_measuring().then(|| Arc::clone(context.client_activity("")));
+    let client =
+        context.broker.faults.clients.is_measuring().then(|| Arc::clone(context.client_activity("")));
     let appender = RequestAppender {
-        node: context.node.clone(),
+        broker: context.broker.clone(),
         version,
         request,
         client,
@@ -140,7 +141,7 @@ async fn wait_for_replication(
         if left == 0 {
             return;
         }
-        let woken = match context.node.replica_manager.is_stopping() {
+        let woken = match context.broker.replica_manager.is_stopping() {
             true => None,
             false => timeout_at(deadline, waiter.wait_for_changes()).await.ok(),
         };
@@ -201,7 +202,7 @@ fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> 
 
 /// Appends the records of one request, partition by partition.
 struct RequestAppender {
-    node: Arc<BrokerContext>,
+    broker: Arc<BrokerContext>,
     client: Option<Arc<ClientActivity>>,
     version: i16,
     request: ProduceRequest,
@@ -217,7 +218,7 @@ impl RequestAppender {
                 topics.iter().filter_map(|topic| self.batches_of(topic, rights)).flatten().collect();
             // Boxed, so that the future of other requests stays small.
             self.transaction =
-                Some(Box::pin(TransactionalBatches::verify(&self.node, id, self.version, batches)).await);
+                Some(Box::pin(TransactionalBatches::verify(&self.broker, id, self.version, batches)).await);
         }
         let mut responses = Vec::with_capacity(topics.len());
         for (number, topic) in topics.into_iter().enumerate() {
@@ -295,7 +296,7 @@ impl RequestAppender {
         if self.version < TOPIC_ID_VERSION {
             return Ok(topic.name.as_str().into());
         }
-        let snapshot = self.node.metadata_cache.load();
+        let snapshot = self.broker.metadata_cache.load();
         snapshot
             .topic_by_id(topic.topic_id)
             .map(|topic| topic.name.clone())
@@ -320,8 +321,8 @@ impl RequestAppender {
             origin: AppendOrigin::Client,
             led_since: None,
             acks_all: self.request.acks == ALL_ACKS,
-            now_ms: self.node.clock.now_ms(),
-            now: self.node.replica_manager.now(),
+            now_ms: self.broker.clock.now_ms(),
+            now: self.broker.replica_manager.now(),
         };
         let appended = partition.append(append).await?;
         if let Some(client) = &self.client {
@@ -330,10 +331,14 @@ impl RequestAppender {
         }
         let info = appended.info;
         if !info.duplicate {
-            self.node.counters.topics.record(partition.topic_id(), &self.node.metadata_cache, |traffic| {
-                traffic.messages_in += info.last_offset.abs_diff(info.first_offset) + 1;
-                traffic.bytes_in += info.size_in_bytes as u64;
-            });
+            self.broker.counters.topics.record(
+                partition.topic_id(),
+                &self.broker.metadata_cache,
+                |traffic| {
+                    traffic.messages_in += info.last_offset.abs_diff(info.first_offset) + 1;
+                    traffic.bytes_in += info.size_in_bytes as u64;
+                },
+            );
         }
         Ok((partition, appended))
     }
@@ -353,12 +358,12 @@ impl RequestAppender {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
         self.check_first_batch(records)?;
-        if self.node.faults.intercepts.partitions.get(topic.name(), index).is_leaderless {
+        if self.broker.faults.intercepts.partitions.get(topic.name(), index).is_leaderless {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
         Ok(match self.version < TOPIC_ID_VERSION {
-            true => self.node.partition(topic, index)?,
-            false => self.node.partition_of(topic, topic_id, index)?,
+            true => self.broker.partition(topic, index)?,
+            false => self.broker.partition_of(topic, topic_id, index)?,
         })
     }
 

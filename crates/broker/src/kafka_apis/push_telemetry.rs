@@ -21,11 +21,11 @@ pub(super) fn handle(context: &RequestContext, request: PushTelemetryRequest) ->
 }
 
 fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(), ErrorCode> {
-    let node = &context.node;
-    let receiver = node.config.telemetry_receiver.as_ref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
+    let broker = &context.broker;
+    let receiver = broker.config.telemetry_receiver.as_ref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
     let subscription = subscription_of(context, request.client_instance_id);
-    let codec = node.counters.clients.lock().push(request, &subscription, node.replica_manager.now())?;
-    let (mut payload, limit) = (Vec::new(), node.config.telemetry_max_bytes);
+    let codec = broker.counters.clients.lock().push(request, &subscription, broker.replica_manager.now())?;
+    let (mut payload, limit) = (Vec::new(), broker.config.telemetry_max_bytes);
     if request.metrics.len() > limit {
         return Err(ErrorCode::TELEMETRY_TOO_LARGE);
     }

@@ -81,13 +81,21 @@ fn begin(
         .flat_map(|topic| topic.partitions.iter().map(|number| (topic.topic_id, *number)));
     let fetched = begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten);
     let existing = || {
-        context.node.configs.load().cluster.topics.values().map(|topic| topic.partitions.len()).sum::<usize>()
+        context
+            .broker
+            .configs
+            .load()
+            .cluster
+            .topics
+            .values()
+            .map(|topic| topic.partitions.len())
+            .sum::<usize>()
     };
     if fetched > MAX_UNKNOWN_PARTITIONS
         && !request.topics.is_empty()
         && fetched > MAX_UNKNOWN_PARTITIONS + existing()
     {
-        context.node.shares.close_session(&begun.session);
+        context.broker.shares.close_session(&begun.session);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
     }
     Ok(begun)
@@ -105,7 +113,7 @@ async fn answer(
     let reader = ShareReader {
         session: &begun.session,
         settings: &begun.settings,
-        memory: &context.node.fetch_memory,
+        memory: &context.broker.fetch_memory,
         limit: AcquireLimit {
             owner: begun.session.id,
             max_records: request.max_records.into(),
@@ -191,7 +199,7 @@ impl WaitingShareFetch<'_> {
         let mut ready = Vec::new();
         for key in session.due_partitions() {
             let polled = self.begun.find_log(self.context, key).and_then(|log| {
-                session.poll_partition(key, settings, || attach(&self.context.node, &session.group_id, log))
+                session.poll_partition(key, settings, || attach(&self.context.broker, &session.group_id, log))
             });
             match polled {
                 Ok(share) => ready.extend(share),
@@ -214,12 +222,12 @@ impl WaitingShareFetch<'_> {
 
     /// Reads and locks records. Returns whether another try may find records without a wait.
     async fn read(&mut self, ready: Vec<Arc<SharePartition>>) -> bool {
-        let (node, mut can_continue) = (&self.context.node, false);
+        let (broker, mut can_continue) = (&self.context.broker, false);
         for share in ready {
             let key = (share.key.topic_id, share.key.partition);
             match self.reader.read(&share).await {
                 Ok(ShareRead::Acquired(records, acquired_records)) => {
-                    node.counters.topics.record(key.0, &node.metadata_cache, |traffic| {
+                    broker.counters.topics.record(key.0, &broker.metadata_cache, |traffic| {
                         traffic.bytes_out += records.len() as u64;
                     });
                     self.results

@@ -29,10 +29,12 @@ pub(super) async fn handle(
 }
 
 async fn describe(context: &RequestContext, id: &str, rights: &Rights) -> Result<DescribedGroup, ErrorCode> {
-    context.node.shares.check_enabled()?;
+    context.broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(id))?;
-    let answer =
-        context.node.groups.submit_to_share_group(id, |context, id| Ok(share_members::describe(context, id)));
+    let answer = context
+        .broker
+        .groups
+        .submit_to_share_group(id, |context, id| Ok(share_members::describe(context, id)));
     let group = answer.await.receive().await?;
     // Members are assigned only topics to which they subscribe.
     for name in group.members.iter().flat_map(|member| &member.subscribed_topic_names) {

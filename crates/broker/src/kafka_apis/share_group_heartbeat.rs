@@ -37,18 +37,18 @@ async fn submit(
     context: &RequestContext,
     request: ShareGroupHeartbeatRequest,
 ) -> Result<ShareGroupHeartbeatResponse, ErrorCode> {
-    let (node, group_id) = (Arc::clone(&context.node), request.group_id.clone());
-    node.shares.check_enabled()?;
+    let (broker, group_id) = (Arc::clone(&context.broker), request.group_id.clone());
+    broker.shares.check_enabled()?;
     let client_id = context.head.client_id.clone().unwrap_or_default();
     let heartbeat =
         ShareHeartbeat { request, client_id, client_host: format!("/{}", context.session.address.ip()) };
-    let answer = node.groups.submit_to_share_group(&group_id, move |context, _| {
+    let answer = broker.groups.submit_to_share_group(&group_id, move |context, _| {
         Ok(share_members::heartbeat(context, &heartbeat))
     });
     let (response, change) = answer.await.receive().await?;
     if let Some(change) = change {
-        context.node.request_tasks.spawn(async move {
-            let _repeated_by_next_heartbeat = apply_state_change(&node, &group_id, change).await;
+        context.broker.request_tasks.spawn(async move {
+            let _repeated_by_next_heartbeat = apply_state_change(&broker, &group_id, change).await;
         });
     }
     Ok(response)

@@ -9,7 +9,7 @@ use crate::coordinator::share::{StateOperation, StateRequest, submit_state_reque
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
 
 pub(super) async fn handle<R: StateOperation>(context: &RequestContext, request: R) -> R::Response {
-    R::to_response(submit_state_request(&context.node.share_coordinator, &request).await)
+    R::to_response(submit_state_request(&context.broker.share_coordinator, &request).await)
 }
 
 /// Creates the response with the same error for all parts of the request.

@@ -18,7 +18,7 @@ use crate::node::share_partition::{
 use crate::replica_manager::Partition;
 
 pub(super) fn check_group(context: &RequestContext, group_id: &str) -> Result<(), ErrorCode> {
-    context.node.shares.check_enabled()?;
+    context.broker.shares.check_enabled()?;
     if group_id.is_empty() { Err(ErrorCode::INVALID_GROUP_ID) } else { Ok(()) }
 }
 
@@ -30,7 +30,7 @@ pub(super) fn authorized_topic_id(
     name: &str,
 ) -> Result<Uuid, ErrorCode> {
     rights.authorize(operation, Resource::Topic(name))?;
-    Ok(context.node.configs.load().cluster.topics.get(name).map_or(Uuid::ZERO, |topic| topic.id))
+    Ok(context.broker.configs.load().cluster.topics.get(name).map_or(Uuid::ZERO, |topic| topic.id))
 }
 
 pub(super) fn missing_as_error(exists: Result<bool, ErrorCode>) -> ErrorCode {
@@ -73,7 +73,7 @@ impl ShareSessionRequest {
         group_and_member: Option<(String, String)>,
         epoch: i32,
     ) -> Result<Self, ErrorCode> {
-        let shares = &context.node.shares;
+        let shares = &context.broker.shares;
         shares.check_enabled()?;
         let key = group_and_member.filter(|(group, member)| !group.is_empty() && !member.is_empty());
         let key = key.ok_or(ErrorCode::INVALID_REQUEST)?;
@@ -105,7 +105,7 @@ impl ShareSessionRequest {
     ) -> Result<Arc<Partition>, ErrorCode> {
         let name = context.topic_name(id)?;
         let topic = self.rights.authorize(AclOperation::Read, Resource::Topic(&name))?;
-        let log = context.node.partition_of(topic, id, number)?;
+        let log = context.broker.partition_of(topic, id, number)?;
         log.check_leader(-1).and(Ok(log))
     }
 
@@ -127,7 +127,7 @@ impl ShareSessionRequest {
             self.acknowledged.insert(key, applied);
         }
         if self.epoch == FINAL_EPOCH {
-            context.node.shares.close_session(&self.session);
+            context.broker.shares.close_session(&self.session);
         }
     }
 
@@ -136,7 +136,8 @@ impl ShareSessionRequest {
         &mut self,
         context: &RequestContext,
     ) -> Vec<(TopicIdPartition, ErrorCode)> {
-        let (mut results, deadline) = (Vec::new(), Instant::now() + context.node.shares.config.write_timeout);
+        let (mut results, deadline) =
+            (Vec::new(), Instant::now() + context.broker.shares.config.write_timeout);
         for (key, applied) in std::mem::take(&mut self.acknowledged) {
             results.push(match applied {
                 Ok(pending) => (key, pending.wait(deadline).await),
@@ -152,13 +153,13 @@ impl ShareSessionRequest {
 }
 
 fn close_with_connection(context: &RequestContext, session: Arc<ShareSession>, permit: OwnedSemaphorePermit) {
-    let (node, reading) = (Arc::clone(&context.node), context.session.reading.clone());
-    context.node.request_tasks.spawn(async move {
+    let (broker, reading) = (Arc::clone(&context.broker), context.session.reading.clone());
+    context.broker.request_tasks.spawn(async move {
         let _permit = permit;
         tokio::select! {
             biased;
             () = session.wait_for_epoch(|epoch| *epoch == FINAL_EPOCH) => {}
-            () = reading.closed() => node.shares.close_session(&session),
+            () = reading.closed() => broker.shares.close_session(&session),
         }
     });
 }

@@ -27,7 +27,7 @@ pub(super) async fn handle(request: SyncGroupRequest, context: RequestContext) -
             .map(|given| (given.member_id, given.assignment))
             .collect(),
     };
-    let answer = context.node.groups.sync(sync).await;
+    let answer = context.broker.groups.sync(sync).await;
     Ok(context.reply_later(async move {
         match answer.receive().await {
             Ok(synced) => SyncGroupResponse {

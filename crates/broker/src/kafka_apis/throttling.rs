@@ -17,7 +17,7 @@ impl RequestContext {
     /// Returns the client's quota; `None` if it has no limit.
     pub(super) fn quota(&self, quota_type: QuotaType) -> Option<ClientQuota> {
         let client_id = self.head.client_id.as_deref().unwrap_or_default();
-        self.node.quotas.of_client(quota_type, &self.session, client_id)
+        self.broker.quotas.of_client(quota_type, &self.session, client_id)
     }
 
     /// Mutes the connection while the client is over a quota. Returns that time in milliseconds.

@@ -25,7 +25,7 @@ pub(super) struct TransactionalBatches {
 
 impl TransactionalBatches {
     pub(super) async fn verify(
-        node: &BrokerContext,
+        broker: &BrokerContext,
         transactional_id: &str,
         version: i16,
         mut batches: Vec<(Arc<Partition>, BatchHeader)>,
@@ -36,7 +36,7 @@ impl TransactionalBatches {
         let batches =
             batches.into_iter().map(|(partition, header)| (partition, header.base_sequence)).collect();
         let verification =
-            Verification { node, transactional_id, producer, adds_partitions: version >= ADDING_VERSION };
+            Verification { broker, transactional_id, producer, adds_partitions: version >= ADDING_VERSION };
         Self { version, producer, verified: verification.run(batches).await }
     }
 

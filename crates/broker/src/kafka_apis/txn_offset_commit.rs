@@ -73,12 +73,13 @@ async fn commit(
     if request.producer_id < 0 {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    let node = &context.node;
-    let number = node.groups.runtime().partition_for(&request.group_id).ok_or(ErrorCode::NOT_COORDINATOR)?;
-    let partition = node.replica_manager.partition(OFFSETS_TOPIC, number)?;
+    let broker = &context.broker;
+    let number =
+        broker.groups.runtime().partition_for(&request.group_id).ok_or(ErrorCode::NOT_COORDINATOR)?;
+    let partition = broker.replica_manager.partition(OFFSETS_TOPIC, number)?;
     let producer = ProducerInstance::new(request.producer_id, request.producer_epoch);
     let verification = Verification {
-        node,
+        broker,
         transactional_id: &request.transactional_id,
         producer,
         adds_partitions: context.version() >= ADDING_VERSION,
@@ -95,7 +96,8 @@ async fn commit(
         member_id: request.member_id,
         instance_id: request.group_instance_id,
     };
-    node.groups
+    broker
+        .groups
         .commit(committer, offsets, Some(TransactionalWrite::Records(producer, check?)))
         .await
         .receive()

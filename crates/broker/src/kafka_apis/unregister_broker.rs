@@ -11,7 +11,7 @@ use crate::control_plane::controller::refuse;
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
 
 pub(super) fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
-    let (registry, id) = (&context.node.registry, request.broker_id);
+    let (registry, id) = (&context.broker.registry, request.broker_id);
     let result = if registry.watch().borrow().brokers.contains_key(&id) {
         refuse(ErrorCode::INVALID_REQUEST, format!("Broker {id} is alive: stop it first."))
     } else if registry.forget_broker(id) {

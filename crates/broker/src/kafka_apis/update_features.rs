@@ -13,7 +13,7 @@ pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
 
 pub(super) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let check = |FeatureUpdateKey { feature, max_version_level: wanted, .. }: &FeatureUpdateKey| {
-        let level = features(&context.node)
+        let level = features(&context.broker)
             .into_iter()
             .find(|(name, _)| name == feature)
             .map_or(0, |(_, level)| level);

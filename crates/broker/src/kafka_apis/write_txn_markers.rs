@@ -32,7 +32,7 @@ pub(super) async fn handle(
         return error_response(&request, ErrorCode::INVALID_REQUEST);
     }
     let sender = context.head.client_id.as_deref().filter(|_| context.session.is_broker);
-    let cluster = context.node.registry.cluster_state();
+    let cluster = context.broker.registry.cluster_state();
     let existing =
         |topic: &str, number| cluster.partition(topic, number).map(|_| TopicPartition::new(topic, number));
     let mut markers = Vec::new();
@@ -50,7 +50,7 @@ pub(super) async fn handle(
             partitions
                 .extend(topic.partition_indexes.iter().filter_map(|number| existing(&topic.name, *number)));
         }
-        let written = write_markers(&context.node, marker, partitions, sender).await;
+        let written = write_markers(&context.broker, marker, partitions, sender).await;
         markers.push(result(requested, |topic, number| {
             existing(topic, number).map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |name| written[&name])
         }));

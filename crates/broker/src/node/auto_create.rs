@@ -17,20 +17,20 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const VERSION: i16 = 7;
 
 /// Creates topics with the controller's default settings. Returns an error code for each.
-pub(crate) async fn create(node: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
-    create_with(node, names.iter().map(|name| wanted(node, name)).collect()).await
+pub(crate) async fn create(broker: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
+    create_with(broker, names.iter().map(|name| wanted(broker, name)).collect()).await
 }
 
 /// Creates topics with their own settings.
 pub(super) async fn create_with(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     topics: Vec<CreatableTopic>,
 ) -> Vec<(String, ErrorCode)> {
     let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
-    if node.controller.is_active() {
-        return names.into_iter().zip(create_on_this_broker(node, topics).await).collect();
+    if broker.controller.is_active() {
+        return names.into_iter().zip(create_on_this_broker(broker, topics).await).collect();
     }
-    match create_on_controller(node, topics).await {
+    match create_on_controller(broker, topics).await {
         Ok(answers) => answers,
         Err(error) => {
             tracing::warn!(%error, "cannot send CreateTopics to the controller: the client tries again");
@@ -40,7 +40,7 @@ pub(super) async fn create_with(
     }
 }
 
-async fn create_on_this_broker(node: &BrokerContext, topics: Vec<CreatableTopic>) -> Vec<ErrorCode> {
+async fn create_on_this_broker(broker: &BrokerContext, topics: Vec<CreatableTopic>) -> Vec<ErrorCode> {
     let wanted = topics.into_iter().map(|topic| CreateTopic {
         name: topic.name,
         id: random_uuid(),
@@ -49,7 +49,7 @@ async fn create_on_this_broker(node: &BrokerContext, topics: Vec<CreatableTopic>
         assignments: Vec::new(),
         configs: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
     });
-    let results = node.controller.create_topics(wanted.collect(), false, TIMEOUT).await;
+    let results = broker.controller.create_topics(wanted.collect(), false, TIMEOUT).await;
     let code = |result: Result<_, crate::control_plane::controller::ControllerError>| {
         result.map_or_else(|error| error.code, |_created| ErrorCode::NONE)
     };
@@ -57,7 +57,7 @@ async fn create_on_this_broker(node: &BrokerContext, topics: Vec<CreatableTopic>
 }
 
 async fn create_on_controller(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     topics: Vec<CreatableTopic>,
 ) -> io::Result<Vec<(String, ErrorCode)>> {
     let request = CreateTopicsRequest {
@@ -65,19 +65,19 @@ async fn create_on_controller(
         timeout_ms: i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX),
         ..Default::default()
     };
-    let response = node.send_to_controller(VERSION, &request).await?;
+    let response = broker.send_to_controller(VERSION, &request).await?;
     Ok(response.topics.into_iter().map(|topic| (topic.name, topic.error_code)).collect())
 }
 
-pub(super) fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
+pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
     let mut topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,
         replication_factor: -1,
         ..Default::default()
     };
-    let (config, transactions) = (&node.config, &node.config.transactions);
-    let shares = &node.shares.config.state_topic;
+    let (config, transactions) = (&broker.config, &broker.config.transactions);
+    let shares = &broker.shares.config.state_topic;
     let (partitions, replicas, segment_bytes) = match name {
         OFFSETS_TOPIC => (
             config.offsets_topic_num_partitions,
@@ -92,10 +92,10 @@ pub(super) fn wanted(node: &BrokerContext, name: &str) -> CreatableTopic {
         SHARE_STATE_TOPIC => (shares.num_partitions, shares.replication_factor, shares.segment_bytes),
         _ => return topic,
     };
-    let alive = i16::try_from(node.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
+    let alive = i16::try_from(broker.metadata_cache.load().brokers().count()).unwrap_or(i16::MAX);
     // With fewer replicas than min.insync.replicas, commits would have too few copies. The creation then waits for more brokers.
     let min_insync_replicas =
-        node.configs.broker_value("min.insync.replicas").unwrap_or(config.log.min_insync_replicas);
+        broker.configs.broker_value("min.insync.replicas").unwrap_or(config.log.min_insync_replicas);
     let needed = i16::try_from(min_insync_replicas).unwrap_or(i16::MAX);
     topic.num_partitions = partitions;
     topic.replication_factor = replicas.min(alive.max(needed)).max(1);

@@ -22,59 +22,71 @@ pub(crate) struct Background {
 }
 
 impl Background {
-    pub(crate) fn start(node: &Arc<BrokerContext>) -> Self {
+    pub(crate) fn start(broker: &Arc<BrokerContext>) -> Self {
         let mut tasks = vec![
-            node.gate.spawn(every(node.config.retention_check_interval, node.clone(), |node| {
-                node.replica_manager.delete_old_segments();
+            broker.gate.spawn(every(broker.config.retention_check_interval, broker.clone(), |broker| {
+                broker.replica_manager.delete_old_segments();
             })),
-            node.gate.spawn(every(node.config.producer_id_expiration_check_interval, node.clone(), |node| {
-                node.replica_manager.remove_expired_producers();
-            })),
-            node.gate.spawn(clean_logs(node.clone())),
-            node.gate.spawn(every(node.config.flush_offset_checkpoint_interval, node.clone(), |node| {
-                // The logs of a failed directory are recovered from the last checkpoint.
-                if node.replica_manager.is_offline() {
-                    return;
-                }
-                if let Err(error) = node.replica_manager.logs().checkpoint() {
-                    tracing::warn!(%error, "cannot write the checkpoints: a recovery will take longer");
-                }
-            })),
-            node.gate.spawn(every(node.config.high_watermark_checkpoint_interval, node.clone(), |node| {
-                node.replica_manager.checkpoint_high_watermarks();
-            })),
-            node.gate.spawn(every(node.config.replica_lag_time_max / 2, node.clone(), |node| {
-                node.replica_manager.shrink_isrs();
+            broker.gate.spawn(every(
+                broker.config.producer_id_expiration_check_interval,
+                broker.clone(),
+                |broker| {
+                    broker.replica_manager.remove_expired_producers();
+                },
+            )),
+            broker.gate.spawn(clean_logs(broker.clone())),
+            broker.gate.spawn(every(
+                broker.config.flush_offset_checkpoint_interval,
+                broker.clone(),
+                |broker| {
+                    // The logs of a failed directory are recovered from the last checkpoint.
+                    if broker.replica_manager.is_offline() {
+                        return;
+                    }
+                    if let Err(error) = broker.replica_manager.logs().checkpoint() {
+                        tracing::warn!(%error, "cannot write the checkpoints: a recovery will take longer");
+                    }
+                },
+            )),
+            broker.gate.spawn(every(
+                broker.config.high_watermark_checkpoint_interval,
+                broker.clone(),
+                |broker| {
+                    broker.replica_manager.checkpoint_high_watermarks();
+                },
+            )),
+            broker.gate.spawn(every(broker.config.replica_lag_time_max / 2, broker.clone(), |broker| {
+                broker.replica_manager.shrink_isrs();
             })),
         ];
-        tasks.push(node.gate.spawn(LogDirFailureHandler::new(node.clone()).run()));
-        let groups = node.clone();
-        tasks.push(node.gate.spawn(async move { groups.groups.runtime().run().await }));
-        let coordinator = Arc::clone(node);
-        tasks.push(node.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
-        tasks.push(node.gate.spawn(transactions::send_markers(Arc::clone(node))));
-        tasks.push(node.gate.spawn(transactions::report_hanging(Arc::clone(node))));
-        let shares = Arc::clone(node);
-        tasks.push(node.gate.spawn(async move { shares.share_coordinator.run().await }));
-        tasks.push(node.gate.spawn(share_groups::prune_state_topic(Arc::clone(node))));
-        if node.config.auto_leader_rebalance {
-            tasks.push(node.gate.spawn(node.controller.clone().run_timeouts()));
+        tasks.push(broker.gate.spawn(LogDirFailureHandler::new(broker.clone()).run()));
+        let groups = broker.clone();
+        tasks.push(broker.gate.spawn(async move { groups.groups.runtime().run().await }));
+        let coordinator = Arc::clone(broker);
+        tasks.push(broker.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
+        tasks.push(broker.gate.spawn(transactions::send_markers(Arc::clone(broker))));
+        tasks.push(broker.gate.spawn(transactions::report_hanging(Arc::clone(broker))));
+        let shares = Arc::clone(broker);
+        tasks.push(broker.gate.spawn(async move { shares.share_coordinator.run().await }));
+        tasks.push(broker.gate.spawn(share_groups::prune_state_topic(Arc::clone(broker))));
+        if broker.config.auto_leader_rebalance {
+            tasks.push(broker.gate.spawn(broker.controller.clone().run_timeouts()));
         }
-        if let FsyncPolicy::Interval(wait) = node.config.fsync {
-            tasks.push(node.gate.spawn(every(wait, node.clone(), |node| {
-                if let Err(error) = node.replica_manager.logs().flush_due(node.clock.now_ms()) {
+        if let FsyncPolicy::Interval(wait) = broker.config.fsync {
+            tasks.push(broker.gate.spawn(every(wait, broker.clone(), |broker| {
+                if let Err(error) = broker.replica_manager.logs().flush_due(broker.clock.now_ms()) {
                     tracing::error!(%error, "cannot sync a log");
                 }
             })));
         }
         let _replication = Replication::start(ReplicationDeps {
-            replica_manager: node.replica_manager.clone(),
-            metadata_cache: node.metadata_cache.clone(),
-            listener: node.config.inter_broker_listener().to_owned(),
-            gate: node.gate.clone(),
-            connector: node.connector.clone(),
+            replica_manager: broker.replica_manager.clone(),
+            metadata_cache: broker.metadata_cache.clone(),
+            listener: broker.config.inter_broker_listener().to_owned(),
+            gate: broker.gate.clone(),
+            connector: broker.connector.clone(),
         });
-        Self { tasks, request_tasks: Arc::clone(&node.request_tasks), _replication }
+        Self { tasks, request_tasks: Arc::clone(&broker.request_tasks), _replication }
     }
 }
 
@@ -88,30 +100,30 @@ impl Drop for Background {
 }
 
 /// A change of `log.cleaner.backoff.ms` counts from the next pause.
-async fn clean_logs(node: Arc<BrokerContext>) {
+async fn clean_logs(broker: Arc<BrokerContext>) {
     loop {
-        let dynamic = node.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
+        let dynamic = broker.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
         sleep(
-            dynamic.unwrap_or(node.config.log_cleaner_backoff).clamp(Duration::from_millis(1), MAX_TIMEOUT),
+            dynamic.unwrap_or(broker.config.log_cleaner_backoff).clamp(Duration::from_millis(1), MAX_TIMEOUT),
         )
         .await;
-        let node = Arc::clone(&node);
-        if blocking(move || node.replica_manager.clean_logs()).await.is_err() {
+        let broker = Arc::clone(&broker);
+        if blocking(move || broker.replica_manager.clean_logs()).await.is_err() {
             return;
         }
     }
 }
 
 /// Runs `work` on a blocking thread once in each `period`, never concurrently.
-async fn every(period: Duration, node: Arc<BrokerContext>, work: fn(&BrokerContext)) {
+async fn every(period: Duration, broker: Arc<BrokerContext>, work: fn(&BrokerContext)) {
     let mut ticks = interval(period.clamp(Duration::from_millis(1), MAX_TIMEOUT));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The first tick completes at once. Skip it, so that the first run is after one period.
     ticks.tick().await;
     loop {
         ticks.tick().await;
-        let node = node.clone();
-        if blocking(move || work(&node)).await.is_err() {
+        let broker = broker.clone();
+        if blocking(move || work(&broker)).await.is_err() {
             return;
         }
     }

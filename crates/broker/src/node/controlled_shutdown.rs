@@ -18,19 +18,19 @@ const VERSION: i16 = 3;
 
 /// Asks the controller to move all leaderships away, until this broker is not the leader of any partition. The broker stops anyway if there
 /// is no other leader for a partition, or no controller.
-pub(crate) async fn start_controlled_shutdown(node: &BrokerContext) {
+pub(crate) async fn start_controlled_shutdown(broker: &BrokerContext) {
     for _ in 0..MAX_ATTEMPTS {
-        if node.faults.host.is_unreachable() {
+        if broker.faults.host.is_unreachable() {
             tracing::info!(
-                broker = node.config.node_id,
+                broker = broker.config.node_id,
                 "cannot reach the controller: stopping without moving the leaderships"
             );
             return;
         }
         let asked = tokio::select! {
             biased;
-            answer = timeout(REQUEST_TIMEOUT, ask(node)) => answer,
-            () = wait_for_new_controller(node) => Ok(Err(io::Error::other("another controller was elected"))),
+            answer = timeout(REQUEST_TIMEOUT, ask(broker)) => answer,
+            () = wait_for_new_controller(broker) => Ok(Err(io::Error::other("another controller was elected"))),
         };
         let reason = match asked {
             Ok(Ok(answer)) if !answer.error_code.is_ok() => answer.error_code.to_string(),
@@ -42,7 +42,7 @@ pub(crate) async fn start_controlled_shutdown(node: &BrokerContext) {
             Err(_) => ErrorCode::REQUEST_TIMED_OUT.to_string(),
         };
         tracing::info!(
-            broker = node.config.node_id,
+            broker = broker.config.node_id,
             reason,
             "not all leaderships were moved to other brokers"
         );
@@ -51,18 +51,18 @@ pub(crate) async fn start_controlled_shutdown(node: &BrokerContext) {
 }
 
 /// Waits until this broker knows of a new controller, because a dead one does not respond.
-pub(crate) async fn wait_for_new_controller(node: &BrokerContext) {
-    let known = || node.metadata_cache.load().controller_id();
+pub(crate) async fn wait_for_new_controller(broker: &BrokerContext) {
+    let known = || broker.metadata_cache.load().controller_id();
     let asked = known();
     while known() == asked {
         sleep(RETRY_BACKOFF).await;
     }
 }
 
-async fn ask(node: &BrokerContext) -> io::Result<ControlledShutdownResponse> {
+async fn ask(broker: &BrokerContext) -> io::Result<ControlledShutdownResponse> {
     let request = ControlledShutdownRequest {
-        broker_id: node.config.node_id,
-        broker_epoch: node.control_requests.broker_epoch(),
+        broker_id: broker.config.node_id,
+        broker_epoch: broker.control_requests.broker_epoch(),
     };
-    node.send_to_controller(VERSION, &request).await
+    broker.send_to_controller(VERSION, &request).await
 }

@@ -22,13 +22,13 @@ const PAUSE_RESET_AFTER: Duration = Duration::from_secs(30);
 /// Takes a broker's partitions offline when its log directory fails, and online again when it works (Kafka:
 /// `ReplicaManager.LogDirFailureHandler`).
 pub(crate) struct LogDirFailureHandler {
-    node: Arc<BrokerContext>,
+    broker: Arc<BrokerContext>,
     pause: Duration,
 }
 
 impl LogDirFailureHandler {
-    pub(crate) fn new(node: Arc<BrokerContext>) -> Self {
-        Self { node, pause: FIRST_PAUSE }
+    pub(crate) fn new(broker: Arc<BrokerContext>) -> Self {
+        Self { broker, pause: FIRST_PAUSE }
     }
 
     /// Runs until the runtime shuts down.
@@ -37,10 +37,10 @@ impl LogDirFailureHandler {
         loop {
             let failure = tokio::select! {
                 biased;
-                failure = self.node.replica_manager.wait_for_log_dir_failure() => failure,
-                () = self.node.disk_reserve.wait_until_freed() => "the disk is full".to_owned(),
+                failure = self.broker.replica_manager.wait_for_log_dir_failure() => failure,
+                () = self.broker.disk_reserve.wait_until_freed() => "the disk is full".to_owned(),
             };
-            let dir = self.node.replica_manager.logs().dir().display().to_string();
+            let dir = self.broker.replica_manager.logs().dir().display().to_string();
             tracing::error!(
                 dir,
                 failure,
@@ -51,14 +51,14 @@ impl LogDirFailureHandler {
             }
             let mut state = OfflineDirState::Failed;
             while state != OfflineDirState::BackOnline {
-                let node = self.node.clone();
-                if blocking(move || go_offline(&node)).await.is_err() {
+                let broker = self.broker.clone();
+                if blocking(move || go_offline(&broker)).await.is_err() {
                     return;
                 }
                 sleep(self.pause).await;
                 self.pause = (self.pause * 2).min(LONGEST_PAUSE);
-                let node = self.node.clone();
-                let Ok(next) = blocking(move || try_to_bring_back(&node, state)).await else { return };
+                let broker = self.broker.clone();
+                let Ok(next) = blocking(move || try_to_bring_back(&broker, state)).await else { return };
                 if next == OfflineDirState::Full && state != next {
                     tracing::warn!(
                         dir,
@@ -86,12 +86,13 @@ enum OfflineDirState {
 
 /// Takes all partitions offline and reports the failure to the registry. Repeated with each check, because the broker may have a new epoch,
 /// or the registry may have been unreachable.
-fn go_offline(node: &BrokerContext) {
-    node.replica_manager.go_offline();
-    if node.faults.host.is_unreachable() {
+fn go_offline(broker: &BrokerContext) {
+    broker.replica_manager.go_offline();
+    if broker.faults.host.is_unreachable() {
         return;
     }
-    let reported = node.registry.log_dir_failed(node.config.node_id, node.control_requests.broker_epoch());
+    let reported =
+        broker.registry.log_dir_failed(broker.config.node_id, broker.control_requests.broker_epoch());
     if let Err(error) = reported {
         tracing::debug!(%error, "cannot report the failed log directory to the registry: trying again");
     }
@@ -99,27 +100,27 @@ fn go_offline(node: &BrokerContext) {
 
 /// If the directory works again, recovers it and registers the broker again. Requests for the old broker epoch are then rejected, and the
 /// controller sends all roles and metadata again.
-fn try_to_bring_back(node: &BrokerContext, state: OfflineDirState) -> OfflineDirState {
-    if node.faults.host.is_unreachable() {
+fn try_to_bring_back(broker: &BrokerContext, state: OfflineDirState) -> OfflineDirState {
+    if broker.faults.host.is_unreachable() {
         return state;
     }
     let is_recovered =
-        state == OfflineDirState::Full && node.replica_manager.logs().failures().failure().is_none();
-    if !is_recovered && !recover(node) {
+        state == OfflineDirState::Full && broker.replica_manager.logs().failures().failure().is_none();
+    if !is_recovered && !recover(broker) {
         return OfflineDirState::Failed;
     }
-    if let Err(error) = node.disk_reserve.allocate() {
+    if let Err(error) = broker.disk_reserve.allocate() {
         tracing::debug!(%error, "the disk is still full");
-        node.replica_manager.delete_old_segments_offline();
+        broker.replica_manager.delete_old_segments_offline();
         return OfflineDirState::Full;
     }
-    if let Err(error) = node.control_requests.register_recovered(node.info.clone()) {
+    if let Err(error) = broker.control_requests.register_recovered(broker.info.clone()) {
         tracing::error!(%error, "cannot register");
         return OfflineDirState::Failed;
     }
-    if node.controller.is_alone() {
-        node.controller.check_registry(node.control_requests.broker_epoch());
-        if !node.controller.is_active() {
+    if broker.controller.is_alone() {
+        broker.controller.check_registry(broker.control_requests.broker_epoch());
+        if !broker.controller.is_active() {
             return OfflineDirState::Failed;
         }
     }
@@ -127,13 +128,13 @@ fn try_to_bring_back(node: &BrokerContext, state: OfflineDirState) -> OfflineDir
 }
 
 /// Recovers the logs, if a test file can be written and synced.
-fn recover(node: &BrokerContext) -> bool {
-    let manager = &node.replica_manager;
-    if let Err(error) = node.disk_reserve.write(|| manager.logs().probe(), StorageError::is_disk_full) {
+fn recover(broker: &BrokerContext) -> bool {
+    let manager = &broker.replica_manager;
+    if let Err(error) = broker.disk_reserve.write(|| manager.logs().probe(), StorageError::is_disk_full) {
         tracing::debug!(%error, "the log directory does not work yet");
         return false;
     }
-    if let Err(error) = manager.recover_logs(&node.registry.cluster_state()) {
+    if let Err(error) = manager.recover_logs(&broker.registry.cluster_state()) {
         tracing::error!(%error, "cannot recover the log directory: trying again");
         return false;
     }

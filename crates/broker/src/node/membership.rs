@@ -22,10 +22,10 @@ pub(crate) struct Membership {
 impl Membership {
     /// Sends a heartbeat in each `period`, makes this broker the controller if it is elected, and registers again if the session has timed
     /// out.
-    pub(crate) fn start(node: Arc<BrokerContext>, info: BrokerInfo, period: Duration) -> Self {
-        let view = node.registry.watch();
-        let gate = node.gate.clone();
-        Self { task: gate.spawn(RegistrySession { node, info }.run(view, period)) }
+    pub(crate) fn start(broker: Arc<BrokerContext>, info: BrokerInfo, period: Duration) -> Self {
+        let view = broker.registry.watch();
+        let gate = broker.gate.clone();
+        Self { task: gate.spawn(RegistrySession { broker, info }.run(view, period)) }
     }
 }
 
@@ -50,7 +50,7 @@ async fn wait_for_change(
 /// A broker's session with the registry: sends heartbeats, and passes cluster changes to the controller.
 #[derive(Clone)]
 pub(crate) struct RegistrySession {
-    pub(crate) node: Arc<BrokerContext>,
+    pub(crate) broker: Arc<BrokerContext>,
     pub(crate) info: BrokerInfo,
 }
 
@@ -70,7 +70,7 @@ impl RegistrySession {
         loop {
             let session = self.clone();
             tokio::select! {
-                changed = wait_for_change(&mut view, &session.node.faults.host) => if changed.is_err() { return },
+                changed = wait_for_change(&mut view, &session.broker.faults.host) => if changed.is_err() { return },
                 () = no_controller.notified() => {}
             }
             let view = view.borrow_and_update().clone();
@@ -96,15 +96,15 @@ impl RegistrySession {
 
     /// Passes the registry's state to the controller. Blocking. Call it one at a time, so that the states are applied in order.
     pub(crate) fn apply_registry_view(&self, view: &RegistryView) {
-        self.node.controller.apply_registry_view(view, self.node.control_requests.broker_epoch());
+        self.broker.controller.apply_registry_view(view, self.broker.control_requests.broker_epoch());
     }
 
     /// Sends a heartbeat. Registers again if the session has timed out. Blocking.
     pub(crate) fn send_heartbeat(&self) -> HeartbeatOutcome {
-        if self.node.faults.host.is_unreachable() {
+        if self.broker.faults.host.is_unreachable() {
             return HeartbeatOutcome::Done;
         }
-        let BrokerContext { registry, control_requests, config, .. } = &*self.node;
+        let BrokerContext { registry, control_requests, config, .. } = &*self.broker;
         if registry.heartbeat(config.node_id, control_requests.broker_epoch()).is_ok() {
             let has_controller = registry.watch().borrow().controller.is_some();
             return if has_controller { HeartbeatOutcome::Done } else { HeartbeatOutcome::NoController };

@@ -38,12 +38,12 @@ async fn controller_17_created_topic_is_known_to_all_brokers_at_once() {
         assert!(cluster.leaders(name).values().all(|seen| *seen == expected), "{:?}", cluster.leaders(name));
         assert!(cluster.serves(replicas[0], name));
     }
-    let controller = &cluster.controller().unwrap().node().controller;
+    let controller = &cluster.controller().unwrap().context().controller;
     let selector = TopicSelector::Name("a".to_owned());
     controller.delete_topics(vec![selector], WAIT_TIMEOUT).await.remove(0).unwrap();
     for broker in cluster.brokers.values() {
-        assert!(broker.node().metadata_cache.load().topic("a").is_none());
-        assert!(broker.node().replica_manager.partition("a", 0).is_err());
+        assert!(broker.context().metadata_cache.load().topic("a").is_none());
+        assert!(broker.context().replica_manager.partition("a", 0).is_err());
     }
 }
 
@@ -78,7 +78,7 @@ async fn controller_16_dead_controller_is_replaced_in_a_new_epoch() {
     assert!(cluster.registry.cluster_state().controller_epoch > epoch);
     cluster
         .wait("its epoch on all brokers", |cluster| {
-            let heard = |broker: &Broker| broker.node().metadata_cache.load().controller_epoch() > epoch;
+            let heard = |broker: &Broker| broker.context().metadata_cache.load().controller_epoch() > epoch;
             cluster.brokers.values().all(heard)
         })
         .await;
@@ -110,13 +110,13 @@ async fn controller_resigns_while_its_disk_fails() {
 /// Keeps broker 1 busy while two other brokers die one after the other, so that much more time than a session timeout passes.
 async fn busy_broker_keeps_its_session(keep_busy: fn(&BrokerContext, &mut dyn FnMut())) {
     let mut cluster = TestCluster::start([1, 2, 3, 4]).await;
-    let node = cluster.brokers[&1].node().clone();
-    let epoch = node.control_requests.broker_epoch();
+    let context = cluster.brokers[&1].context().clone();
+    let epoch = context.control_requests.broker_epoch();
     let (begun, has_begun) = tokio::sync::oneshot::channel();
     let (end, may_end) = std::sync::mpsc::channel();
     let busy = tokio::task::spawn_blocking(move || {
         let mut begun = Some(begun);
-        keep_busy(&node, &mut || {
+        keep_busy(&context, &mut || {
             begun.take().unwrap().send(()).unwrap();
             let _ended = may_end.recv();
         });
@@ -134,8 +134,8 @@ async fn busy_broker_keeps_its_session(keep_busy: fn(&BrokerContext, &mut dyn Fn
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_control_request_keeps_the_session() {
-    busy_broker_keeps_its_session(|node, work| {
-        let _busy = node.control_requests.busy();
+    busy_broker_keeps_its_session(|context, work| {
+        let _busy = context.control_requests.busy();
         work();
     })
     .await;
@@ -143,8 +143,8 @@ async fn long_control_request_keeps_the_session() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_controller_decision_keeps_the_session() {
-    busy_broker_keeps_its_session(|node, work| {
-        let _busy = node.controller.busy();
+    busy_broker_keeps_its_session(|context, work| {
+        let _busy = context.controller.busy();
         work();
     })
     .await;
@@ -154,10 +154,10 @@ async fn long_controller_decision_keeps_the_session() {
 async fn controller_15_quick_restart_is_noticed_by_the_broker_epoch() {
     let mut cluster = TestCluster::start([1, 2, 3]).await;
     cluster.create("t", &[3, 2]).await;
-    let epoch = cluster.brokers[&3].node().control_requests.broker_epoch();
+    let epoch = cluster.brokers[&3].context().control_requests.broker_epoch();
     drop(cluster.brokers.remove(&3));
     cluster.start_broker(3).await;
-    assert!(cluster.brokers[&3].node().control_requests.broker_epoch() > epoch);
+    assert!(cluster.brokers[&3].context().control_requests.broker_epoch() > epoch);
     cluster.wait("a leader that has not restarted", |cluster| cluster.all_see("t", 2)).await;
 }
 
@@ -179,9 +179,9 @@ async fn elections_22_stopping_broker_first_moves_its_leaderships() {
 async fn fencing_08_and_09_apply_over_the_wire() {
     let cluster = TestCluster::start([1, 2]).await;
     let id = cluster.create("t", &[1, 2]).await;
-    let broker_epoch = cluster.brokers[&1].node().control_requests.broker_epoch();
+    let broker_epoch = cluster.brokers[&1].context().control_requests.broker_epoch();
     let controller_epoch = cluster.registry.cluster_state().controller_epoch;
-    let before = cluster.brokers[&1].node().metadata_cache.snapshot();
+    let before = cluster.brokers[&1].context().metadata_cache.snapshot();
     let mut connection = cluster.connect(1, INTERNAL).await;
     let cases = [
         (controller_epoch - 1, broker_epoch, -1, ErrorCode::STALE_CONTROLLER_EPOCH),
@@ -220,7 +220,7 @@ async fn fencing_08_and_09_apply_over_the_wire() {
         assert_eq!(connection.call(4, &stop).await.unwrap().error_code, code);
     }
     assert!(
-        Arc::ptr_eq(&before, &cluster.brokers[&1].node().metadata_cache.snapshot()),
+        Arc::ptr_eq(&before, &cluster.brokers[&1].context().metadata_cache.snapshot()),
         "nothing has changed"
     );
     assert!(cluster.serves(1, "t"));
@@ -251,7 +251,7 @@ impl TestController {
         state.topics.insert("t".to_owned(), TopicState { id, configs: BTreeMap::new(), partitions }.into());
         let controller_epoch = state.controller_epoch;
         cluster.registry.write(Arc::new(state)).unwrap();
-        let broker_epoch = cluster.brokers[&1].node().control_requests.broker_epoch();
+        let broker_epoch = cluster.brokers[&1].context().control_requests.broker_epoch();
         let connection = cluster.connect(1, INTERNAL).await;
         Self { cluster, connection, controller_epoch, broker_epoch }
     }
@@ -288,7 +288,7 @@ impl TestController {
     }
 
     fn leader_epoch(&self) -> Option<i32> {
-        let partition = self.cluster.brokers[&1].node().replica_manager.partition("t", 0).ok()?;
+        let partition = self.cluster.brokers[&1].context().replica_manager.partition("t", 0).ok()?;
         Some(partition.leader_epoch())
     }
 }
@@ -354,7 +354,7 @@ async fn client_listener_rejects_inter_broker_requests() {
     assert_eq!(connection.call(3, &alter).await.unwrap().error_code, code);
     let as_a_follower = FetchRequest { replica_id: 1, ..Default::default() };
     assert_eq!(connection.call(12, &as_a_follower).await.unwrap().error_code, code);
-    assert!(cluster.brokers[&1].node().metadata_cache.load().controller_epoch() < 99);
+    assert!(cluster.brokers[&1].context().metadata_cache.load().controller_epoch() < 99);
 
     // A single broker has no inter-broker listener, so it rejects all of them.
     let config = BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("alone") };
@@ -383,7 +383,7 @@ async fn reassignment_and_preferred_election_over_the_wire() {
         .await;
     cluster
         .wait("the end of the old replica", |cluster| {
-            cluster.brokers[&2].node().replica_manager.partition("t", 0).is_err()
+            cluster.brokers[&2].context().replica_manager.partition("t", 0).is_err()
         })
         .await;
     let list = ListPartitionReassignmentsRequest { topics: None, ..Default::default() };
@@ -437,10 +437,10 @@ async fn topic_settings_change_through_any_broker() {
         "deleting an unset setting succeeds"
     );
     for broker in cluster.brokers.values() {
-        assert_eq!(broker.node().configs.load().topic_settings("t")["min.insync.replicas"], "2");
+        assert_eq!(broker.context().configs.load().topic_settings("t")["min.insync.replicas"], "2");
     }
     for id in [1, 2] {
-        let partition = cluster.brokers[&id].node().replica_manager.partition("t", 0).unwrap();
+        let partition = cluster.brokers[&id].context().replica_manager.partition("t", 0).unwrap();
         assert_eq!(partition.log().log().lock().config().min_insync_replicas, 2);
     }
 }

@@ -13,7 +13,7 @@ async fn security_55_plain_cluster_refuses_other_programs() {
     let address = cluster.brokers[&1].listener_address(INTERNAL).unwrap();
     let without_login = connect(address).await.unwrap().call(4, &StopReplicaRequest::default()).await;
     assert_eq!(without_login.unwrap_err().kind(), ErrorKind::UnexpectedEof);
-    let other_secret = other.brokers[&1].node().connector.connect(1, "127.0.0.1", address.port()).await;
+    let other_secret = other.brokers[&1].context().connector.connect(1, "127.0.0.1", address.port()).await;
     assert!(other_secret.unwrap_err().to_string().contains("invalid credentials"));
 }
 
@@ -28,6 +28,6 @@ async fn security_55_relayed_login_fails() {
         tokio::io::copy_bidirectional(&mut relay.accept().await?.0, &mut TcpStream::connect(victim).await?)
             .await
     });
-    let relayed = cluster.brokers[&1].node().connector.connect(2, "127.0.0.1", port).await;
+    let relayed = cluster.brokers[&1].context().connector.connect(2, "127.0.0.1", port).await;
     assert_eq!(relayed.unwrap_err().kind(), ErrorKind::PermissionDenied);
 }

@@ -109,14 +109,14 @@ impl TestCluster {
 
     pub(crate) fn all_brokers_known(&self) -> bool {
         let knows_all = |broker: &Broker| {
-            let cache = broker.node().metadata_cache.load();
+            let cache = broker.context().metadata_cache.load();
             self.brokers.keys().all(|id| cache.broker(*id).is_some())
         };
         self.controller().is_some() && self.brokers.values().all(knows_all)
     }
 
     pub(crate) fn controller(&self) -> Option<&Broker> {
-        self.brokers.values().find(|broker| broker.node().controller.is_active())
+        self.brokers.values().find(|broker| broker.context().controller.is_active())
     }
 
     /// Waits until `condition` returns true. `what` names the expected state.
@@ -145,14 +145,14 @@ impl TestCluster {
             assignments: vec![(0, replicas.to_vec())],
             configs: configs.iter().map(set).collect(),
         };
-        let controller = &self.controller().unwrap().node().controller;
+        let controller = &self.controller().unwrap().context().controller;
         controller.create_topics(vec![topic], false, WAIT_TIMEOUT).await.remove(0).unwrap().id
     }
 
     /// The leader and leader epoch of partition 0, as each broker knows them.
     pub(crate) fn leaders(&self, topic: &str) -> BTreeMap<i32, Option<(i32, i32)>> {
         let of = |broker: &Broker| {
-            let cache = broker.node().metadata_cache.load();
+            let cache = broker.context().metadata_cache.load();
             let partition = cache.topic(topic)?.partition(0)?;
             Some((partition.leader, partition.leader_epoch))
         };
@@ -169,7 +169,7 @@ impl TestCluster {
     }
 
     pub(crate) fn serves(&self, id: i32, topic: &str) -> bool {
-        let partition = self.brokers[&id].node().replica_manager.partition(topic, 0);
+        let partition = self.brokers[&id].context().replica_manager.partition(topic, 0);
         partition.is_ok_and(|partition| partition.check_leader(-1).is_ok())
     }
 
@@ -177,7 +177,7 @@ impl TestCluster {
         let address = self.brokers[&id].listener_address(listener).unwrap();
         if listener == INTERNAL {
             return self.brokers[&id]
-                .node()
+                .context()
                 .connector
                 .connect(id, "127.0.0.1", address.port())
                 .await

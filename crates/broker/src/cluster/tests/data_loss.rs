@@ -54,7 +54,7 @@ fn change_byte(segment: &Path) {
 async fn assert_complete(cluster: &EmbeddedCluster) {
     let is_healed = |cluster: &EmbeddedCluster| cluster.is_ready("t") && cluster.isr("t", 0).len() == 3;
     cluster.wait("a full ISR", is_healed).await.unwrap();
-    let size = |broker: &Broker| broker.node().replica_manager.partition("t", 0).unwrap().reader().size();
+    let size = |broker: &Broker| broker.context().replica_manager.partition("t", 0).unwrap().reader().size();
     let sizes: Vec<_> = cluster.brokers.lock().values().map(size).collect();
     let record_bytes = record(&VALUE, Seal::default()).len() as u64;
     assert_eq!(sizes.iter().map(|size| (size / record_bytes) as i64).collect::<Vec<_>>(), [RECORDS; 3]);

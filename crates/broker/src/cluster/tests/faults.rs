@@ -59,7 +59,7 @@ fn connecting(address: SocketAddr) -> JoinHandle<std::io::Result<TcpStream>> {
 }
 
 pub(super) fn end_offset(cluster: &EmbeddedCluster, id: i32) -> i64 {
-    let partition = cluster.brokers.lock()[&id].node().replica_manager.partition("orders", 0).unwrap();
+    let partition = cluster.brokers.lock()[&id].context().replica_manager.partition("orders", 0).unwrap();
     partition.reader().log_end_offset()
 }
 
@@ -115,10 +115,10 @@ async fn connect_into_a_black_hole_hangs() {
 async fn kill_in_a_black_hole_closes_no_connections() {
     let cluster = three_brokers().await;
     let mut client = TcpStream::connect(address(&cluster, 2)).await.unwrap();
-    let node = Arc::downgrade(cluster.brokers.lock()[&2].node());
+    let context = Arc::downgrade(cluster.brokers.lock()[&2].context());
     let (hole, second) = (cluster.black_hole(2).unwrap(), cluster.black_hole(2).unwrap());
     cluster.kill(2).unwrap();
-    cluster.wait("the end of the broker's last task", |_| node.strong_count() == 0).await.unwrap();
+    cluster.wait("the end of the broker's last task", |_| context.strong_count() == 0).await.unwrap();
     assert!(matches!(cluster.restart(2).await, Err(ClusterError::Unreachable(2))));
     let connect_to_it = connecting(address(&cluster, 2));
     drop(hole);
@@ -137,13 +137,13 @@ async fn kill_in_a_black_hole_closes_no_connections() {
 async fn stop_in_a_black_hole_does_not_wait_for_the_controller() {
     let cluster = three_brokers().await;
     let hole = cluster.black_hole(2).unwrap();
-    let node = cluster.brokers.lock()[&2].node().clone();
+    let context = cluster.brokers.lock()[&2].context().clone();
     {
-        let mut leaving = std::pin::pin!(start_controlled_shutdown(&node));
+        let mut leaving = std::pin::pin!(start_controlled_shutdown(&context));
         let asks = poll_fn(|context| Poll::Ready(leaving.as_mut().poll(context).is_pending())).await;
         assert!(!asks, "the broker waits for an unreachable controller");
     }
-    drop(node);
+    drop(context);
     cluster.stop(2).await.unwrap();
     drop(hole);
     cluster.restart(2).await.unwrap();
@@ -155,10 +155,10 @@ async fn stopping_broker_notices_a_new_controller() {
     let cluster = three_brokers().await;
     let controller = cluster.controller().unwrap();
     let other = cluster.broker_ids().into_iter().find(|id| *id != controller).unwrap();
-    let node = cluster.brokers.lock()[&other].node().clone();
+    let context = cluster.brokers.lock()[&other].context().clone();
     let hole;
     {
-        let mut replaced = std::pin::pin!(wait_for_new_controller(&node));
+        let mut replaced = std::pin::pin!(wait_for_new_controller(&context));
         let at_once = poll_fn(|context| Poll::Ready(replaced.as_mut().poll(context).is_ready())).await;
         assert!(!at_once, "there is no new controller yet");
         hole = cluster.black_hole(controller).unwrap();
@@ -167,7 +167,7 @@ async fn stopping_broker_notices_a_new_controller() {
             "the broker still waits for the old controller"
         );
     }
-    drop(node);
+    drop(context);
     cluster.stop(other).await.unwrap();
     assert!((0..3).all(|number| cluster.leader("orders", number) != Some(other)));
     drop(hole);
@@ -204,9 +204,9 @@ async fn broker_on_a_full_disk_serves_after_space_is_freed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_broker_keeps_its_ports_reserved() {
     let cluster = EmbeddedCluster::builder().brokers(2).start().await.unwrap();
-    let node = Arc::downgrade(cluster.brokers.lock()[&2].node());
+    let context = Arc::downgrade(cluster.brokers.lock()[&2].context());
     cluster.kill(2).unwrap();
-    cluster.wait("the end of the broker's last task", |_| node.strong_count() == 0).await.unwrap();
+    cluster.wait("the end of the broker's last task", |_| context.strong_count() == 0).await.unwrap();
     for listener in &cluster.members[&2].config.listeners {
         let refused = TcpStream::connect(listener.bind).await.unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
@@ -414,7 +414,7 @@ async fn slow_disk_delays_only_its_own_writes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_waits_for_the_last_write_of_the_killed_broker() {
     let cluster = three_brokers().await;
-    let writing = cluster.brokers.lock()[&1].node().replica_manager.partition("orders", 0).unwrap();
+    let writing = cluster.brokers.lock()[&1].context().replica_manager.partition("orders", 0).unwrap();
     cluster.kill(1).unwrap();
     let mut restart = Box::pin(cluster.restart(1));
     let early = tokio::time::timeout(Duration::from_millis(200), &mut restart).await;

@@ -145,7 +145,7 @@ async fn paused_broker_is_replaced_and_returns_as_a_follower() {
     cluster.wait("another leader", moved).await.unwrap();
     cluster.wait("it serves", |cluster| cluster.is_ready("orders")).await.unwrap();
     let leads = |cluster: &EmbeddedCluster| {
-        let partition = cluster.brokers.lock()[&paused].node().replica_manager.partition("orders", 0);
+        let partition = cluster.brokers.lock()[&paused].context().replica_manager.partition("orders", 0);
         partition.unwrap().check_leader(-1).is_ok()
     };
     assert!(leads(&cluster), "a paused broker does not learn of the new leader");
@@ -164,12 +164,13 @@ async fn dropped_cluster_ends_its_paused_brokers() {
     let cluster = builder().start().await.unwrap();
     cluster.create_topic("orders", 1, 2).await.unwrap();
     cluster.pause(2).unwrap();
-    let nodes: Vec<_> = cluster.brokers.lock().values().map(|broker| Arc::downgrade(broker.node())).collect();
+    let nodes: Vec<_> =
+        cluster.brokers.lock().values().map(|broker| Arc::downgrade(broker.context())).collect();
     let bootstrap = cluster.bootstrap();
     drop(cluster);
     // The directories are unlocked when the last task has ended.
     let next = builder().start().await.unwrap();
-    assert!(nodes.iter().all(|node| node.upgrade().is_none()), "a task of a broker is still running");
+    assert!(nodes.iter().all(|context| context.upgrade().is_none()), "a task of a broker is still running");
     for address in bootstrap.split(',').filter(|address| !next.bootstrap().contains(address)) {
         assert!(
             tokio::net::TcpStream::connect(address).await.is_err(),

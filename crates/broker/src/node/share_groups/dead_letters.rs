@@ -27,11 +27,15 @@ const PRODUCE_VERSION: i16 = 9;
 const MAX_BATCH_INFLATED: usize = 64 * 1024 * 1024;
 
 /// Copies records to the group's dead-letter topic. Logs a failure.
-pub(super) async fn copy_dead_letters(node: &BrokerContext, share: &SharePartition, letters: &[DeadLetters]) {
-    let settings = node.shares.settings(&share.key.group_id);
+pub(super) async fn copy_dead_letters(
+    broker: &BrokerContext,
+    share: &SharePartition,
+    letters: &[DeadLetters],
+) {
+    let settings = broker.shares.settings(&share.key.group_id);
     let Some(topic) = &settings.dead_letter_topic else { return };
     if let Err(reason) =
-        (DeadLetterQueue { node, share, topic }).copy(letters, settings.copies_dead_records).await
+        (DeadLetterQueue { broker, share, topic }).copy(letters, settings.copies_dead_records).await
     {
         let offsets: Vec<_> = letters.iter().map(|letters| &letters.offsets).collect();
         let (group_id, partition) = (&share.key.group_id, share.log.name());
@@ -40,18 +44,21 @@ pub(super) async fn copy_dead_letters(node: &BrokerContext, share: &SharePartiti
 }
 
 struct DeadLetterQueue<'a> {
-    node: &'a BrokerContext,
+    broker: &'a BrokerContext,
     share: &'a SharePartition,
     topic: &'a str,
 }
 
 impl DeadLetterQueue<'_> {
     async fn copy(&self, letters: &[DeadLetters], with_content: bool) -> Result<(), String> {
-        let Self { node, share, topic } = *self;
+        let Self { broker, share, topic } = *self;
         self.check_topic().await?;
-        let max_bytes =
-            node.configs.load().log_config(&node.config.log, node.config.node_id, topic).max_message_bytes;
-        let (max_bytes, now_ms) = (usize::try_from(max_bytes).unwrap_or(0), node.clock.now_ms());
+        let max_bytes = broker
+            .configs
+            .load()
+            .log_config(&broker.config.log, broker.config.node_id, topic)
+            .max_message_bytes;
+        let (max_bytes, now_ms) = (usize::try_from(max_bytes).unwrap_or(0), broker.clock.now_ms());
         let (mut batch, mut originals) = (BatchBuilder::new(Vec::new()), VecDeque::new());
         for DeadLetters { offsets, delivery_count, is_rejected } in letters {
             let message = if *is_rejected {
@@ -94,23 +101,23 @@ impl DeadLetterQueue<'_> {
 
     /// Checks that the topic is meant for dead letters, because the broker writes to it without an ACL. Creates it if that is allowed.
     async fn check_topic(&self) -> Result<(), String> {
-        let Self { node, topic, .. } = *self;
+        let Self { broker, topic, .. } = *self;
         let setting =
-            |name| node.configs.broker_value(name).or_else(|| node.config.get(name)).unwrap_or_default();
+            |name| broker.configs.broker_value(name).or_else(|| broker.config.get(name)).unwrap_or_default();
         let prefix: String = setting("errors.deadletterqueue.topic.name.prefix");
         if !topic.starts_with(&prefix) {
             return Err(format!("its name must start with `{prefix}`"));
         }
-        if !node.configs.load().cluster.topics.contains_key(topic)
+        if !broker.configs.load().cluster.topics.contains_key(topic)
             && setting(AUTO_CREATE).eq_ignore_ascii_case("true")
         {
-            let mut wanted = auto_create::wanted(node, topic);
+            let mut wanted = auto_create::wanted(broker, topic);
             wanted
                 .configs
                 .push(CreatableTopicConfig { name: TOPIC_ENABLE.to_owned(), value: Some(true.to_string()) });
-            auto_create::create_with(node, vec![wanted]).await;
+            auto_create::create_with(broker, vec![wanted]).await;
         }
-        match node.configs.load().topic_settings(topic).get(TOPIC_ENABLE) {
+        match broker.configs.load().topic_settings(topic).get(TOPIC_ENABLE) {
             Some(value) if value.trim().eq_ignore_ascii_case("true") => Ok(()),
             _ => Err(format!("it must exist and have {TOPIC_ENABLE}=true")),
         }
@@ -118,7 +125,7 @@ impl DeadLetterQueue<'_> {
 
     /// Repeats the write while the topic is unavailable, because the group never delivers these records again.
     async fn send(&self, batch: BatchBuilder) -> Result<(), String> {
-        let Self { node, share, topic } = *self;
+        let Self { broker, share, topic } = *self;
         let (records, mut retries) = (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
         while let Err(error) = self.produce(records.clone()).await {
             if !error.is_retriable() {
@@ -128,7 +135,7 @@ impl DeadLetterQueue<'_> {
                 continue;
             }
             share.check().map_err(|code| format!("{code}: the next leader of the partition copies them"))?;
-            if node.shares.settings(&share.key.group_id).dead_letter_topic.as_deref() != Some(topic) {
+            if broker.shares.settings(&share.key.group_id).dead_letter_topic.as_deref() != Some(topic) {
                 return Err(format!("{error}, and the group no longer uses this topic"));
             }
             self.check_topic().await?;
@@ -140,12 +147,12 @@ impl DeadLetterQueue<'_> {
 
     /// Appends a batch with acks=all.
     async fn produce(&self, records: Bytes) -> Result<(), ErrorCode> {
-        let Self { node, share, topic } = *self;
-        let (snapshot, wait) = (node.metadata_cache.snapshot(), node.shares.config.write_timeout);
+        let Self { broker, share, topic } = *self;
+        let (snapshot, wait) = (broker.metadata_cache.snapshot(), broker.shares.config.write_timeout);
         let partitions = snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
         let index = share.key.partition % partitions.unwrap_or(0).max(1);
         let leader = snapshot.leader(topic, index).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
-        if leader.id == node.config.node_id {
+        if leader.id == broker.config.node_id {
             return timeout(wait, self.append_here(index, records))
                 .await
                 .unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
@@ -161,7 +168,7 @@ impl DeadLetterQueue<'_> {
                 ..Default::default()
             }],
         };
-        let response = node.share_channels.call(leader, BROKER_CLIENT_ID, PRODUCE_VERSION, &request).await;
+        let response = broker.share_channels.call(leader, BROKER_CLIENT_ID, PRODUCE_VERSION, &request).await;
         let code = response
             .ok()
             .and_then(|response| Some(response.responses.first()?.partition_responses.first()?.error_code));
@@ -172,9 +179,9 @@ impl DeadLetterQueue<'_> {
     }
 
     async fn append_here(&self, index: i32, records: Bytes) -> Result<(), ErrorCode> {
-        let log = self.node.replica_manager.partition(self.topic, index)?;
+        let log = self.broker.replica_manager.partition(self.topic, index)?;
         let (origin, now_ms, now) =
-            (AppendOrigin::Client, self.node.clock.now_ms(), self.node.replica_manager.now());
+            (AppendOrigin::Client, self.broker.clock.now_ms(), self.broker.replica_manager.now());
         let append =
             LeaderAppend { records, origin, check: None, led_since: None, acks_all: true, now_ms, now };
         let appended = log.append(append).await.map_err(|rejection| rejection.code)?;

@@ -20,18 +20,18 @@ const LATEST: i64 = -1;
 
 /// Sends a change to the share coordinators, and completes it in the group.
 pub(crate) async fn apply_state_change(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     group_id: &str,
     change: ShareStateChange,
 ) -> Result<(), ErrorCode> {
-    if node.metadata_cache.load().topic(SHARE_STATE_TOPIC).is_none() {
-        auto_create::create(node, vec![SHARE_STATE_TOPIC.to_owned()]).await;
+    if broker.metadata_cache.load().topic(SHARE_STATE_TOPIC).is_none() {
+        auto_create::create(broker, vec![SHARE_STATE_TOPIC.to_owned()]).await;
     }
-    let sent = send_change(&StatePersister { node, group_id }, &change).await;
+    let sent = send_change(&StatePersister { broker, group_id }, &change).await;
     if let Err(error) = sent {
         tracing::warn!(group_id, %error, "cannot change the state of a share group in {SHARE_STATE_TOPIC}");
     }
-    let completed = node.groups.submit_to_share_group(group_id, move |context, id| {
+    let completed = broker.groups.submit_to_share_group(group_id, move |context, id| {
         share_state::complete(context, id, sent.is_ok().then_some(change));
         sent
     });
@@ -77,24 +77,24 @@ fn with_input<'a, T: Clone>(
 }
 
 /// Deletes a share group without members, with its state.
-pub(crate) async fn delete_share_group(node: &BrokerContext, group_id: &str) -> Result<(), ErrorCode> {
-    let begun = node
+pub(crate) async fn delete_share_group(broker: &BrokerContext, group_id: &str) -> Result<(), ErrorCode> {
+    let begun = broker
         .groups
         .submit_to_share_group(group_id, |context, id| share_state::begin_delete(context, id, None));
-    apply_state_change(node, group_id, begun.await.receive().await?).await?;
-    node.groups.submit_to_share_group(group_id, share_state::delete_group).await.receive().await
+    apply_state_change(broker, group_id, begun.await.receive().await?).await?;
+    broker.groups.submit_to_share_group(group_id, share_state::delete_group).await.receive().await
 }
 
 /// Returns the start offset and the lag of those partitions that have a state (KIP-1226).
 pub(crate) async fn describe_offsets(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     group_id: &str,
     partitions: &BTreeSet<TopicIdPartition>,
 ) -> Result<BTreeMap<TopicIdPartition, DescribeShareGroupOffsetsResponsePartition>, ErrorCode> {
-    let persister = StatePersister { node, group_id };
+    let persister = StatePersister { broker, group_id };
     let summaries =
         persister.call::<ReadShareGroupStateSummaryRequest>(with_input(partitions, Default::default())).await;
-    let ends = high_watermarks(node, partitions).await;
+    let ends = high_watermarks(broker, partitions).await;
     let existing =
         summaries.into_iter().filter(|(_, summary)| *summary != Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let described = existing.map(|(key, summary)| {
@@ -115,27 +115,27 @@ pub(crate) async fn describe_offsets(
 
 /// Asks the leaders. Partitions whose leader does not answer are left out.
 async fn high_watermarks(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     partitions: &BTreeSet<TopicIdPartition>,
 ) -> BTreeMap<TopicIdPartition, i64> {
-    let snapshot = node.metadata_cache.snapshot();
+    let snapshot = broker.metadata_cache.snapshot();
     let (mut ends, mut leaders) = (BTreeMap::new(), BTreeMap::new());
     for &(id, partition_index) in partitions {
         let Some(topic) = snapshot.topic_by_id(id) else { continue };
         let Some(leader) = snapshot.leader(&topic.name, partition_index) else { continue };
-        if leader.id != node.config.node_id {
+        if leader.id != broker.config.node_id {
             let partitions =
                 vec![ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() }];
             let asked = ListOffsetsTopic { name: topic.name.to_string(), partitions };
             leaders.entry(leader.id).or_insert((leader, Vec::new())).1.push(asked);
-        } else if let Ok(log) = node.replica_manager.partition(&topic.name, partition_index) {
+        } else if let Ok(log) = broker.replica_manager.partition(&topic.name, partition_index) {
             ends.insert((id, partition_index), log.high_watermark());
         }
     }
     for (leader, topics) in leaders.into_values() {
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         let response =
-            node.share_channels.call(leader, BROKER_CLIENT_ID, LIST_OFFSETS_VERSION, &request).await;
+            broker.share_channels.call(leader, BROKER_CLIENT_ID, LIST_OFFSETS_VERSION, &request).await;
         for listed in response.unwrap_or_default().topics {
             let Some(topic) = snapshot.topic(&listed.name) else { continue };
             let found = listed.partitions.iter().filter(|partition| partition.error_code.is_ok());

@@ -23,20 +23,21 @@ use crate::tasks::blocking;
 
 /// Attaches a session to a share partition, and loads that if it is not in memory.
 pub(crate) fn attach(
-    node: &Arc<BrokerContext>,
+    broker: &Arc<BrokerContext>,
     group_id: &str,
     log: Arc<Partition>,
 ) -> Result<ShareAttachment, ErrorCode> {
-    let (attachment, is_new) = node.shares.attach(group_id, log)?;
+    let (attachment, is_new) = broker.shares.attach(group_id, log)?;
     if is_new {
-        node.request_tasks
-            .spawn(SharePartitionTask { node: Arc::clone(node), share: Arc::clone(&attachment.0) }.run());
+        broker
+            .request_tasks
+            .spawn(SharePartitionTask { broker: Arc::clone(broker), share: Arc::clone(&attachment.0) }.run());
     }
     Ok(attachment)
 }
 
 struct SharePartitionTask {
-    node: Arc<BrokerContext>,
+    broker: Arc<BrokerContext>,
     share: Arc<SharePartition>,
 }
 
@@ -51,12 +52,12 @@ impl SharePartitionTask {
         if let Err(error) = outcome {
             tracing::debug!(share_partition = %self.share.key, %error, "unloading a share partition");
             self.share.update(|state| state.error = Some(error));
-            self.node.shares.try_remove(&self.share);
+            self.broker.shares.try_remove(&self.share);
         }
     }
 
     fn settings(&self) -> ShareGroupSettings {
-        self.node.shares.settings(&self.share.key.group_id)
+        self.broker.shares.settings(&self.share.key.group_id)
     }
 
     /// Ends when the partition is unused and saved. The first write also saves a new start offset, before any record is delivered.
@@ -65,7 +66,7 @@ impl SharePartitionTask {
         loop {
             let needs_write = share
                 .wait_for(|state| (state.needs_write() || state.is_unused()).then(|| state.needs_write()));
-            if !needs_write.await && self.node.shares.try_remove(share) {
+            if !needs_write.await && self.broker.shares.try_remove(share) {
                 return Ok(());
             }
             let (version, attachments, (start_offset, changes)) = share
@@ -82,7 +83,7 @@ impl SharePartitionTask {
 
     /// Reads the state, which fences earlier leaders. Returns the state epoch.
     async fn load(&self) -> Result<i32, ErrorCode> {
-        if !self.node.configs.load().cluster.topics.contains_key(SHARE_STATE_TOPIC) {
+        if !self.broker.configs.load().cluster.topics.contains_key(SHARE_STATE_TOPIC) {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         }
         loop {
@@ -115,7 +116,7 @@ impl SharePartitionTask {
     async fn reset_offset(&self) -> Result<i64, ErrorCode> {
         let (group_id, log) = (&self.share.key.group_id, Arc::clone(&self.share.log));
         let (earliest, latest) = (log.reader().log_start_offset(), log.high_watermark());
-        let reset = ShareOffsetReset::of_group(self.node.configs.load().group_settings(group_id));
+        let reset = ShareOffsetReset::of_group(self.broker.configs.load().group_settings(group_id));
         match reset.unwrap_or(ShareOffsetReset::Latest) {
             ShareOffsetReset::Earliest => Ok(earliest),
             ShareOffsetReset::Latest => {
@@ -126,7 +127,7 @@ impl SharePartitionTask {
             }
             ShareOffsetReset::ByDuration(age) => {
                 let since_ms =
-                    self.node.clock.now_ms().saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX));
+                    self.broker.clock.now_ms().saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX));
                 match blocking(move || log.reader().offset_for_timestamp(since_ms.max(0))).await {
                     Ok(Ok(found)) => Ok(found.map_or(latest, |found| found.offset.min(latest))),
                     _ => Err(ErrorCode::KAFKA_STORAGE_ERROR),
@@ -142,7 +143,7 @@ impl SharePartitionTask {
     ) -> Result<R::Output, ErrorCode> {
         let (key, mut input) = (&self.share.key, R::Input::default());
         fill(&mut input);
-        let persister = StatePersister { node: &self.node, group_id: &key.group_id };
+        let persister = StatePersister { broker: &self.broker, group_id: &key.group_id };
         loop {
             self.share.check()?;
             // Boxed, so that the task of an idle partition is small.
@@ -174,7 +175,7 @@ impl SharePartitionTask {
                 Some(Vec::from_iter(state.records.dead_letters())).filter(|letters| !letters.is_empty())
             });
             let letters = letters.await;
-            Box::pin(copy_dead_letters(&self.node, &self.share, &letters)).await;
+            Box::pin(copy_dead_letters(&self.broker, &self.share, &letters)).await;
             self.share.update(|state| letters.into_iter().for_each(|letters| state.records.archive(letters)));
         }
     }

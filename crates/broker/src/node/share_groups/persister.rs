@@ -35,7 +35,7 @@ impl RetrySchedule {
 }
 
 pub(super) struct StatePersister<'a> {
-    pub(super) node: &'a BrokerContext,
+    pub(super) broker: &'a BrokerContext,
     pub(super) group_id: &'a str,
 }
 
@@ -68,23 +68,27 @@ impl StatePersister<'_> {
 
     /// Sends one request to each broker. Partitions without a response have no result.
     async fn send<R: StateOperation>(&self, parts: &BTreeMap<TopicIdPartition, R::Input>) -> StateResults<R> {
-        let Self { node, group_id } = *self;
-        let snapshot = node.metadata_cache.snapshot();
+        let Self { broker, group_id } = *self;
+        let snapshot = broker.metadata_cache.snapshot();
         let mut brokers = BTreeMap::new();
         for (key, input) in parts {
             let number =
-                node.share_coordinator.partition_for(&SharePartitionKey::new(group_id, *key).to_string());
-            if let Some(broker) = number.and_then(|number| snapshot.leader(SHARE_STATE_TOPIC, number)) {
-                brokers.entry(broker.id).or_insert((broker, Vec::new())).1.push((*key, input.clone()));
+                broker.share_coordinator.partition_for(&SharePartitionKey::new(group_id, *key).to_string());
+            if let Some(coordinator) = number.and_then(|number| snapshot.leader(SHARE_STATE_TOPIC, number)) {
+                brokers
+                    .entry(coordinator.id)
+                    .or_insert((coordinator, Vec::new()))
+                    .1
+                    .push((*key, input.clone()));
             }
         }
         let mut results = BTreeMap::new();
-        for (broker, parts) in brokers.into_values() {
+        for (coordinator, parts) in brokers.into_values() {
             let request = R::from_parts(group_id, parts);
-            if broker.id == node.config.node_id {
-                results.extend(submit_state_request(&node.share_coordinator, &request).await);
+            if coordinator.id == broker.config.node_id {
+                results.extend(submit_state_request(&broker.share_coordinator, &request).await);
             } else if let Ok(response) =
-                node.share_channels.call(broker, BROKER_CLIENT_ID, R::VERSIONS.max, &request).await
+                broker.share_channels.call(coordinator, BROKER_CLIENT_ID, R::VERSIONS.max, &request).await
             {
                 results.extend(R::from_response(response));
             }

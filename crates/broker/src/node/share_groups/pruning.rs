@@ -14,18 +14,18 @@ use crate::replica_manager::{Partition, error_code};
 use crate::tasks::blocking;
 
 /// Prunes the led partitions that have grown, once in each share.coordinator.state.topic.prune.interval.ms.
-pub(crate) async fn prune_state_topic(node: Arc<BrokerContext>) {
+pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
     let mut pruned_ends = BTreeMap::new();
     loop {
-        sleep(node.shares.config.state_topic.prune_interval).await;
+        sleep(broker.shares.config.state_topic.prune_interval).await;
         for (number, (log, led_since)) in
-            node.replica_manager.led_partitions(SHARE_STATE_TOPIC).collect::<Vec<_>>()
+            broker.replica_manager.led_partitions(SHARE_STATE_TOPIC).collect::<Vec<_>>()
         {
             let pruned_end = pruned_ends.entry(number).or_insert(0);
             if *pruned_end == log.reader().log_end_offset() {
                 continue;
             }
-            match prune(&node, log, led_since).await {
+            match prune(&broker, log, led_since).await {
                 Ok(end) => *pruned_end = end,
                 Err(error) => tracing::debug!(number, %error, "cannot prune {SHARE_STATE_TOPIC}"),
             }
@@ -34,12 +34,12 @@ pub(crate) async fn prune_state_topic(node: Arc<BrokerContext>) {
 }
 
 /// Writes a snapshot of each state, and deletes all records before them. Returns the log end offset that results without other writes.
-async fn prune(node: &BrokerContext, log: Arc<Partition>, led_since: i32) -> Result<i64, ErrorCode> {
+async fn prune(broker: &BrokerContext, log: Arc<Partition>, led_since: i32) -> Result<i64, ErrorCode> {
     let replaced_end = log.reader().log_end_offset();
     let (mut pruned_end, mut last) = (replaced_end, None);
     loop {
         let written =
-            node.share_coordinator.submit(log.name().partition, OperationKey::All, |context, to| {
+            broker.share_coordinator.submit(log.name().partition, OperationKey::All, |context, to| {
                 snapshot_after(context, to, last);
             });
         let mut keys = written.await.receive().await?;

@@ -20,18 +20,18 @@ struct OpenTransaction {
 }
 
 /// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps, because producers choose them.
-pub(crate) async fn report_hanging(node: Arc<BrokerContext>) {
+pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
     let (mut open, mut reported) = (BTreeSet::new(), BTreeSet::new());
     loop {
-        sleep(node.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
+        sleep(broker.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
         let mut unknown = Vec::new();
-        for old in &(&open_transactions(&node).await & &open) - &reported {
-            if is_known(&node, &old).await == Some(false) {
+        for old in &(&open_transactions(&broker).await & &open) - &reported {
+            if is_known(&broker, &old).await == Some(false) {
                 unknown.push(old);
             }
         }
         // A transaction may have ended while the coordinators were asked.
-        open = open_transactions(&node).await;
+        open = open_transactions(&broker).await;
         reported.retain(|transaction| open.contains(transaction));
         for hanging in unknown.into_iter().filter(|transaction| open.contains(transaction)) {
             let OpenTransaction { partition: TopicPartition { topic, partition }, producer_id, first_offset } =
@@ -47,9 +47,9 @@ pub(crate) async fn report_hanging(node: Arc<BrokerContext>) {
 }
 
 /// Returns the open transactions of the partitions that this broker leads.
-async fn open_transactions(node: &BrokerContext) -> BTreeSet<OpenTransaction> {
+async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> {
     let mut open = BTreeSet::new();
-    for partition in node.replica_manager.partitions() {
+    for partition in broker.replica_manager.partitions() {
         if partition.last_stable_offset() == partition.high_watermark() {
             continue;
         }
@@ -66,27 +66,31 @@ async fn open_transactions(node: &BrokerContext) -> BTreeSet<OpenTransaction> {
 }
 
 /// Whether a coordinator will end the transaction. None if one of them is not available.
-async fn is_known(node: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
-    let snapshot = node.metadata_cache.snapshot();
+async fn is_known(broker: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
+    let snapshot = broker.metadata_cache.snapshot();
     let Some(topic) = snapshot.topic(TRANSACTION_STATE_TOPIC) else { return Some(false) };
     let coordinators: BTreeSet<i32> = topic.partitions().iter().map(|partition| partition.leader).collect();
     for coordinator in coordinators {
-        if is_known_to(node, snapshot.broker(coordinator)?, open).await? {
+        if is_known_to(broker, snapshot.broker(coordinator)?, open).await? {
             return Some(true);
         }
     }
     Some(false)
 }
 
-async fn is_known_to(node: &BrokerContext, coordinator: &BrokerInfo, open: &OpenTransaction) -> Option<bool> {
+async fn is_known_to(
+    broker: &BrokerContext,
+    coordinator: &BrokerInfo,
+    open: &OpenTransaction,
+) -> Option<bool> {
     let OpenTransaction { partition: name, producer_id, .. } = open.clone();
-    if coordinator.id == node.config.node_id {
-        let listed = node
+    if coordinator.id == broker.config.node_id {
+        let listed = broker
             .transactions
             .list(move |known| known.producer.id == producer_id && known.partitions.contains(&name));
         return Some(!listed.await.ok()?.is_empty());
     }
-    let pool = &node.transaction_channels.to_coordinators;
+    let pool = &broker.transaction_channels.to_coordinators;
     let list = ListTransactionsRequest { producer_id_filters: vec![producer_id], ..Default::default() };
     let mut listed = pool
         .call(coordinator, BROKER_CLIENT_ID, 0, &list)

@@ -29,33 +29,33 @@ const FINAL_RESULTS: [ErrorCode; 3] =
     [ErrorCode::NONE, ErrorCode::INVALID_PRODUCER_EPOCH, ErrorCode::TRANSACTION_COORDINATOR_FENCED];
 
 /// Runs a task for each transaction that needs markers. Dropping the future ends all of them.
-pub(crate) async fn send_markers(node: Arc<BrokerContext>) {
+pub(crate) async fn send_markers(broker: Arc<BrokerContext>) {
     let mut tasks = JoinSet::new();
-    while let Some(decided) = node.transactions.next_decided().await {
+    while let Some(decided) = broker.transactions.next_decided().await {
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(node.gate.guard(complete_transaction(Arc::clone(&node), decided)));
+        tasks.spawn(broker.gate.guard(complete_transaction(Arc::clone(&broker), decided)));
     }
 }
 
-async fn complete_transaction(node: Arc<BrokerContext>, decided: DecidedTransaction) {
+async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransaction) {
     let (mut written, mut backoff) = (BTreeSet::new(), MIN_BACKOFF);
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
         // The answer waits for the replication of the decision. Before that, the next coordinator could decide differently.
-        match node.transactions.pending_markers(&decided).await.receive().await {
+        match broker.transactions.pending_markers(&decided).await.receive().await {
             Ok((marker, partitions)) => {
-                let results = send_to_leaders(&node, marker, &partitions - &written).await;
+                let results = send_to_leaders(&broker, marker, &partitions - &written).await;
                 let done = results.iter().filter(|(_, code)| FINAL_RESULTS.contains(code));
                 written.extend(done.map(|(name, _)| name.clone()));
                 let Some(partition) = partitions.difference(&written).next() else {
-                    return node.transactions.complete_transaction(decided).await;
+                    return broker.transactions.complete_transaction(decided).await;
                 };
                 if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
                     let error = results.get(partition).unwrap_or(&ErrorCode::LEADER_NOT_AVAILABLE);
                     tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a marker: the id is blocked until a retry succeeds");
                 }
             }
-            Err(_) if node.transactions.is_deposed(&decided) => return,
+            Err(_) if broker.transactions.is_deposed(&decided) => return,
             Err(error) => tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet"),
         }
         sleep(backoff).await;
@@ -65,18 +65,19 @@ async fn complete_transaction(node: Arc<BrokerContext>, decided: DecidedTransact
 
 /// Sends one request to each leader. Returns the results of the leaders that responded.
 async fn send_to_leaders(
-    node: &Arc<BrokerContext>,
+    broker: &Arc<BrokerContext>,
     marker: TxnMarker,
     partitions: BTreeSet<TopicPartition>,
 ) -> BTreeMap<TopicPartition, ErrorCode> {
     let mut by_leader = BTreeMap::<i32, BTreeSet<TopicPartition>>::new();
     for name in partitions {
-        if let Some(leader) = node.metadata_cache.load().leader(&name.topic, name.partition) {
+        if let Some(leader) = broker.metadata_cache.load().leader(&name.topic, name.partition) {
             by_leader.entry(leader.id).or_default().insert(name);
         }
     }
-    let send =
-        |(leader, partitions)| node.gate.guard(send_to_leader(Arc::clone(node), leader, marker, partitions));
+    let send = |(leader, partitions)| {
+        broker.gate.guard(send_to_leader(Arc::clone(broker), leader, marker, partitions))
+    };
     let mut requests: JoinSet<_> = by_leader.into_iter().map(send).collect();
     let mut all = BTreeMap::new();
     while let Some(results) = requests.join_next().await {
@@ -86,13 +87,13 @@ async fn send_to_leaders(
 }
 
 async fn send_to_leader(
-    node: Arc<BrokerContext>,
+    broker: Arc<BrokerContext>,
     leader: i32,
     marker: TxnMarker,
     partitions: BTreeSet<TopicPartition>,
 ) -> BTreeMap<TopicPartition, ErrorCode> {
-    if leader == node.config.node_id {
-        return write_markers(&node, marker, partitions, None).await;
+    if leader == broker.config.node_id {
+        return write_markers(&broker, marker, partitions, None).await;
     }
     let markers = vec![WritableTxnMarker {
         producer_id: marker.producer.id,
@@ -105,10 +106,10 @@ async fn send_to_leader(
         coordinator_epoch: marker.end.coordinator_epoch,
         transaction_version: if marker.bumps_epoch { 2 } else { 0 },
     }];
-    let (channels, snapshot) = (&node.transaction_channels, node.metadata_cache.snapshot());
+    let (channels, snapshot) = (&broker.transaction_channels, broker.metadata_cache.snapshot());
     let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
     let client_id =
-        channels.fence.client_id(node.config.node_id, node.replica_manager.broker_epoch(), leader.id);
+        channels.fence.client_id(broker.config.node_id, broker.replica_manager.broker_epoch(), leader.id);
     let Ok(response) =
         channels.to_leaders.call(leader, &client_id, VERSION, &WriteTxnMarkersRequest { markers }).await
     else {
@@ -127,16 +128,16 @@ async fn send_to_leader(
 
 /// Appends a marker to partitions that this broker leads, and waits for its replication. `sender` is the client id of another broker.
 pub(crate) async fn write_markers(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     marker: TxnMarker,
     partitions: BTreeSet<TopicPartition>,
     sender: Option<&str>,
 ) -> BTreeMap<TopicPartition, ErrorCode> {
     let mut appended = Vec::with_capacity(partitions.len());
     for name in partitions {
-        let is_current = sender.is_none_or(|sender| node.transaction_channels.fence.admit(sender));
+        let is_current = sender.is_none_or(|sender| broker.transaction_channels.fence.admit(sender));
         let replication = if is_current {
-            append_marker(node, marker, &name).await
+            append_marker(broker, marker, &name).await
         } else {
             Err(ErrorCode::REQUEST_TIMED_OUT)
         };
@@ -152,21 +153,21 @@ pub(crate) async fn write_markers(
 
 /// Returns a future that waits for the replication.
 async fn append_marker(
-    node: &BrokerContext,
+    broker: &BrokerContext,
     marker: TxnMarker,
     name: &TopicPartition,
 ) -> Result<BoxFuture<'static, Result<(), ErrorCode>>, ErrorCode> {
-    let partition = node.replica_manager.partition(&name.topic, name.partition);
+    let partition = broker.replica_manager.partition(&name.topic, name.partition);
     let partition =
-        partition.map_err(|code| node.error_for_other_replicas(&name.topic, name.partition, code))?;
+        partition.map_err(|code| broker.error_for_other_replicas(&name.topic, name.partition, code))?;
     if name.topic == OFFSETS_TOPIC {
         partition.check_leader(-1)?;
-        return Ok(Box::pin(node.groups.write_marker(name.partition, marker).await.receive()));
+        return Ok(Box::pin(broker.groups.write_marker(name.partition, marker).await.receive()));
     }
     if is_internal_topic(&name.topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
-    let now_ms = node.clock.now_ms();
+    let now_ms = broker.clock.now_ms();
     let append = LeaderAppend {
         records: marker.to_batch(now_ms),
         origin: AppendOrigin::Coordinator,
@@ -174,7 +175,7 @@ async fn append_marker(
         led_since: None,
         acks_all: true,
         now_ms,
-        now: node.replica_manager.now(),
+        now: broker.replica_manager.now(),
     };
     let appended = partition.append(append).await.map_err(|rejection| rejection.code)?;
     let deadline = Instant::now() + REPLICATION_TIMEOUT;

@@ -27,7 +27,7 @@ pub(crate) type VerifiedPartitions = BTreeMap<TopicPartition, Result<Option<Tran
 
 /// The transaction of a Produce or TxnOffsetCommit request.
 pub(crate) struct Verification<'a> {
-    pub(crate) node: &'a BrokerContext,
+    pub(crate) broker: &'a BrokerContext,
     pub(crate) transactional_id: &'a str,
     pub(crate) producer: ProducerInstance,
     /// Whether the version of the request makes the leader add partitions to the transaction.
@@ -37,10 +37,10 @@ pub(crate) struct Verification<'a> {
 impl Verification<'_> {
     /// Verifies partitions, each with the first sequence number of its batch, in at most one request to the coordinator.
     pub(crate) async fn run(&self, batches: Vec<(Arc<Partition>, i32)>) -> VerifiedPartitions {
-        let (config, producer) = (&self.node.config.transactions, self.producer);
+        let (config, producer) = (&self.broker.config.transactions, self.producer);
         if !self.adds_partitions
             && !self
-                .node
+                .broker
                 .configs
                 .broker_value("transaction.partition.verification.enable")
                 .unwrap_or(config.partition_verification)
@@ -79,7 +79,7 @@ impl Verification<'_> {
         &self,
         partitions: &BTreeSet<TopicPartition>,
     ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
-        let config = &self.node.config.transactions;
+        let config = &self.broker.config.transactions;
         let (started_at, mut backoff) = (Instant::now(), MIN_BACKOFF);
         loop {
             let error = match self.ask_coordinator(partitions).await {
@@ -107,16 +107,16 @@ impl Verification<'_> {
         &self,
         partitions: &BTreeSet<TopicPartition>,
     ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
-        let Self { node, transactional_id, producer, adds_partitions } = *self;
-        let snapshot = node.metadata_cache.snapshot();
-        let number = node.transactions.runtime().partition_for(transactional_id);
+        let Self { broker, transactional_id, producer, adds_partitions } = *self;
+        let snapshot = broker.metadata_cache.snapshot();
+        let number = broker.transactions.runtime().partition_for(transactional_id);
         let coordinator = number.and_then(|number| snapshot.leader(TRANSACTION_STATE_TOPIC, number));
         let coordinator = coordinator.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        if coordinator.id == node.config.node_id {
+        if coordinator.id == broker.config.node_id {
             let mode =
                 if adds_partitions { AddPartitionsMode::ByLeader } else { AddPartitionsMode::VerifyOnly };
             let add = AddPartitions { sender: producer, partitions: partitions.clone(), mode };
-            return node.transactions.add_partitions(transactional_id, add).await.receive().await;
+            return broker.transactions.add_partitions(transactional_id, add).await.receive().await;
         }
         let transactions = vec![AddPartitionsToTxnTransaction {
             transactional_id: transactional_id.to_owned(),
@@ -126,7 +126,7 @@ impl Verification<'_> {
             topics: by_topic(partitions, |name, partitions| AddPartitionsToTxnTopic { name, partitions }),
         }];
         let request = AddPartitionsToTxnRequest { transactions, ..Default::default() };
-        let response = node
+        let response = broker
             .transaction_channels
             .to_coordinators
             .call(coordinator, BROKER_CLIENT_ID, VERSION, &request)

@@ -74,7 +74,7 @@ impl Produced {
 }
 
 fn log(cluster: &TestCluster, id: i32) -> Option<Bytes> {
-    let partition = cluster.brokers[&id].node().replica_manager.partition("t", 0).ok()?;
+    let partition = cluster.brokers[&id].context().replica_manager.partition("t", 0).ok()?;
     Some(partition.reader().read(0, usize::MAX, i64::MAX, true).unwrap().records)
 }
 

@@ -50,7 +50,7 @@ impl Trio {
             };
             let broker = Broker::start(config.clone()).await.unwrap();
             configs.insert(id, config);
-            infos.push(broker.node().metadata_cache.load().broker(id).unwrap().clone());
+            infos.push(broker.context().metadata_cache.load().broker(id).unwrap().clone());
             brokers.insert(id, broker);
         }
         Self { brokers, configs, infos, epoch: 0 }
@@ -59,7 +59,7 @@ impl Trio {
     fn set_min_isr(&self, min: &str) {
         let configs = BTreeMap::from([("min.insync.replicas".to_owned(), min.to_owned())]);
         for broker in self.brokers.values() {
-            broker.node().configs.set_topic("t", &configs);
+            broker.context().configs.set_topic("t", &configs);
         }
     }
 
@@ -99,10 +99,10 @@ impl Trio {
         };
         let roles = LeaderAndIsrTopic { name: "t".into(), id: TOPIC, partitions: vec![(0, state)] };
         for id in recipients {
-            let node = self.brokers[id].node().clone();
-            node.metadata_cache.update(&update).unwrap();
+            let context = self.brokers[id].context().clone();
+            context.metadata_cache.update(&update).unwrap();
             let roles = roles.clone();
-            tokio::task::spawn_blocking(move || node.replica_manager.become_leader_or_follower(&[roles]))
+            tokio::task::spawn_blocking(move || context.replica_manager.become_leader_or_follower(&[roles]))
                 .await
                 .unwrap();
         }
@@ -113,12 +113,12 @@ impl Trio {
     }
 
     fn log(&self, id: i32) -> Bytes {
-        let partition = self.brokers[&id].node().replica_manager.partition("t", 0).unwrap();
+        let partition = self.brokers[&id].context().replica_manager.partition("t", 0).unwrap();
         partition.reader().read(0, usize::MAX, i64::MAX, true).unwrap().records
     }
 
     fn high_watermark(&self, id: i32) -> i64 {
-        self.brokers[&id].node().replica_manager.partition("t", 0).unwrap().high_watermark()
+        self.brokers[&id].context().replica_manager.partition("t", 0).unwrap().high_watermark()
     }
 }
 
@@ -235,7 +235,7 @@ async fn replication_26_isr_shrink_after_the_append_is_a_timeout() {
     // Broker 2 never fetches, so the leader asks the controller to remove it from the ISR.
     trio.elect(1, &[1, 2], &[1]).await;
     let mut client = trio.client(1).await;
-    let manager = trio.brokers[&1].node().replica_manager.clone();
+    let manager = trio.brokers[&1].context().replica_manager.clone();
     let partition = manager.partition("t", 0).unwrap();
     let (produced, ()) = tokio::join!(client.produce_for(batch("one"), -1, 100), async {
         appended(&partition).await;
@@ -310,7 +310,7 @@ async fn replication_28_waiting_requests_get_the_new_leader() {
     let mut trio = Trio::start().await;
     trio.elect(1, &IDS, &[1]).await;
     let (mut producer, mut consumer) = (trio.client(1).await, trio.client(1).await);
-    let partition = trio.brokers[&1].node().replica_manager.partition("t", 0).unwrap();
+    let partition = trio.brokers[&1].context().replica_manager.partition("t", 0).unwrap();
     let (produced, fetched, ()) =
         tokio::join!(producer.produce_for(batch("lost"), -1, 60_000), consumer.fetch_for(0, 60_000), async {
             appended(&partition).await;

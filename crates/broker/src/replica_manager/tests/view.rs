@@ -67,7 +67,7 @@ async fn fetch_during(change: fn(&ReplicaManager, Arc<Partition>)) -> PartitionD
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
     let config = BrokerConfig { file_system: Arc::new(disk.clone()), ..BrokerConfig::new("broker") };
     let broker = Broker::start(config).await.unwrap();
-    let manager = Arc::clone(&broker.node().replica_manager);
+    let manager = Arc::clone(&broker.context().replica_manager);
     manager.become_leader_or_follower(&[role(OLD, OWN, 0, &[OWN])]);
     let partition = manager.partition("t", 0).unwrap();
     append_aborted(&partition);

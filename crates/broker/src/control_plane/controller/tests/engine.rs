@@ -337,12 +337,12 @@ fn one_invalid_setting_rejects_all_changes() {
 async fn single_broker_becomes_the_controller_again() {
     let file_system = MemoryFileSystem::shared();
     let broker = Broker::start(BrokerConfig { file_system, ..BrokerConfig::new("alone") }).await.unwrap();
-    let controller = broker.node().controller.clone();
+    let controller = broker.context().controller.clone();
     // A timer may elect the broker again at once.
     controller.clone().resign_from(1).await;
     controller.create_topics(vec![create("t")], false, Duration::from_secs(90)).await.remove(0).unwrap();
     assert!(controller.is_active());
-    assert!(broker.node().registry.cluster_state().controller_epoch > 1, "it was elected again");
+    assert!(broker.context().registry.cluster_state().controller_epoch > 1, "it was elected again");
     broker.shutdown().await.unwrap();
 }
 

@@ -191,7 +191,7 @@ async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {
     assert_eq!(client.call(7, &create_topic(1)).await.unwrap().topics[0].error_code, ErrorCode::NONE);
     cluster.create(OFFSETS_TOPIC, &[2]).await;
     {
-        let replica_manager = &cluster.brokers[&2].node().replica_manager;
+        let replica_manager = &cluster.brokers[&2].context().replica_manager;
         let partition = replica_manager.partition(OFFSETS_TOPIC, 0).unwrap();
         let append = LeaderAppend {
             check: None,
@@ -209,7 +209,7 @@ async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {
     cluster.start_broker(2).await;
     assert_eq!(offset_at_coordinator(&cluster).await, 7);
     let has_written_again = |cluster: &TestCluster| {
-        let partition = cluster.brokers[&2].node().replica_manager.partition(OFFSETS_TOPIC, 0);
+        let partition = cluster.brokers[&2].context().replica_manager.partition(OFFSETS_TOPIC, 0);
         partition.is_ok_and(|partition| partition.high_watermark() == 2)
     };
     cluster.wait("an offset with the topic's id", has_written_again).await;

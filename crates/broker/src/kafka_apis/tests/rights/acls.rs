@@ -67,7 +67,7 @@ async fn security_47_invalid_acl_does_not_affect_the_others() {
             [ErrorCode::INVALID_REQUEST, OK],
             "{invalid}"
         );
-        assert_eq!(broker.node().configs.load().acls.all(), [&valid]);
+        assert_eq!(broker.context().configs.load().acls.all(), [&valid]);
     }
 }
 
@@ -87,7 +87,7 @@ async fn filter_deletes_the_acls_of_its_pattern_type() {
         create(&broker, &acls).await;
         let deleted = delete(&broker, name, pattern_type).await.matching_acls;
         assert_eq!(each(&deleted, |acl| acl.resource_name.clone()), expected);
-        assert_eq!(broker.node().configs.load().acls.all().len(), acls.len() - expected.len());
+        assert_eq!(broker.context().configs.load().acls.all().len(), acls.len() - expected.len());
     }
 }
 
@@ -101,7 +101,7 @@ async fn security_48_ten_thousand_acls_survive_a_kill() {
         delete(&broker, Some(&acls.remove(0).pattern.name), PatternType::Literal).await;
     }
     let broker = restart(broker).await;
-    assert!(broker.node().configs.load().acls.all().into_iter().eq(&acls));
+    assert!(broker.context().configs.load().acls.all().into_iter().eq(&acls));
 }
 
 async fn start_cluster() -> TestCluster {
@@ -135,7 +135,7 @@ async fn security_48_all_brokers_obey_when_the_response_comes() {
 #[tokio::test]
 async fn security_56_forwarded_request_has_the_clients_rights() {
     let cluster = start_cluster().await;
-    let broker = cluster.brokers.values().find(|broker| !broker.node().controller.is_active()).unwrap();
+    let broker = cluster.brokers.values().find(|broker| !broker.context().controller.is_active()).unwrap();
     // The client has the first address, the forwarding broker the second one.
     let acls =
         [on_topic(All, "t").host("10.0.0.1"), on_topic(All, "*").host("127.0.0.1"), on_topic(Describe, "*")];
@@ -148,6 +148,9 @@ async fn security_56_forwarded_request_has_the_clients_rights() {
         tokio::task::yield_now().await;
     };
     assert_eq!(codes, [TOPIC_DENIED, OK]);
-    assert_eq!(["secret", "t"].map(|name| broker.node().configs.load().topic_settings(name).len()), [0, 1]);
+    assert_eq!(
+        ["secret", "t"].map(|name| broker.context().configs.load().topic_settings(name).len()),
+        [0, 1]
+    );
     assert_eq!(call(broker, "alice", 12, &metadata(&["new"])).await.topics[0].error_code, TOPIC_DENIED);
 }

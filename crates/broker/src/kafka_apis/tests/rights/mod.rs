@@ -20,9 +20,9 @@ use milena_security::acl::AclOperation::{self, *};
 use milena_security::acl::{AclBinding, ResourcePattern};
 use milena_storage::fs::MemoryFileSystem;
 
-use crate::kafka_apis::{KafkaApis, each};
 use crate::Broker;
 use crate::configs::{BrokerConfig, DEFAULT_LISTENER, DynamicSettings};
+use crate::kafka_apis::{KafkaApis, each};
 use crate::network::{ConnectionSession, Reply, RequestHandler};
 use crate::principal::Principal;
 
@@ -56,7 +56,7 @@ async fn start() -> Broker {
 
 /// Kills the broker, and starts it again.
 async fn restart(broker: Broker) -> Broker {
-    let config = broker.node().config.clone();
+    let config = broker.context().config.clone();
     drop(broker);
     Broker::start(config).await.unwrap()
 }
@@ -65,7 +65,7 @@ async fn call<R: Request>(broker: &Broker, user: &str, version: i16, request: &R
     let anonymous = ConnectionSession::anonymous(([10, 0, 0, 1], 1).into(), DEFAULT_LISTENER.into());
     let session = Arc::new(ConnectionSession { principal: Principal::user(user), ..anonymous });
     let frame = encode_request(request, version, 1, Some("test")).unwrap().to_bytes().slice(4..);
-    let frame = match KafkaApis::new(Arc::clone(broker.node())).handle(session, frame).await.unwrap() {
+    let frame = match KafkaApis::new(Arc::clone(broker.context())).handle(session, frame).await.unwrap() {
         Reply::Now(frame) => frame.unwrap(),
         Reply::Later(later) => later.await.unwrap().unwrap(),
         Reply::InTurn(later) => later.await.unwrap().0,
@@ -77,12 +77,12 @@ async fn call<R: Request>(broker: &Broker, user: &str, version: i16, request: &R
 
 /// Replaces all ACLs.
 fn set_acls(broker: &Broker, acls: impl IntoIterator<Item = AclBinding>) {
-    let before = broker.node().configs.load();
+    let before = broker.context().configs.load();
     let replace = |settings: &mut DynamicSettings| {
         before.acls.all().into_iter().for_each(|acl| settings.remove_acl(acl));
         acls.into_iter().for_each(|acl| settings.add_acl(&acl));
     };
-    broker.node().registry.alter_settings(replace).unwrap();
+    broker.context().registry.alter_settings(replace).unwrap();
 }
 
 fn on_topic(operation: AclOperation, name: &str) -> AclBinding {
@@ -108,7 +108,7 @@ macro_rules! message {
 use message;
 
 fn topic_id(broker: &Broker, name: &str) -> Uuid {
-    broker.node().registry.cluster_state().topics.get(name).map_or(Uuid::ZERO, |topic| topic.id)
+    broker.context().registry.cluster_state().topics.get(name).map_or(Uuid::ZERO, |topic| topic.id)
 }
 
 fn metadata(topics: &[&str]) -> MetadataRequest {
@@ -118,7 +118,7 @@ fn metadata(topics: &[&str]) -> MetadataRequest {
 
 fn produce(broker: &Broker, topics: &[&str], bytes: usize) -> ProduceRequest {
     let mut batch = BatchBuilder::new(Vec::new());
-    batch.append(broker.node().clock.now_ms(), None, Some(&vec![0; bytes]), &[]);
+    batch.append(broker.context().clock.now_ms(), None, Some(&vec![0; bytes]), &[]);
     let data = PartitionProduceData { index: 0, records: Some(batch.seal(Seal::default()).into()) };
     let topic = |&name: &&str| TopicProduceData {
         name: name.into(),

@@ -151,7 +151,7 @@ async fn muted_connection_ends_after_the_idle_timeout() {
 async fn security_52_address_over_its_connection_rate_is_closed() {
     let broker = start_with("ip=127.0.0.1", "connection_creation_rate", 1.0).await;
     assert!(is_served(&broker, &[]).await);
-    let quota = broker.node().quotas.of_address(broker.address().ip()).unwrap();
+    let quota = broker.context().quotas.of_address(broker.address().ip()).unwrap();
     quota.record(1_000.0);
     assert!(!is_served(&broker, &[]).await);
 }

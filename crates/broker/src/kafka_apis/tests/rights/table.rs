@@ -332,7 +332,7 @@ async fn share_groups(table: &mut RightsTable) {
         topics: vec![topic]
     });
     table.needs(.., acknowledge.clone(), &read[..1]).await;
-    table.broker.node().shares.open_session(("q".into(), "n".into())).unwrap();
+    table.broker.context().shares.open_session(("q".into(), "n".into())).unwrap();
     assert!(table.ask(2, &acknowledge, [on_queue(Read)]).await.contains("TOPIC_AUTHORIZATION_FAILED"));
 
     table

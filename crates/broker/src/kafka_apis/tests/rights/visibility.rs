@@ -27,7 +27,7 @@ async fn security_49_denied_requests_change_nothing() {
     let broker = start().await;
     set_acls(&broker, [on_topic(Describe, "*"), on_group(All)]);
     let state =
-        async || (broker.node().registry.cluster_state(), call(&broker, "admin", 7, &all_offsets()).await);
+        async || (broker.context().registry.cluster_state(), call(&broker, "admin", 7, &all_offsets()).await);
     let before = state().await;
     let mut commit = commit(&broker, "g", &["t"]);
     commit.topics[0].partitions[0].committed_offset = 7;
