@@ -14,7 +14,8 @@
 //!
 //! The log is locked only to read and to change its list of segments. Reads and appends continue during a pass.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::IoSlice;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,14 +23,13 @@ use std::sync::Arc;
 use milena_protocol::records::{BatchHeader, Record, RecordBatch, Retained};
 
 use super::Log;
-use super::cleaned_transactions::CleanedTransactions;
-use super::offset_map::{MAX_KEYS, OffsetMap};
-use super::swap::{CLEANED, CleanedGroup};
+use super::maintenance::{CLEANED, CleanedGroup};
 use super::validate::MAX_INFLATED_BYTES;
 use crate::config::LogConfig;
 use crate::error::Result;
 use crate::fs::SharedFileSystem;
 use crate::segment::{LogSegment, remove_files};
+use crate::transaction_index::AbortedTxn;
 
 /// Size of one write.
 const CHUNK_BYTES: usize = 1024 * 1024;
@@ -380,6 +380,89 @@ fn group_segments_by_size(segments: Vec<Arc<LogSegment>>, config: &LogConfig) ->
         }
     }
     groups
+}
+
+/// What a compaction pass knows about transactions (Kafka: `CleanedTransactionMetadata`).
+#[derive(Debug)]
+pub(super) struct CleanedTransactions {
+    /// By producer id and offset of the marker.
+    aborted: BTreeMap<(i64, i64), AbortedTxn>,
+    /// The producers of which the pass has kept a batch since their last marker.
+    with_batches: BTreeSet<i64>,
+}
+
+impl CleanedTransactions {
+    pub(super) fn new(aborted: Vec<AbortedTxn>) -> Self {
+        let aborted = aborted.into_iter().map(|entry| ((entry.producer_id, entry.last_offset), entry));
+        Self { aborted: aborted.collect(), with_batches: BTreeSet::new() }
+    }
+
+    /// Returns the aborted transaction that a batch or a marker belongs to.
+    pub(super) fn find_aborted(&self, header: &BatchHeader) -> Option<AbortedTxn> {
+        let (_, next) = self.aborted.range((header.producer_id, header.base_offset)..).next()?;
+        (next.producer_id == header.producer_id && next.first_offset <= header.base_offset).then_some(*next)
+    }
+
+    /// Whether the marker still ends a batch. A batch without records counts, because it opens a transaction on a new follower.
+    pub(super) fn is_marker_needed(&self, marker: &BatchHeader) -> bool {
+        self.with_batches.contains(&marker.producer_id)
+    }
+
+    /// Notes a batch that stays in the log. Returns its entry for the transaction index, if it needs one.
+    pub(super) fn keep_batch(&mut self, header: &BatchHeader) -> Option<AbortedTxn> {
+        if header.attributes.is_control() {
+            self.with_batches.remove(&header.producer_id);
+            // An entry without its marker would hide the producer's later transactions.
+            return self.find_aborted(header).filter(|_| header.record_count > 0);
+        }
+        if header.attributes.is_transactional() {
+            self.with_batches.insert(header.producer_id);
+        }
+        None
+    }
+}
+
+/// Maximum number of keys in one compaction pass: what fits into 2²⁰ buckets of 25 bytes (`log.cleaner.dedupe.buffer.size`, 128 MB in
+/// Kafka).
+pub(super) const MAX_KEYS: usize = 917_504;
+
+/// Maps keys to offsets. It stores only a 128-bit hash of each key, with random seeds; Kafka uses MD5.
+#[derive(Debug)]
+pub(super) struct OffsetMap {
+    offsets: HashMap<u128, i64>,
+    secrets: (RandomState, RandomState),
+    capacity: usize,
+}
+
+impl OffsetMap {
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { offsets: HashMap::new(), secrets: (RandomState::new(), RandomState::new()), capacity }
+    }
+
+    /// Sets the last offset of a key. Returns false if the map is full.
+    pub(super) fn put(&mut self, key: &[u8], offset: i64) -> bool {
+        let hash = self.hash(key);
+        if self.offsets.len() >= self.capacity && !self.offsets.contains_key(&hash) {
+            return false;
+        }
+        self.offsets.insert(hash, offset);
+        true
+    }
+
+    /// The last offset of a key.
+    pub(super) fn get(&self, key: &[u8]) -> Option<i64> {
+        self.offsets.get(&self.hash(key)).copied()
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.offsets.len()
+    }
+
+    fn hash(&self, key: &[u8]) -> u128 {
+        let (high, low) = (self.secrets.0.hash_one(key), self.secrets.1.hash_one(key));
+        u128::from(high) << 64 | u128::from(low)
+    }
 }
 
 #[cfg(test)]

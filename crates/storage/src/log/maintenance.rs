@@ -1,18 +1,36 @@
-//! Truncation, retention and DeleteRecords.
+//! Removes and replaces segments: truncation, retention, DeleteRecords, and the swap after a compaction.
+//!
+//! The *start marker* is an empty file whose name has the base offset of the first segment. Without it, the loss of that segment would look
+//! like retention.
+//!
+//! A log gets it with its second segment. It is moved or removed durably before the first segment is deleted, so no crash leaves it before
+//! the first segment. Compaction keeps the base offset of the first segment.
+//!
+//! A *swap* replaces segments by a rewritten one. After a crash, either the old ones or the new one exist (Kafka:
+//! `LocalLog.replaceSegments`):
+//!
+//! 1. Write and sync the new segment with the suffix `.cleaned`.
+//! 2. Rename its indexes, then its batches, to `.swap`. From now on, the new segment is valid.
+//! 3. Delete the old segments.
+//! 4. Remove the suffix from the indexes, then from the batches.
+//!
+//! If the log is opened with a `.swap` file of batches, it completes steps 3 and 4.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::Log;
-use super::start_marker::move_start_marker;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
-use crate::fs::{FileSystem, SharedFileSystem};
+use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
 use crate::log_manager::{DELETE_SUFFIX, STRAY_SUFFIX};
 use crate::producer_state::SNAPSHOT_SUFFIX;
-use crate::segment::{LogSegment, remove_files, segment_file};
+use crate::segment::{
+    INDEXES, LOG_SUFFIX, LogSegment, end_of_batches, parse_segment_file, remove_files, segment_file,
+};
 
 /// Maximum length of a file name in bytes.
 const MAX_NAME_BYTES: usize = 255;
@@ -300,6 +318,70 @@ impl Log {
         }
         Ok(())
     }
+
+    /// Creates the marker at `base_offset`, or moves it there. Does not sync the directory.
+    pub(super) fn set_start_marker(&mut self, base_offset: i64) -> Result<()> {
+        if self.start_marker != Some(base_offset) {
+            move_start_marker(&*self.fs, &self.dir, self.start_marker, base_offset)?;
+            self.start_marker = Some(base_offset);
+        }
+        Ok(())
+    }
+
+    /// Removes the marker durably.
+    pub(super) fn remove_start_marker(&mut self) -> Result<()> {
+        if let Some(path) = existing_marker(&*self.fs, &self.dir, self.start_marker) {
+            self.fs.remove_file(&path).at(&path)?;
+            self.fs.sync_dir(&self.dir).at(&self.dir)?;
+        }
+        self.start_marker = None;
+        Ok(())
+    }
+
+    /// Replaces old segments with the rewritten one. Returns false, and changes nothing, if the old segments are no longer in the log. A
+    /// failure during the replacement poisons the log, but the files are consistent.
+    ///
+    /// # Errors
+    /// Storage errors.
+    pub fn swap_in(&mut self, group: &CleanedGroup, now_ms: i64) -> Result<bool> {
+        if !self.may_swap_in(group)? {
+            group.remove_files()?;
+            return Ok(false);
+        }
+        let new = group.replace_files(now_ms);
+        self.complete_swap(group, new)?;
+        Ok(true)
+    }
+
+    /// Whether the old segments are still in the log. If so, only appends may change the log's files until
+    /// [`complete_swap`](Self::complete_swap).
+    pub(crate) fn may_swap_in(&self, group: &CleanedGroup) -> Result<bool> {
+        self.check_not_poisoned()?;
+        Ok(group.truncations == self.truncations && self.find_segments(group).is_some())
+    }
+
+    /// Makes the new segment visible to readers, or poisons the log if `new` is an error.
+    pub(crate) fn complete_swap(&mut self, group: &CleanedGroup, new: Result<LogSegment>) -> Result<()> {
+        let new = self.poison_on_error(new)?;
+        if let Some(range_in_log) = self.find_segments(group) {
+            let mut segments = self.shared.segments().to_vec();
+            segments.splice(range_in_log, [Arc::new(new)]);
+            self.shared.set_segments(segments);
+        }
+        Ok(())
+    }
+
+    /// The position of the group's old segments, if all are still in the log and none is active.
+    fn find_segments(&self, group: &CleanedGroup) -> Option<Range<usize>> {
+        let segments = self.shared.segments();
+        let is_first =
+            |segment: &Arc<LogSegment>| group.old.first().is_some_and(|old| Arc::ptr_eq(old, segment));
+        let at = segments.iter().position(is_first)?;
+        let range = at..at + group.old.len();
+        let found = segments.get(range.clone())?;
+        let is_same = found.iter().zip(&group.old).all(|(found, old)| Arc::ptr_eq(found, old));
+        (is_same && range.end < segments.len()).then_some(range)
+    }
 }
 
 /// Deletes the producer snapshot at `offset`, if it exists. Appends, retention and compaction may delete the same one at the same time.
@@ -309,4 +391,115 @@ pub(super) fn remove_snapshot(fs: &dyn FileSystem, dir: &Path, offset: i64) -> R
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other.at(&path),
     }
+}
+
+const PREFIX: &str = "first-segment-";
+
+/// The offset in the file name of a start marker.
+pub(super) fn parse_start_marker(name: &str) -> Option<i64> {
+    name.strip_prefix(PREFIX)?.parse().ok()
+}
+
+/// Moves the marker from the offset `from` to `to`, or creates it there. Does not sync the directory.
+pub(super) fn move_start_marker(fs: &dyn FileSystem, dir: &Path, from: Option<i64>, to: i64) -> Result<()> {
+    let path = marker_path(dir, to);
+    match existing_marker(fs, dir, from) {
+        Some(old) => fs.rename(&old, &path).at(&old),
+        None => fs.open(&path, OpenMode::Create).map(drop).at(&path),
+    }
+}
+
+fn existing_marker(fs: &dyn FileSystem, dir: &Path, offset: Option<i64>) -> Option<PathBuf> {
+    offset.map(|offset| marker_path(dir, offset)).filter(|path| fs.exists(path))
+}
+
+fn marker_path(dir: &Path, offset: i64) -> PathBuf {
+    dir.join(format!("{PREFIX}{offset}"))
+}
+
+/// Suffix of a segment that is being written.
+pub(super) const CLEANED: &str = ".cleaned";
+/// Suffix of a complete segment that replaces others.
+const SWAP: &str = ".swap";
+
+/// A rewritten segment that is not in the log yet, with the segments that it replaces.
+#[derive(Debug)]
+pub struct CleanedGroup {
+    pub(super) old: Vec<Arc<LogSegment>>,
+    pub(super) truncations: u64,
+    pub(super) fs: SharedFileSystem,
+    pub(super) dir: PathBuf,
+}
+
+impl CleanedGroup {
+    /// Deletes the files of the rewritten segment.
+    pub(crate) fn remove_files(&self) -> Result<()> {
+        remove_files(&*self.fs, &self.dir, self.base_offset(), CLEANED)
+    }
+
+    /// Replaces the old files with the new ones, and opens them. Takes long, and needs no lock on the log.
+    pub(crate) fn replace_files(&self, now_ms: i64) -> Result<LogSegment> {
+        let (fs, dir, base) = (&*self.fs, self.dir.as_path(), self.base_offset());
+        fs.sync_dir(dir).at(dir)?;
+        rename(fs, dir, base, &INDEXES, CLEANED, SWAP)?;
+        rename(fs, dir, base, &BATCHES, CLEANED, SWAP)?;
+        let others = || self.old.iter().skip(1).map(|segment| segment.base_offset());
+        complete_replacement(&self.fs, dir, base, others())?;
+        others().try_for_each(|other| remove_snapshot(fs, dir, other))?;
+        let new = LogSegment::open(fs, dir, base, now_ms)?;
+        new.load()?;
+        if self.old.iter().any(|segment| segment.txn_index.has_file()) {
+            new.txn_index.load(fs)?;
+        }
+        Ok(new)
+    }
+
+    pub(super) fn base_offset(&self) -> i64 {
+        self.old.first().map_or(0, |first| first.base_offset())
+    }
+}
+
+/// Completes replacements that a crash has interrupted. `entries` is the content of the directory. Returns whether there were any.
+pub(super) fn finish_swaps(fs: &SharedFileSystem, dir: &Path, entries: &[DirEntry]) -> Result<bool> {
+    let bases = |extra: &str| -> Vec<i64> {
+        let names = entries.iter().filter_map(|entry| entry.name.strip_suffix(extra));
+        let segments = names.filter_map(parse_segment_file);
+        segments.filter(|(_, suffix)| *suffix == LOG_SUFFIX).map(|(base, _)| base).collect()
+    };
+    let (old, swapped) = (bases(""), bases(SWAP));
+    for base in &swapped {
+        tracing::info!(dir = %dir.display(), base, "completing an interrupted compaction");
+        // Read only the batches: the indexes may have been renamed already.
+        let end = end_of_batches(&**fs, &segment_file(dir, *base, &format!("{LOG_SUFFIX}{SWAP}")), *base)?;
+        let replaced = old.iter().copied().filter(|other| other > base && *other < end);
+        complete_replacement(fs, dir, *base, replaced)?;
+    }
+    Ok(!swapped.is_empty())
+}
+
+const BATCHES: [&str; 1] = [LOG_SUFFIX];
+
+/// Completes a replacement. `others` are the base offsets of replaced segments, except for the one with the same base offset.
+fn complete_replacement(
+    fs: &SharedFileSystem,
+    dir: &Path,
+    base: i64,
+    others: impl Iterator<Item = i64>,
+) -> Result<()> {
+    for other in others {
+        remove_files(&**fs, dir, other, "")?;
+    }
+    rename(&**fs, dir, base, &INDEXES, SWAP, "")?;
+    rename(&**fs, dir, base, &BATCHES, SWAP, "")
+}
+
+/// Renames the existing files of a segment and syncs the directory.
+fn rename(fs: &dyn FileSystem, dir: &Path, base: i64, suffixes: &[&str], from: &str, to: &str) -> Result<()> {
+    for suffix in suffixes {
+        let old = segment_file(dir, base, &format!("{suffix}{from}"));
+        if fs.exists(&old) {
+            fs.rename(&old, &segment_file(dir, base, &format!("{suffix}{to}"))).at(&old)?;
+        }
+    }
+    fs.sync_dir(dir).at(dir)
 }

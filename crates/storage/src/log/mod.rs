@@ -1,25 +1,20 @@
 //! The log of one partition: segments, producer state, leader epochs (Kafka: `UnifiedLog`, `LocalLog`).
 
 mod append;
-mod cleaned_transactions;
 mod cleaner;
 mod flush;
 mod maintenance;
-mod offset_map;
 mod open;
 mod reader;
-mod start_marker;
-mod swap;
-mod transactions;
-mod unstable_transactions;
 mod validate;
 
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use milena_protocol::Uuid;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, write_partition_metadata};
@@ -28,17 +23,15 @@ use crate::error::{Result, StorageError};
 use crate::fs::SharedFileSystem;
 use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::log_dir_failure::LogDirFailureChannel;
-use crate::producer_state::ProducerStateManager;
+use crate::producer_state::{CompletedTxn, ProducerStateManager};
 use crate::segment::{LogSegment, RollParams};
 
 pub use self::append::LogAppendInfo;
 pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};
 pub use self::flush::PendingFlush;
+pub use self::maintenance::CleanedGroup;
 pub use self::reader::{FetchData, LogReader, LogView, TimestampAndOffset};
-pub use self::swap::CleanedGroup;
-pub use self::transactions::{TransactionCheck, VerificationGuard};
-use self::unstable_transactions::UnstableTransactions;
-pub use self::validate::{AppendOrigin, ValidatedRecords};
+pub use self::validate::{AppendOrigin, TransactionCheck, ValidatedRecords, VerificationGuard};
 
 /// Default of `producer.id.expiration.ms`: one day.
 pub const PRODUCER_ID_EXPIRATION_MS: i64 = 86_400_000;
@@ -374,5 +367,65 @@ impl Log {
             // Kafka reserves one entry of the time index for the end of the segment.
             max_time_index_entries: entries(12).saturating_sub(1).max(1),
         }
+    }
+}
+
+/// The transactions that are open, or whose marker is not below the high watermark. Readers of a log without any take no lock.
+///
+/// Kafka: `ongoingTxns` and `unreplicatedTxns` of `ProducerStateManager`.
+#[derive(Debug, Default)]
+pub(super) struct UnstableTransactions {
+    has_any: AtomicBool,
+    /// No other lock is taken while this one is held.
+    offsets: Mutex<UnstableOffsets>,
+}
+
+#[derive(Debug, Default)]
+struct UnstableOffsets {
+    /// Of open and of unreplicated transactions.
+    first_offsets: BTreeSet<i64>,
+    /// In the order of their markers.
+    unreplicated: VecDeque<CompletedTxn>,
+}
+
+impl UnstableTransactions {
+    pub(super) fn begin(&self, first_offset: i64) {
+        self.change(|offsets| offsets.first_offsets.insert(first_offset));
+    }
+
+    pub(super) fn complete(&self, transaction: CompletedTxn) {
+        self.change(|offsets| offsets.unreplicated.push_back(transaction));
+    }
+
+    pub(super) fn replace(&self, open: &BTreeSet<i64>, unreplicated: VecDeque<CompletedTxn>) {
+        let first_offsets =
+            unreplicated.iter().map(|ended| ended.first_offset).chain(open.iter().copied()).collect();
+        self.change(|offsets| *offsets = UnstableOffsets { first_offsets, unreplicated });
+    }
+
+    pub(super) fn first_unreplicated_marker(&self) -> Option<i64> {
+        self.offsets.lock().unreplicated.front().map(|ended| ended.last_offset)
+    }
+
+    /// Removes the transactions whose markers are below the high watermark. Returns the first offset of the others.
+    pub(super) fn advance(&self, high_watermark: i64) -> Option<i64> {
+        if !self.has_any.load(Ordering::Acquire) {
+            return None;
+        }
+        self.change(|offsets| {
+            while let Some(ended) =
+                offsets.unreplicated.pop_front_if(|ended| ended.last_offset < high_watermark)
+            {
+                offsets.first_offsets.remove(&ended.first_offset);
+            }
+            offsets.first_offsets.first().copied()
+        })
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut UnstableOffsets) -> T) -> T {
+        let mut offsets = self.offsets.lock();
+        let result = change(&mut offsets);
+        self.has_any.store(!offsets.first_offsets.is_empty(), Ordering::Release);
+        result
     }
 }

@@ -11,8 +11,7 @@ use milena_protocol::records::{BatchHeader, EndTransactionMarker};
 use parking_lot::RwLock;
 
 use super::append::MAX_GAP_IN_SEGMENT;
-use super::start_marker::parse_start_marker;
-use super::swap::finish_swaps;
+use super::maintenance::{finish_swaps, parse_start_marker};
 use super::{CompactionState, FlushState, Log, LogIntegrity, LogOptions, SharedLog, UnstableTransactions};
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};

@@ -1,4 +1,5 @@
-//! Validation of batches before the leader stores them (Kafka: `LogValidator`, `UnifiedLog.analyzeAndValidateRecords`).
+//! Validation of batches before the leader stores them, also against the transactions of their producers (Kafka: `LogValidator`,
+//! `UnifiedLog.analyzeAndValidateRecords`, `ProducerAppendInfo`).
 
 use bytes::Bytes;
 use milena_protocol::records::{
@@ -6,7 +7,6 @@ use milena_protocol::records::{
 };
 use parking_lot::Mutex;
 
-use super::transactions::TransactionCheck;
 use crate::config::LogConfig;
 use crate::error::{Result, StorageError};
 
@@ -225,4 +225,22 @@ fn validate_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> R
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T> {
     Err(StorageError::InvalidRecord(reason.into()))
+}
+
+/// The state of a log when the leader began to verify a transaction with its coordinator (KIP-890).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct VerificationGuard {
+    pub(super) log_end_offset: i64,
+    pub(super) truncations: u64,
+    /// False if the log alone decides: the transaction is open in it, or the producer epoch is too old.
+    pub needs_coordinator: bool,
+}
+
+/// An additional condition for an append.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransactionCheck {
+    /// The log has no marker of the producer that is newer than the guard. The batch would begin a transaction that never ends.
+    NoMarkerSince(VerificationGuard),
+    /// The marker has a higher epoch than the transaction that it ends (transaction version 2). Otherwise it is a late copy.
+    MarkerBumpsEpoch,
 }

@@ -1,7 +1,6 @@
 //! One segment of a log: a file of batches and its indexes (Kafka: `LogSegment`).
 
-mod recovery;
-pub(crate) mod scan;
+pub(crate) mod recovery;
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -11,8 +10,8 @@ use bytes::Bytes;
 use milena_protocol::records::{BATCH_HEADER_LEN, BatchHeader, NO_TIMESTAMP};
 use parking_lot::Mutex;
 
-pub(crate) use self::scan::end_of_batches;
-use self::scan::{BatchScanner, ScannedBatch, to_usize};
+pub(crate) use self::recovery::end_of_batches;
+use self::recovery::{BatchScanner, ScannedBatch, to_usize};
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{FileSystem, OpenMode, SharedFile, is_out_of_descriptors, read_exact_len};
 use crate::index::{OffsetIndex, OffsetPosition, TimeIndex, TimestampEntry};
