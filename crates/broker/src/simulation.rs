@@ -28,9 +28,9 @@ use crate::node::{
 };
 use crate::replica_manager::replica::Role;
 use crate::tasks::TaskGate;
-pub use crate::tasks::boxed::{BoxFuture, Stream};
 use crate::tasks::world::CurrentBroker;
 pub use crate::tasks::world::{Entered, World, enter};
+pub use crate::tasks::{BoxFuture, Stream};
 use crate::{BrokerConfig, BrokerError};
 
 /// The registry that all brokers of a simulation share.

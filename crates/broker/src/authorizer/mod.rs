@@ -1,14 +1,11 @@
 //! Decides which operations a client may perform. Kafka: `StandardAuthorizer`, `AuthHelper`.
 //!
-//! - `resource`: [`Resource`], what a request acts on.
-//! - `decision`: Kafka's rules for ACLs, as pure functions.
-//! - `rights`: [`Rights`], with which requests are checked, and the log of denials.
+//! Start with [`Rights`], with which each request is checked. It applies the pure rules of `decision`.
 
 mod decision;
-mod resource;
 mod rights;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use resource::Resource;
+pub(crate) use decision::Resource;
 pub(crate) use rights::{Authorized, Authorizer, Denied, Rights};

@@ -8,8 +8,7 @@ use milena_protocol::{ApiKey, ErrorCode};
 use milena_security::acl::AclOperation;
 use tokio::time::Instant;
 
-use super::decision::AclQuery;
-use super::resource::Resource;
+use super::decision::{AclQuery, Resource};
 use crate::configs::{AuthorizerConfig, SharedConfigs};
 use crate::network::{ConnectionSession, PeerLog};
 use crate::principal::Principal;

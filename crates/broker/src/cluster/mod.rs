@@ -3,7 +3,6 @@
 mod builder;
 mod error;
 mod faults;
-mod ports;
 mod records;
 mod secured;
 mod status;
@@ -11,6 +10,8 @@ mod status;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +22,7 @@ use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-pub use self::builder::EmbeddedClusterBuilder;
-pub use self::error::ClusterError;
-use self::ports::PortReservation;
-pub use self::records::StoredRecord;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
-pub use self::status::{BrokerState, BrokerStatus};
 use crate::control_plane::controller::{Controller, CreateTopic};
 use crate::control_plane::registry::{
     CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryStore, SINGLE_BROKER_REGISTRY_FILE,
@@ -35,6 +31,11 @@ use crate::faults::{BrokerFaults, ClientTable, FaultyNetwork, Intercepts};
 use crate::node::{BrokerContext, DataDir, RunningBroker};
 use crate::tasks::{TaskGate, random_uuid};
 use crate::{Broker, BrokerConfig, BrokerError, ListenerConfig};
+
+pub use self::builder::EmbeddedClusterBuilder;
+pub use self::error::ClusterError;
+pub use self::records::StoredRecord;
+pub use self::status::{BrokerState, BrokerStatus};
 
 /// Name of a broker's directory in the cluster's directory, followed by the broker id.
 const BROKER_DIR: &str = "broker-";
@@ -546,4 +547,33 @@ fn reserve(config: &mut BrokerConfig) -> Result<Arc<[PortReservation]>, BrokerEr
         Ok(reserved)
     };
     config.listeners.iter_mut().map(reserve).collect()
+}
+
+/// Reserves a port with a bound socket that does not listen. The system then refuses connections, like on a host without a listener, and
+/// does not assign the port to other sockets. The broker's listener can still bind it, because both sockets set SO_REUSEADDR.
+#[derive(Debug)]
+pub(super) struct PortReservation {
+    _socket: Option<socket2::Socket>,
+    pub(super) address: SocketAddr,
+}
+
+impl PortReservation {
+    /// Reserves the port of `address`, or any free port for port 0. Only Linux can do that.
+    pub(super) fn new(address: SocketAddr) -> io::Result<Self> {
+        if !crate::os::CAN_RESERVE_PORTS {
+            return Ok(Self { _socket: None, address });
+        }
+        let socket =
+            socket2::Socket::new(socket2::Domain::for_address(address), socket2::Type::STREAM, None)?;
+        if address.port() == 0 {
+            socket.bind(&address.into())?;
+            socket.set_reuse_address(true)?;
+        } else {
+            // Allows a port that is in TIME_WAIT because of an earlier broker.
+            socket.set_reuse_address(true)?;
+            socket.bind(&address.into())?;
+        }
+        let bound = socket.local_addr()?.as_socket();
+        Ok(Self { _socket: Some(socket), address: bound.unwrap_or(address) })
+    }
 }

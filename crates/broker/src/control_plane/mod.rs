@@ -1,8 +1,7 @@
 //! Manages the brokers and topics of a cluster, and the leaders of its partitions.
 //!
-//! - `registry`: the live brokers, the controller and the saved cluster state, in place of ZooKeeper.
-//! - `controller`: decides about topics, leaders and in-sync replicas, and sends the decisions to the brokers.
-//! - `control_request_handler`: applies these decisions on a broker.
+//! The `registry` replaces ZooKeeper. The `controller` saves its decisions there, and sends them to the [`ControlRequestHandler`] of each
+//! broker.
 
 mod control_request_handler;
 pub(crate) mod controller;

@@ -1,9 +1,7 @@
 //! The coordinators of consumer groups and of producers. Each partition of an internal topic has one: the broker that leads the partition.
 //!
-//! - `runtime`: runs the coordinators. It writes each change to the log before it changes the state.
-//! - `group`: consumer groups with their offsets, and share groups (`__consumer_offsets`).
-//! - `share`: which records each share group has finished (`__share_group_state`).
-//! - `transaction`: transactions (`__transaction_state`) and producer ids.
+//! Start with `runtime`, which runs all three. `group` writes to `__consumer_offsets`, `share` to `__share_group_state`, and `transaction`
+//! to `__transaction_state`.
 
 pub(crate) mod group;
 pub(crate) mod runtime;

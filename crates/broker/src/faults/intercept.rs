@@ -1,19 +1,19 @@
 //! [`Intercept`]: changes how an [`EmbeddedCluster`](crate::EmbeddedCluster) handles selected requests.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use milena_protocol::messages::ProduceRequest;
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::make_response::{InterceptedCall, MakeResponse, make_response, to_string_error};
-use super::mocked_partitions::MockedPartitions;
 use super::network::FaultId;
 
 /// The client.id of requests between brokers.
@@ -289,5 +289,67 @@ impl Intercepts {
         let entry = entries.values_mut().find(|entry| entry.intercept.matches(broker, api, client_id))?;
         entry.intercept.times = entry.intercept.times.map(|times| times - 1);
         Some(Intercepted { action: entry.action.clone(), ended: entry.ended.subscribe() })
+    }
+}
+
+/// The parts of a request that its response needs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct InterceptedCall {
+    pub(crate) version: i16,
+    pub(crate) correlation_id: i32,
+}
+
+/// Decodes the body of a request and creates the response. `None` if the client expects no response.
+pub(crate) type MakeResponse =
+    Arc<dyn Fn(&mut Decoder, InterceptedCall) -> Result<Option<Frame>, String> + Send + Sync>;
+
+pub(crate) fn make_response<R: Request>(
+    answer: impl Fn(&R) -> R::Response + Send + Sync + 'static,
+) -> MakeResponse {
+    Arc::new(move |body, call| {
+        let request = R::decode(body, call.version).map_err(to_string_error)?;
+        let produce = (&request as &dyn Any).downcast_ref::<ProduceRequest>();
+        if produce.is_some_and(|request| request.acks == 0) {
+            return Ok(None);
+        }
+        encode_response(R::API_KEY, call.version, call.correlation_id, &answer(&request))
+            .map(Some)
+            .map_err(to_string_error)
+    })
+}
+
+pub(super) fn to_string_error(error: impl fmt::Display) -> String {
+    error.to_string()
+}
+
+/// How the brokers present a partition to producers and consumers. Replication does not change.
+///
+/// These are the states of librdkafka's mock cluster that real replicas cannot have on demand.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MockedPartition {
+    /// Whether all replicas answer with NOT_LEADER_OR_FOLLOWER.
+    pub is_leaderless: bool,
+    /// The follower to which the leader sends all consumers.
+    pub read_replica: Option<i32>,
+    /// The first offset that followers return.
+    pub follower_start: Option<i64>,
+    /// The limit for the high watermark of followers.
+    pub follower_end: Option<i64>,
+}
+
+/// A cluster without mocked partitions takes no lock.
+#[derive(Debug, Default)]
+pub(crate) struct MockedPartitions(OnceLock<Mutex<BTreeMap<(String, i32), MockedPartition>>>);
+
+impl MockedPartitions {
+    pub(crate) fn get(&self, topic: &str, partition: i32) -> MockedPartition {
+        self.0
+            .get()
+            .and_then(|all| all.lock().get(&(topic.to_owned(), partition)).copied())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn change(&self, topic: &str, partition: i32, change: impl FnOnce(&mut MockedPartition)) {
+        change(self.0.get_or_init(Mutex::default).lock().entry((topic.to_owned(), partition)).or_default());
     }
 }

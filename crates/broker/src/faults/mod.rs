@@ -1,49 +1,37 @@
 //! The faults of an [`EmbeddedCluster`](crate::EmbeddedCluster).
 //!
-//! - `network`: the faults of the network.
-//! - `stream`, `listener`, `listener_socket`, `link`: sockets with these faults.
-//! - `machine`: faults of the disk and the clock.
-//! - `intercept`, `make_response`: faults of single requests.
-//! - `mocked_partitions`: the partitions of rdkafka's `MockCluster`.
-//! - `guard`: [`FaultGuard`], which ends a fault.
-//! - `client_activity`: the effect of faults on the clients.
+//! Start with [`BrokerFaults`]. A fault affects the network, the machine (disk and clock) or single requests, until its [`FaultGuard`] is
+//! dropped.
 
 mod client_activity;
-mod guard;
 mod intercept;
-mod link;
-mod listener;
-mod listener_socket;
 mod machine;
-mod make_response;
-mod mocked_partitions;
 mod network;
 mod stream;
 #[cfg(test)]
 mod tests;
 
 use std::future::poll_fn;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
+use std::{fmt, io};
 
 use tokio::net::TcpStream;
 
+use self::network::{Direction, Link};
+use self::stream::LinkState;
+
 pub use self::client_activity::ClientStatus;
 pub(crate) use self::client_activity::{ClientActivity, ClientTable};
-pub use self::guard::FaultGuard;
-pub(crate) use self::guard::Undo;
-pub(crate) use self::intercept::{Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, Intercepts};
-pub use self::intercept::{Intercept, InterceptAction};
-use self::link::{Direction, Link};
-pub(crate) use self::listener::FaultyListener;
+pub(crate) use self::intercept::{
+    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts, MakeResponse,
+    make_response,
+};
+pub use self::intercept::{Intercept, InterceptAction, MockedPartition};
 pub(crate) use self::machine::{BrokerMachine, MachineFault};
-pub(crate) use self::make_response::{InterceptedCall, MakeResponse, make_response};
-pub use self::mocked_partitions::MockedPartition;
 pub(crate) use self::network::{FaultyNetwork, NetFault, Throttle};
-pub(crate) use self::stream::FaultyStream;
-use self::stream::LinkState;
+pub(crate) use self::stream::{FaultyListener, FaultyStream};
 
 /// The faults of one broker. They stay when the broker restarts.
 #[derive(Debug, Clone)]
@@ -113,5 +101,46 @@ impl Host {
     async fn wait_until_connected(&self, link: Link, direction: Direction) {
         let mut link_state = LinkState::new(self.network.clone(), self.network.new_link(), link, direction);
         poll_fn(|context| if link_state.is_cut_off(context) { Poll::Pending } else { Poll::Ready(()) }).await;
+    }
+}
+
+/// Ends a fault.
+pub(crate) type Undo = Box<dyn FnOnce() + Send + Sync>;
+
+/// An active fault of an [`EmbeddedCluster`](crate::EmbeddedCluster). It ends when this is dropped.
+///
+/// Several faults can be active: a broker is in a black hole until both of two black holes have ended, and two delays add up. A guard may
+/// outlive its cluster, and does not keep any of its resources.
+#[must_use = "the fault ends when the guard is dropped: give it a name, or `keep` it"]
+pub struct FaultGuard {
+    what: String,
+    undo: Vec<Undo>,
+}
+
+impl fmt::Debug for FaultGuard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("FaultGuard").field(&self.what).finish()
+    }
+}
+
+impl FaultGuard {
+    pub(crate) fn new(what: String, undo: Vec<Undo>) -> Self {
+        Self { what, undo }
+    }
+
+    /// Ends the fault, like dropping the guard.
+    pub fn heal(self) {}
+
+    /// Keeps the fault without a guard, until [`EmbeddedCluster::heal`](crate::EmbeddedCluster::heal) ends it.
+    pub fn keep(mut self) {
+        self.undo.clear();
+    }
+}
+
+impl Drop for FaultGuard {
+    fn drop(&mut self) {
+        for undo in self.undo.drain(..) {
+            undo();
+        }
     }
 }

@@ -10,7 +10,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::config_resource::ConfigTarget;
+use super::config_helper::ConfigTarget;
 use super::incremental_alter_configs::{self, DELETE, SET};
 use super::{RequestContext, each};
 use crate::authorizer::Rights;

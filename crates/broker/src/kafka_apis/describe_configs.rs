@@ -8,8 +8,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::config_helper::ConfigHelper;
-use super::config_resource::{ConfigTarget, RESOURCE_TYPES, unknown_type};
+use super::config_helper::{ConfigHelper, ConfigTarget, RESOURCE_TYPES, unknown_type};
 use super::{RequestContext, distinct, each, error_fields};
 use crate::authorizer::Rights;
 use crate::control_plane::controller::{ControllerError, refuse, validate_topic_name};

@@ -12,7 +12,7 @@ use milena_protocol::messages::{DescribableLogDirTopic, DescribeLogDirsRequest, 
 use milena_protocol::{ErrorCode, VersionRange};
 
 use super::RequestContext;
-use crate::tasks::volume_bytes;
+use crate::os::volume_bytes;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 5);
 

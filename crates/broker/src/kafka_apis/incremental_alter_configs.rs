@@ -11,7 +11,7 @@ use milena_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlter
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::config_resource::ConfigTarget;
+use super::config_helper::ConfigTarget;
 use super::{RequestContext, each, error_fields, repeated};
 use crate::authorizer::Rights;
 use crate::configs::{

@@ -4,7 +4,7 @@ use milena_protocol::messages::{ConfigResource, ListConfigResourcesRequest, List
 use milena_protocol::{ErrorCode, VersionRange};
 
 use super::RequestContext;
-use super::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, RESOURCE_TYPES, TOPIC};
+use super::config_helper::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, RESOURCE_TYPES, TOPIC};
 use crate::configs::SettingResource;
 
 pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);

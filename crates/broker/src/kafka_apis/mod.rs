@@ -20,7 +20,6 @@ mod api_response;
 mod api_row;
 mod api_versions;
 mod config_helper;
-mod config_resource;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod control;
@@ -87,7 +86,6 @@ mod sync_group;
 #[cfg(test)]
 mod tests;
 mod throttling;
-mod transactional_produce;
 mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;

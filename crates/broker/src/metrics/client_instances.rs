@@ -7,7 +7,7 @@ use milena_protocol::messages::PushTelemetryRequest;
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::metrics_writer::MetricsWriter;
+use super::MetricsWriter;
 use crate::configs::ClientSubscription;
 
 /// Kafka's limit. A further client replaces the one that expires first.

@@ -15,8 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::connection_quotas::ConnectionSlot;
 use super::login::{Login, response_and_failure, take_secret_frame};
-use super::transport::{ConnectionEnd, ReadHalf, Transport, WriteHalf, read_until_closed};
-use super::write_batch::WriteBatch;
+use super::transport::{ConnectionEnd, ReadHalf, Transport, WriteBatch, WriteHalf, read_until_closed};
 use super::{Answer, CloseReason, ConnectionSession, ListenerContext, Reply, stopped};
 use crate::faults::FaultyStream;
 use crate::principal::Principal;

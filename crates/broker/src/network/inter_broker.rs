@@ -1,17 +1,34 @@
-//! [`InterBrokerConnection`]: a connection from this broker to another one.
+//! Connections from this broker to other brokers: how they are opened, kept open, and timed out.
 
+use std::collections::BTreeMap;
+use std::future::Future;
 use std::io;
+use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use milena_protocol::{Decoder, FrameReader, Message, Request, decode_response_header, encode_request};
+use milena_security::SecretBytes;
+use milena_security::hash::random_text;
+use milena_security::sasl::Mechanism;
+use milena_security::sasl::scram::ScramClient;
+use milena_security::tls::{explain, server_name};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
 
+use super::listener_security::{BrokerLogin, ListenerSecurity};
+use crate::faults::{FaultyStream, Host};
+use crate::metadata_cache::BrokerInfo;
 use crate::tasks::Stream;
+
+pub(crate) use crate::faults::BROKER_CLIENT_ID;
 
 /// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes` plus one batch that may exceed it.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
-
-pub(crate) use crate::faults::BROKER_CLIENT_ID;
 
 /// A connection to another broker for one request at a time. After a timeout, drop it: the response may still arrive.
 #[derive(Debug)]
@@ -67,4 +84,258 @@ impl InterBrokerConnection {
 
 fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
+}
+
+const HANDSHAKE_VERSION: i16 = 1;
+const AUTHENTICATE_VERSION: i16 = 2;
+
+/// Opens the connections of one broker to the others.
+#[derive(Debug, Clone)]
+pub(crate) struct BrokerConnector {
+    pub(crate) host: Host,
+    login: Option<Arc<BrokerLogin>>,
+}
+
+impl BrokerConnector {
+    /// Takes the login of the inter-broker listener, if `listeners` contains one.
+    pub(crate) fn new(host: Host, listeners: &[ListenerSecurity]) -> Self {
+        Self { host, login: listeners.iter().find_map(|listener| listener.broker_login.clone()) }
+    }
+
+    /// Whether the login depends on settings that may differ between brokers.
+    pub(crate) fn has_configured_login(&self) -> bool {
+        self.login.as_ref().is_some_and(|login| login.configured.is_some() || login.tls.is_some())
+    }
+
+    /// Connects to the broker `id`.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::PermissionDenied`] if one end does not accept the other, or an error of the network.
+    pub(crate) async fn connect(&self, id: i32, host: &str, port: u16) -> io::Result<InterBrokerConnection> {
+        #[cfg(feature = "simulation")]
+        if let Some(connecting) =
+            crate::tasks::world::current().map(|(world, from)| world.connect(from, host, port))
+        {
+            return connecting.await.map(InterBrokerConnection::new);
+        }
+        let stream = self.host.connect(id, host, port).await?;
+        stream.set_nodelay(true)?;
+        let Some(login) = &self.login else { return Ok(InterBrokerConnection::new(Box::new(stream))) };
+        Box::pin(log_in(login, stream, host)).await.map_err(|error| {
+            let error = explain(&error).map_or(error, denied);
+            if error.kind() == io::ErrorKind::PermissionDenied {
+                tracing::warn!(broker = id, %error, "cannot log in to another broker");
+            }
+            error
+        })
+    }
+}
+
+async fn log_in(login: &BrokerLogin, stream: FaultyStream, host: &str) -> io::Result<InterBrokerConnection> {
+    let user = login.user_at(stream.local_addr()?);
+    let mut connection = InterBrokerConnection::new(match login.tls.clone() {
+        Some(tls) => {
+            Box::new(TlsConnector::from(tls).connect(server_name(host).map_err(denied)?, stream).await?)
+        }
+        None => Box::new(stream),
+    });
+    let mechanism = login.mechanism.name();
+    let response =
+        connection.call(HANDSHAKE_VERSION, &SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
+    if !response.error_code.is_ok() {
+        return Err(denied(format!(
+            "it offers the mechanisms {:?}, and not {mechanism}",
+            response.mechanisms
+        )));
+    }
+    if let (Mechanism::Plain, Some(message)) = (login.mechanism, &login.configured) {
+        authenticate(&mut connection, message.encode()).await?;
+        return Ok(connection);
+    }
+    let client = ScramClient::new(login.hash, &user, false, random_text());
+    let server_first = authenticate(&mut connection, client.first_message()).await?;
+    let challenge = client.handle_server_first(&server_first).map_err(denied)?;
+    let server_final = authenticate(&mut connection, challenge.final_message(&login.keys)).await?;
+    challenge.verify_server_final(&login.keys, &server_final).map_err(denied)?;
+    Ok(connection)
+}
+
+async fn authenticate(connection: &mut InterBrokerConnection, token: SecretBytes) -> io::Result<Bytes> {
+    let response = connection
+        .call(AUTHENTICATE_VERSION, &SaslAuthenticateRequest { auth_bytes: Bytes::from_owner(token) })
+        .await?;
+    if response.error_code.is_ok() {
+        Ok(response.auth_bytes)
+    } else {
+        Err(denied(response.error_message.unwrap_or_default()))
+    }
+}
+
+fn denied(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, reason)
+}
+
+/// The range of the limit for the connections to one broker. Each transaction that waits for a slow replica occupies one.
+const MIN_LIMIT: usize = 8;
+const MAX_LIMIT: usize = 256;
+/// A pool uses one in this many of a listener's connections. The rest is for other pools and for replication.
+const LISTENER_SHARE: usize = 16;
+
+/// Opens connections when requests need them, and keeps them for later requests. Requests that wait for replication must not
+/// wait for each other.
+#[derive(Debug)]
+pub(crate) struct ConnectionPool {
+    connector: BrokerConnector,
+    listener: String,
+    connections_per_broker: usize,
+    brokers: Mutex<BTreeMap<i32, Arc<PooledConnections>>>,
+}
+
+#[derive(Debug)]
+struct PooledConnections {
+    permits: Semaphore,
+    idle: Mutex<Vec<InterBrokerConnection>>,
+    timeout: Mutex<ResponseTimeout>,
+}
+
+impl PooledConnections {
+    fn new(limit: usize) -> Self {
+        Self {
+            permits: Semaphore::new(limit),
+            idle: Mutex::default(),
+            timeout: Mutex::new(ResponseTimeout::new()),
+        }
+    }
+}
+
+impl ConnectionPool {
+    /// `max_connections` is the limit of the other brokers' listeners.
+    pub(crate) fn new(connector: BrokerConnector, listener: &str, max_connections: usize) -> Self {
+        let connections_per_broker = (max_connections / LISTENER_SHARE).clamp(MIN_LIMIT, MAX_LIMIT);
+        Self { connector, listener: listener.to_owned(), connections_per_broker, brokers: Mutex::default() }
+    }
+
+    /// Sends a request and waits for its response. After an error, the broker may still receive the request.
+    pub(crate) async fn call<R: Request>(
+        &self,
+        broker: &BrokerInfo,
+        client_id: &str,
+        version: i16,
+        request: &R,
+    ) -> io::Result<R::Response> {
+        let endpoint = broker.endpoint(&self.listener).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let new = || Arc::new(PooledConnections::new(self.connections_per_broker));
+        let pooled = Arc::clone(self.brokers.lock().entry(broker.id).or_insert_with(new));
+        let exchange = Box::pin(async {
+            // The semaphore is never closed.
+            let _permit = pooled.permits.acquire().await;
+            let idle = pooled.idle.lock().pop();
+            let mut connection = match idle {
+                Some(connection) => connection,
+                None => self.connector.connect(broker.id, &endpoint.host, endpoint.port).await?,
+            };
+            let response = connection.call_as(client_id, version, request).await?;
+            pooled.idle.lock().push(connection);
+            io::Result::Ok(response)
+        });
+        let mut timeout = pooled.timeout.lock().clone();
+        let response = timeout.wait_for(exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
+        *pooled.timeout.lock() = timeout;
+        if let Err(error) = &response {
+            tracing::debug!(broker = broker.id, api = R::API_KEY.name(), %error, "a request to another broker failed");
+            // The other connections are probably broken too.
+            pooled.idle.lock().clear();
+        }
+        response
+    }
+}
+
+/// The first and shortest timeout.
+const MIN_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// `replica.socket.timeout.ms`: the longest timeout.
+const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Factor between the duration of the last exchange and the next timeout.
+const EXCHANGE_FACTOR: u32 = 3;
+
+/// The timeout for a broker's response. After it, the request is sent again on a new connection. Short at first, and doubled after each
+/// timeout.
+///
+/// Kafka's brokers always wait for 30 s. If a firewall drops a connection without a reset, followers fetch nothing and brokers get no new
+/// leaders during that time.
+///
+/// Use it only for requests that can be sent twice: Fetch, AlterPartition and AddPartitionsToTxn (protected by their epochs), control
+/// requests and WriteTxnMarkers (protected by a sequence number).
+#[derive(Debug, Clone)]
+pub(crate) struct ResponseTimeout(Duration);
+
+impl ResponseTimeout {
+    pub(crate) const fn new() -> Self {
+        Self(MIN_RESPONSE_TIMEOUT)
+    }
+
+    /// Returns the result of `exchange`, or `None` after the timeout.
+    pub(crate) async fn wait_for<T>(&mut self, exchange: impl Future<Output = T>) -> Option<T> {
+        let sent_at = Instant::now();
+        let answer = timeout(self.0, exchange).await.ok();
+        self.0 = match answer {
+            Some(_) => {
+                (sent_at.elapsed() * EXCHANGE_FACTOR).clamp(MIN_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT)
+            }
+            None => (self.0 * 2).min(MAX_RESPONSE_TIMEOUT),
+        };
+        answer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::task::{Context, Waker};
+    use std::time::Duration;
+
+    use milena_protocol::messages::WriteTxnMarkersRequest;
+    use tokio::net::TcpListener;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+    use crate::faults::Host;
+    use crate::metadata_cache::BrokerEndpoint;
+
+    #[tokio::test]
+    async fn unanswered_requests_do_not_block_further_ones() {
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = silent.local_addr().unwrap().port();
+        let endpoint = BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "127.0.0.1".to_owned(), port };
+        let broker = BrokerInfo { id: 2, rack: None, endpoints: vec![endpoint] };
+        let pool = ConnectionPool::new(BrokerConnector::new(Host::alone(1), &[]), "INTERNAL", 1_000);
+        let request = WriteTxnMarkersRequest::default();
+        let mut calls: Vec<_> = (0..20).map(|_| Box::pin(pool.call(&broker, "test", 1, &request))).collect();
+        for call in &mut calls {
+            // Each call is polled only once, so none can time out and free its connection.
+            assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+            timeout(Duration::from_secs(30), silent.accept()).await.unwrap().unwrap();
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn timeout_doubles_and_follows_the_last_exchange() {
+        let mut response_timeout = ResponseTimeout::new();
+        let mut waited = Vec::new();
+        for _ in 0..6 {
+            let since = Instant::now();
+            assert_eq!(response_timeout.wait_for(pending::<()>()).await, None);
+            waited.push(since.elapsed().as_secs());
+        }
+        assert_eq!(waited, [2, 4, 8, 16, 30, 30]);
+        assert!(response_timeout.wait_for(sleep(Duration::from_secs(3))).await.is_some());
+        assert!(
+            response_timeout.wait_for(sleep(Duration::from_secs(8))).await.is_some(),
+            "three times the last exchange"
+        );
+        assert!(response_timeout.wait_for(sleep(Duration::ZERO)).await.is_some());
+        assert!(
+            response_timeout.wait_for(sleep(Duration::from_secs(3))).await.is_none(),
+            "the last exchange was fast"
+        );
+    }
 }

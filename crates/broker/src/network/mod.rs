@@ -5,30 +5,23 @@
 //!                                                              └ writer ◄─ bounded queue, in order ◄────────┘
 //! ```
 //!
-//! Before its first request, a connection passes TLS (`transport`) and SASL (`login`), within the limits of `pending_logins`.
-//! `broker_connector` is the other end, for connections between brokers, and `connection_pool` keeps some of them open.
+//! Before its first request, a connection passes TLS (`transport`) and SASL (`login`), which limits the pending logins.
+//! `inter_broker` is the other end, for connections between brokers.
 //!
 //! Dropping the [`SocketServer`] ends its acceptors, and each acceptor ends its connections.
 
 mod acceptor;
-mod admission;
-mod broker_connector;
-mod broker_login;
 mod client_quotas;
 mod connection;
-mod connection_pool;
 mod connection_quotas;
 mod inter_broker;
 mod listener_security;
 mod login;
 mod peer_log;
-mod pending_logins;
-mod response_timeout;
 mod session;
 #[cfg(test)]
 mod tests;
 mod transport;
-mod write_batch;
 
 use std::sync::Arc;
 
@@ -40,15 +33,14 @@ use crate::configs::{SharedConfigs, SocketConfig};
 use crate::tasks::{BoxFuture, ClientMemory, Clock, MemoryReservation, TaskGate};
 
 pub(crate) use acceptor::{BoundListener, SocketServer};
-pub(crate) use broker_connector::BrokerConnector;
 pub(crate) use client_quotas::{ClientQuota, ClientQuotaManager};
-pub(crate) use connection_pool::ConnectionPool;
 use connection_quotas::ConnectionQuotas;
-pub(crate) use inter_broker::{BROKER_CLIENT_ID, InterBrokerConnection};
+pub(crate) use inter_broker::{
+    BROKER_CLIENT_ID, BrokerConnector, ConnectionPool, InterBrokerConnection, ResponseTimeout,
+};
 pub(crate) use listener_security::{ListenerSecurity, SharedListenerSecurity};
+use login::PendingLogins;
 pub(crate) use peer_log::PeerLog;
-use pending_logins::PendingLogins;
-pub(crate) use response_timeout::ResponseTimeout;
 pub(crate) use session::ConnectionSession;
 
 /// The response to a request. `None` for a produce request with acks=0.

@@ -1,17 +1,6 @@
 //! A broker without its sockets, from startup to shutdown.
 //!
-//! - `context`: [`BrokerContext`], what requests and tasks use.
-//! - `reconfiguration`: changes of the dynamic settings.
-//! - `startup`: recovers the data on disk and registers the broker.
-//! - `data_dir`: the locked data directory with the broker's address.
-//! - `background_tasks`: retention, compaction, checkpoints, replication.
-//! - `transactions`: the requests between transaction coordinators and leaders.
-//! - `share_groups`: the requests to share coordinators, and dead-letter queues.
-//! - `auto_create`: creates topics that do not exist yet.
-//! - `broker_metrics`: the snapshot of the metrics.
-//! - `membership`: the broker's session with the registry.
-//! - `log_dir_failure`: takes the partitions offline when the disk fails, and online again.
-//! - `controlled_shutdown`: moves the leaderships to other brokers before a stop.
+//! Start with [`BrokerContext`], which has all parts that requests and tasks use. `startup` creates it from a data directory.
 
 pub(crate) mod auto_create;
 mod background_tasks;

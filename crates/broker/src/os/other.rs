@@ -14,3 +14,8 @@ pub(crate) fn restrict_to_owner(_dir: &Path) -> io::Result<()> {
 pub(crate) fn raise_open_file_limit() -> Option<u64> {
     None
 }
+
+/// The size is unknown.
+pub(crate) fn volume_bytes(_: &Path) -> Option<(i64, i64)> {
+    None
+}

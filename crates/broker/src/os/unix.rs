@@ -32,3 +32,10 @@ pub(crate) fn raise_open_file_limit() -> Option<u64> {
     }
     if is_raised { wanted } else { current }
 }
+
+/// Returns the total and the usable bytes of the volume that contains `path`. Blocking.
+pub(crate) fn volume_bytes(path: &Path) -> Option<(i64, i64)> {
+    let volume = rustix::fs::statvfs(path).ok()?;
+    let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize).try_into().unwrap_or(i64::MAX);
+    Some((bytes(volume.f_blocks), bytes(volume.f_bavail)))
+}

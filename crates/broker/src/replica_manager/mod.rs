@@ -3,7 +3,6 @@
 mod disk_write_monitor;
 pub(crate) mod fetch_session;
 mod leader_and_isr;
-mod local_logs;
 mod log_dir;
 mod log_reports;
 mod partition;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
+use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::TopicPartition;
@@ -14,13 +15,13 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
-use super::ReplicaManager;
-use super::local_logs::LocalLogs;
 use super::replication_queues::{AlterPartitionItem, FetchCommand, ReplicationQueues};
+use super::{Partition, ReplicaManager, error_code};
 use crate::metadata_cache::MetadataCache;
 use crate::network::{BrokerConnector, InterBrokerConnection, ResponseTimeout};
 use crate::replica_manager::replica::{
-    AlterPartitionResult, FetcherConfig, FetcherRequest, FollowedPartition, ReplicaFetcher,
+    AlterPartitionResult, FetcherConfig, FetcherRequest, FollowedPartition, FollowerAppend, FollowerLogs,
+    LogEnd, ReplicaFetcher,
 };
 use crate::tasks::{TaskGate, blocking};
 
@@ -451,4 +452,69 @@ impl AlterPartitionManager {
 
 fn failed(error_code: ErrorCode) -> AlterPartitionResponse {
     AlterPartitionResponse { error_code, ..Default::default() }
+}
+
+/// Gives a [`ReplicaFetcher`] access to the logs of a [`ReplicaManager`].
+pub(super) struct LocalLogs<'a>(pub(super) &'a ReplicaManager);
+
+impl LocalLogs<'_> {
+    /// The partition, unless its topic was deleted and created again since.
+    fn partition(&self, followed: &FollowedPartition) -> Result<Arc<Partition>, ErrorCode> {
+        let name = &followed.name;
+        self.0.partition_of(&name.topic, followed.topic_id, name.partition)
+    }
+
+    /// Truncates a log, then its entries in the checkpoint files. Otherwise the files could mark offsets as deleted or compacted that new
+    /// records use now.
+    fn cut(
+        &self,
+        followed: &FollowedPartition,
+        cut: impl FnOnce(&Partition) -> Result<(), ErrorCode>,
+    ) -> Result<(), ErrorCode> {
+        let partition = self.partition(followed)?;
+        let before = partition.log().log().lock().checkpointed_offsets();
+        cut(&partition)?;
+        self.0.logs.checkpoint_truncation(partition.log(), before).map_err(|error| error_code(&error))
+    }
+}
+
+impl FollowerLogs for LocalLogs<'_> {
+    fn log_end(&mut self, followed: &FollowedPartition) -> Result<LogEnd, ErrorCode> {
+        Ok(self.partition(followed)?.log_end())
+    }
+
+    fn append(&mut self, followed: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode> {
+        let now_ms = self.0.clock.now_ms();
+        let partition = self.partition(followed)?;
+        let is_behind = partition.reader().log_end_offset() < append.high_watermark;
+        if is_behind && self.0.follower_quota.available(&followed.name, || self.0.now()).is_some() {
+            self.0.follower_quota.record(append.records.len());
+        }
+        partition.append_as_follower(followed.leader_epoch, append, now_ms)
+    }
+
+    fn is_over_quota(&mut self, followed: &FollowedPartition) -> bool {
+        self.0.follower_quota.available(&followed.name, || self.0.now()) == Some(0)
+    }
+
+    fn truncate(&mut self, followed: &FollowedPartition, end: &EpochEndOffset) -> Result<(), ErrorCode> {
+        let now_ms = self.0.clock.now_ms();
+        self.cut(followed, |partition| partition.truncate(followed.leader_epoch, end, now_ms))
+    }
+
+    fn truncate_to(&mut self, followed: &FollowedPartition, offset: i64) -> Result<(), ErrorCode> {
+        let now_ms = self.0.clock.now_ms();
+        self.cut(followed, |partition| partition.truncate_to(followed.leader_epoch, offset, now_ms))
+    }
+
+    fn truncate_fully_and_start_at(
+        &mut self,
+        followed: &FollowedPartition,
+        offset: i64,
+    ) -> Result<(), ErrorCode> {
+        let now_ms = self.0.clock.now_ms();
+        self.cut(followed, |partition| {
+            partition.truncate_fully_and_start_at(followed.leader_epoch, offset, now_ms)
+        })
+    }
 }

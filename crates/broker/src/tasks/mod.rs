@@ -1,36 +1,33 @@
 //! The resources of the process that a broker uses: tasks, clock, blocking threads, memory and disk limits.
 //!
-//! - `task_gate`: spawns the tasks of a broker, and can pause them.
-//! - `task_set`: tasks that requests start.
-//! - `clock`: the wall clock.
-//! - `blocking`: threads for work that waits for a disk.
-//! - `boxed`: boxed futures and streams.
-//! - `client_memory`: memory limit for requests and responses.
-//! - `disk_reserve`: disk space for deletions and startups on a full disk.
-//! - `volume`: the size of a disk.
-//! - `random_uuid`: ids of topics, clusters and members.
-//! - `open_files`: limits for open files and sockets.
-//! - `world`: replaces the machine in a simulation.
+//! Boxed futures and streams.
+//!
+//! Start with [`TaskGate`], through which a broker spawns all of its tasks.
 
-mod blocking;
-pub(crate) mod boxed;
 pub(crate) mod client_memory;
-mod clock;
 mod disk_reserve;
+mod machine;
 pub(crate) mod open_files;
-mod random_uuid;
 mod task_gate;
-mod task_set;
-mod volume;
 #[cfg(feature = "simulation")]
 pub(crate) mod world;
 
-pub(crate) use blocking::blocking;
-pub(crate) use boxed::{BoxFuture, Stream};
+use std::fmt::Debug;
+use std::pin::Pin;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+
 pub(crate) use client_memory::{ClientMemory, MemoryReservation};
-pub(crate) use clock::{Clock, MAX_TIMEOUT};
 pub(crate) use disk_reserve::{DiskReserve, is_disk_full};
-pub(crate) use random_uuid::random_uuid;
-pub(crate) use task_gate::TaskGate;
-pub(crate) use task_set::TaskSet;
-pub(crate) use volume::volume_bytes;
+pub(crate) use machine::{Clock, MAX_TIMEOUT, blocking, random_uuid};
+pub(crate) use task_gate::{TaskGate, TaskSet};
+
+/// A boxed future that can move between threads.
+#[cfg_attr(not(feature = "simulation"), allow(unreachable_pub, reason = "public for the simulation"))]
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Both directions of a connection.
+#[cfg_attr(not(feature = "simulation"), allow(unreachable_pub, reason = "public for the simulation"))]
+pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}

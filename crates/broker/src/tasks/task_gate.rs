@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 /// Wraps all tasks of a broker. While the gate is closed, none of them is polled, as if the process was stopped with SIGSTOP: sockets stay
 /// open, and the operating system accepts connections and data. Work on blocking threads is completed.
@@ -106,6 +106,33 @@ impl GateState {
             paused_tasks.push(context.waker().clone());
         }
         is_closed
+    }
+}
+
+/// Tasks that requests start, and that end with the broker.
+#[derive(Debug)]
+pub(crate) struct TaskSet {
+    gate: TaskGate,
+    /// None after the stop.
+    tasks: Mutex<Option<JoinSet<()>>>,
+}
+
+impl TaskSet {
+    pub(crate) fn new(gate: TaskGate) -> Self {
+        Self { gate, tasks: Mutex::new(Some(JoinSet::new())) }
+    }
+
+    /// Starts a task, unless the broker has stopped.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if let Some(tasks) = &mut *self.tasks.lock() {
+            while tasks.try_join_next().is_some() {}
+            tasks.spawn(self.gate.guard(task));
+        }
+    }
+
+    /// Aborts all tasks.
+    pub(crate) fn stop(&self) {
+        let _aborted = self.tasks.lock().take();
     }
 }
 

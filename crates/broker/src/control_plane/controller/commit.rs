@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::batch::{Batch, Partitions};
-use super::engine::{ControllerEngine, InFlightControlRequest};
+use super::engine::{Batch, ControllerEngine, InFlightControlRequest, Partitions};
 use super::{ControlBody, ControlRequest, ControlStamp, Effect, RequestId};
 use crate::cluster_state::TopicState;
 use crate::metadata_cache::{LEADER_DURING_DELETE, MetadataUpdate, PartitionUpdate, TopicUpdate};

@@ -13,8 +13,7 @@ use std::sync::Arc;
 
 use milena_protocol::Uuid;
 
-use super::batch::Batch;
-use super::engine::ControllerEngine;
+use super::engine::{Batch, ControllerEngine};
 use super::{Election, ElectionKind, elect};
 use crate::cluster_state::{PartitionRegistration, effective_min_isr};
 use crate::metadata_cache::NO_LEADER;

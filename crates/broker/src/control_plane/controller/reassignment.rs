@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 
 use milena_protocol::ErrorCode;
 
-use super::batch::Batch;
-use super::engine::ControllerEngine;
+use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;
 use super::{ControllerError, ElectionKind, elect};
 use crate::cluster_state::PartitionRegistration;

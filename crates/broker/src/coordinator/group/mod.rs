@@ -4,18 +4,8 @@
 //! group. Members, generations and offsets are in the partition's log, so that the next coordinator can continue with them. The
 //! records have Kafka's format, so Kafka's tools can read them.
 //!
-//! - `coordinator`: [`GroupCoordinator`] passes requests to the groups.
-//! - `shard`: all groups of one partition, as a shard of the coordinator runtime.
-//! - `membership`, `offsets`, `listing`, `expiry`: the operations of a shard.
-//! - `classic_membership`, `consumer_membership`: the operations on the members of each type of group.
-//! - `context`: what an operation can read and change.
-//! - `classic`: the state machine of groups of the classic protocol.
-//! - `consumer`: the state and the assignors of groups of the consumer protocol (KIP-848).
-//! - `share`: the state, the records and the assignor of share groups (KIP-932).
-//! - `consumer_protocol`: the subscriptions and assignments of classic consumers.
-//! - `records`, `state`: the records, and the state that they build.
-//! - `description`: groups as clients see them.
-//! - `pending_offsets`: the offsets of open transactions.
+//! Start with [`GroupCoordinator`], which passes each request to an operation of a shard. The folders `classic`, `consumer` and `share`
+//! have the state of each type of group. `classic_membership` and `consumer_membership` have the operations on their members.
 
 mod classic;
 mod classic_membership;
@@ -29,7 +19,6 @@ mod expiry;
 mod listing;
 mod membership;
 mod offsets;
-mod pending_offsets;
 mod records;
 mod shard;
 mod share;

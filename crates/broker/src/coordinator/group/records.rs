@@ -13,7 +13,7 @@ use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey};
 
 use super::consumer::{ConsumerGroupRecord, ConsumerMember, by_topic, of_topic};
 use super::share::ShareGroupRecord;
-use super::share::records::{decode_share, encode_share};
+use super::share::group::{decode_share, encode_share};
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
 

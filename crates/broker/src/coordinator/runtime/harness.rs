@@ -12,10 +12,9 @@ use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Record, RecordBatches, Seal};
 use tokio::time::Instant;
 
-use super::deferred_answers::DeferredAnswers;
-use super::loader::Loading;
+use super::partition_task::Loading;
 use super::shard::{Environment, Operation};
-use super::turn::{Decision, LoadedShard};
+use super::turn::{Decision, DeferredAnswers, LoadedShard};
 use super::{CoordinatorShard, OperationKey, PendingAnswer, Responder, ShardContext};
 use crate::cluster_state::ClusterState;
 use crate::metadata_cache::SHARE_STATE_TOPIC;

@@ -10,45 +10,24 @@
 //! are replicated. Operations queue up during a write, so writes get larger with the load, without a linger time. Kafka applies
 //! records before it writes them, and needs versioned collections to revert them.
 //!
-//! - `shard`: [`CoordinatorShard`], the logic of one topic, and the context of its operations. No clock, no lock, no
-//!   disk.
-//! - `operation_key`: decides which operations can share a turn.
-//! - `record_format`: the type and version before the keys and values of records.
-//! - `responder`: the two ends of an answer.
-//! - `timers`: a shard's deadlines.
-//! - `transactional_write`: records and markers of producers' transactions.
-//! - `turn`: runs the operations of a shard in turns. No clock, no lock, no disk.
-//! - `deferred_answers`: answers that wait for replication.
-//! - `loader`: reads the state from a partition's log.
-//! - `memory_warning`: logs that a shard is full.
-//! - `deps`: the parts of the broker that coordinators use.
-//! - `partition_task`: the task of a partition.
-//! - `running_shards`: starts and stops these tasks, and passes operations to them.
-//! - `harness`: runs a shard in tests, with a vector as the log.
+//! Start with [`CoordinatorShard`], the logic of one topic. `turn` runs its operations without clock, lock or disk, and
+//! `partition_task` connects the turns to the log.
 
-mod deferred_answers;
-mod deps;
 #[cfg(test)]
 pub(super) mod harness;
-mod loader;
-mod memory_warning;
-mod operation_key;
 mod partition_task;
 pub(super) mod record_format;
-mod responder;
 mod running_shards;
 mod shard;
-mod timers;
-mod transactional_write;
 mod turn;
 
-pub(crate) use deps::RuntimeDeps;
-pub(crate) use memory_warning::warn_of_full_memory;
-pub(crate) use operation_key::OperationKey;
-pub(crate) use responder::{PendingAnswer, Responder};
+pub(crate) use partition_task::RuntimeDeps;
+pub(crate) use record_format::{CoordinatorRecord, EncodedRecord};
 pub(crate) use running_shards::CoordinatorRuntime;
-pub(crate) use shard::{CoordinatorRecord, CoordinatorShard, EncodedRecord, ShardContext};
-pub(crate) use transactional_write::{ProducerInstance, TransactionalWrite, TxnMarker};
+pub(crate) use shard::{
+    CoordinatorShard, OperationKey, PendingAnswer, ProducerInstance, Responder, ShardContext,
+    TransactionalWrite, TxnMarker, warn_of_full_memory,
+};
 
 /// The maximum number of operations in a turn.
 const MAX_OPERATIONS: usize = 64;

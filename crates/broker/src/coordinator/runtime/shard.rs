@@ -1,38 +1,23 @@
 //! [`CoordinatorShard`]: the logic of one internal topic, and [`ShardContext`]: what its operations can read and do.
+//!
+//! [`Responder`] sends the answer to a request, and [`PendingAnswer`] receives it.
+//!
+//! The warning that the state of a shard is at its memory limit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use milena_protocol::{DecodeError, EncodeError, ErrorCode};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::EndTransactionMarker;
+use milena_storage::TransactionCheck;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::operation_key::OperationKey;
-use super::responder::Responder;
-use super::timers::Timers;
-use super::transactional_write::TransactionalWrite;
+use super::record_format::CoordinatorRecord;
 use crate::cluster_state::ClusterState;
-
-/// A record of an internal topic.
-pub(crate) trait CoordinatorRecord: Debug + Sized + Send + 'static {
-    /// The key and value in Kafka's format.
-    fn encode(&self) -> Result<EncodedRecord, EncodeError>;
-
-    /// Reads a record; a tombstone has no value. Returns None for a record type that this version does not know.
-    ///
-    /// `key` and `value` are slices of a large buffer. Copy what you keep, or the whole buffer stays in
-    /// memory.
-    fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError>;
-}
-
-/// A record's bytes.
-#[derive(Debug)]
-pub(crate) struct EncodedRecord {
-    pub(crate) key: Vec<u8>,
-    /// None for a tombstone.
-    pub(crate) value: Option<Vec<u8>>,
-}
+use crate::network::PeerLog;
 
 /// The logic of one internal topic.
 pub(crate) trait CoordinatorShard: Sized + Send + 'static {
@@ -182,5 +167,221 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
     /// Sets a timer, or moves it.
     pub(crate) fn set_timer(&mut self, timer: S::Timer, at: Instant) {
         self.timers.set(timer, at);
+    }
+}
+
+/// The group id or transactional id of an operation.
+///
+/// Operations of one turn read the same state. If an earlier operation of the turn writes records for the same key, this one may
+/// have to wait for the next turn. Otherwise a commit of an old member could be written after the new generation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum OperationKey {
+    /// Changes state that other operations on the key read.
+    Exclusive(String),
+    /// Changes only state that does not affect other operations on the key, such as offsets.
+    Shared(String),
+    /// May read and change the state of all keys.
+    All,
+}
+
+impl OperationKey {
+    pub(crate) fn id(&self) -> Option<&str> {
+        match self {
+            Self::Exclusive(id) | Self::Shared(id) => Some(id),
+            Self::All => None,
+        }
+    }
+
+    /// Whether an operation must wait for the next turn because an operation with the key `written` has
+    /// records in this one.
+    pub(super) fn conflicts_with(&self, written: &Self) -> bool {
+        match (self, written) {
+            (Self::Shared(_), Self::Shared(_)) => false,
+            (Self::Exclusive(own) | Self::Shared(own), Self::Exclusive(other) | Self::Shared(other)) => {
+                own == other
+            }
+            (Self::All, _) | (_, Self::All) => true,
+        }
+    }
+}
+
+/// Sends the answer to a request. Dropping it answers with NOT_COORDINATOR.
+#[derive(Debug)]
+pub(crate) struct Responder<T>(oneshot::Sender<Result<T, ErrorCode>>);
+
+impl<T> Responder<T> {
+    pub(crate) fn new() -> (Self, PendingAnswer<T>) {
+        let (sender, receiver) = oneshot::channel();
+        (Self(sender), PendingAnswer(receiver))
+    }
+
+    /// Whether the receiver is gone, because the connection is closed.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    pub(super) fn send(self, answer: Result<T, ErrorCode>) {
+        // The receiver is gone when the connection has closed.
+        let _gone = self.0.send(answer);
+    }
+}
+
+/// Receives the answer to a request.
+#[derive(Debug)]
+pub(crate) struct PendingAnswer<T>(oneshot::Receiver<Result<T, ErrorCode>>);
+
+impl<T> PendingAnswer<T> {
+    /// The answer to a request that was not passed to the coordinator.
+    pub(crate) fn failed(error: ErrorCode) -> Self {
+        let (responder, answer) = Responder::new();
+        responder.send(Err(error));
+        answer
+    }
+
+    /// Waits for the answer.
+    ///
+    /// # Errors
+    /// The coordinator's error code. It is NOT_COORDINATOR if this broker has lost the role while the
+    /// request waited.
+    pub(crate) async fn receive(self) -> Result<T, ErrorCode> {
+        // The shard was dropped, and the responder with it.
+        self.0.await.unwrap_or(Err(ErrorCode::NOT_COORDINATOR))
+    }
+
+    /// Returns the answer if there is one; does not wait.
+    #[cfg(test)]
+    pub(crate) fn try_receive(&mut self) -> Option<Result<T, ErrorCode>> {
+        match self.0.try_recv() {
+            Ok(answer) => Some(answer),
+            Err(oneshot::error::TryRecvError::Closed) => Some(Err(ErrorCode::NOT_COORDINATOR)),
+            Err(oneshot::error::TryRecvError::Empty) => None,
+        }
+    }
+}
+
+/// One instance of a producer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ProducerInstance {
+    pub(crate) id: i64,
+    pub(crate) epoch: i16,
+}
+
+impl ProducerInstance {
+    /// The value for no producer in requests and records.
+    pub(crate) const NONE: Self = Self::new(-1, -1);
+
+    pub(crate) const fn new(id: i64, epoch: i16) -> Self {
+        Self { id, epoch }
+    }
+}
+
+/// The end of a transaction, for each of its partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TxnMarker {
+    pub(crate) producer: ProducerInstance,
+    pub(crate) end: EndTransactionMarker,
+    /// Whether the epoch is higher than that of the transaction's batches (transaction version 2).
+    pub(crate) bumps_epoch: bool,
+}
+
+impl TxnMarker {
+    pub(crate) fn to_batch(self, now_ms: i64) -> Bytes {
+        self.end.to_batch(now_ms, self.producer.id, self.producer.epoch, Vec::new()).into()
+    }
+
+    pub(crate) fn check(self) -> Option<TransactionCheck> {
+        self.bumps_epoch.then_some(TransactionCheck::MarkerBumpsEpoch)
+    }
+}
+
+/// What an operation writes for a transaction. It is appended alone, because the log may refuse it for its epoch.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum TransactionalWrite {
+    /// The records of the operation, which take effect with a commit marker.
+    Records(ProducerInstance, Option<TransactionCheck>),
+    Marker(TxnMarker),
+}
+
+impl TransactionalWrite {
+    pub(super) fn check(self) -> Option<TransactionCheck> {
+        match self {
+            Self::Records(_, check) => check,
+            Self::Marker(marker) => marker.check(),
+        }
+    }
+}
+
+/// The timers of a shard, in the order of their deadlines.
+#[derive(Debug)]
+pub(super) struct Timers<T> {
+    by_time: BTreeSet<(Instant, T)>,
+    deadlines: BTreeMap<T, Instant>,
+}
+
+impl<T> Default for Timers<T> {
+    fn default() -> Self {
+        Self { by_time: BTreeSet::new(), deadlines: BTreeMap::new() }
+    }
+}
+
+impl<T: Ord + Clone> Timers<T> {
+    /// Sets a timer, or moves it.
+    pub(super) fn set(&mut self, timer: T, at: Instant) {
+        match self.deadlines.insert(timer.clone(), at) {
+            Some(before) if before == at => return,
+            Some(before) => {
+                self.by_time.remove(&(before, timer.clone()));
+            }
+            None => {}
+        }
+        self.by_time.insert((at, timer));
+    }
+
+    /// When the next timer is due.
+    pub(super) fn next(&self) -> Option<Instant> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+
+    /// Removes and returns the next timer if it is due.
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<T> {
+        let (at, _) = self.by_time.first()?;
+        if *at > now {
+            return None;
+        }
+        let (_, timer) = self.by_time.pop_first()?;
+        self.deadlines.remove(&timer);
+        Some(timer)
+    }
+}
+
+/// A client chooses the id, which can have 32 KB.
+const MAX_ID_BYTES: usize = 256;
+
+/// Logs that a group or a transactional id was refused. The rate is limited for the process, because its brokers share the log.
+pub(crate) fn warn_of_full_memory(id: &str, limit: usize, message: &str) {
+    static WARNINGS: LazyLock<PeerLog> = LazyLock::new(PeerLog::new);
+    if let Some(suppressed) = WARNINGS.admit(Instant::now()) {
+        tracing::warn!(id = &id[..id.floor_char_boundary(MAX_ID_BYTES)], limit, suppressed, "{message}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn moved_timer_is_due_once_at_its_last_time() {
+        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let mut timers = Timers::default();
+        timers.set("a", start + second);
+        timers.set("b", start + 2 * second);
+        timers.set("a", start + 3 * second);
+        assert_eq!(timers.next(), Some(start + 2 * second));
+        assert_eq!(timers.take_due(start + second), None);
+        let due: Vec<_> = std::iter::from_fn(|| timers.take_due(start + 3 * second)).collect();
+        assert_eq!(due, ["b", "a"]);
+        assert_eq!(timers.next(), None);
     }
 }

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use milena_protocol::messages::*;
 use milena_protocol::{ErrorCode, Request, Uuid};
 
-use super::offset_ranges::OffsetRanges;
 use super::records::{
-    SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
+    OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
 };
 use super::shard::{SavedShareState, ShareContext, ShareShard};
 use crate::coordinator::runtime::{CoordinatorRuntime, OperationKey};

@@ -6,9 +6,8 @@ use std::ops::Bound;
 
 use milena_protocol::messages::{ShareSnapshotValue, ShareUpdateValue};
 
-use super::offset_ranges::OffsetRanges;
 use super::records::{
-    SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
+    OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
 };
 use crate::configs::ShareStateTopicConfig;
 use crate::coordinator::runtime::{CoordinatorShard, Responder, ShardContext};

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedSender;
 
-use super::metadata::{NO_TIMEOUT, TransactionMetadata, TransactionStatus};
-use super::records::TransactionRecord;
+use super::metadata::{NO_TIMEOUT, TransactionMetadata, TransactionRecord, TransactionStatus};
 use crate::configs::TransactionConfig;
 use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, ShardContext};
 use crate::metadata_cache::TRANSACTION_STATE_TOPIC;

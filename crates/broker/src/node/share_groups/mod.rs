@@ -1,10 +1,7 @@
 //! The work for share groups that involves other brokers.
 //!
-//! - `persister`: sends requests to the share coordinators.
-//! - `offsets`: initializes, alters, deletes and describes the state of a group.
-//! - `dead_letters`: copies failed records to a dead-letter topic.
-//! - `partition_task`: loads and saves a share partition, and ends its locks.
-//! - `pruning`: deletes old records of `__share_group_state`.
+//! Start with `partition_task`, which loads and saves the state of a `share_partition`. All requests to share coordinators pass the
+//! `persister`.
 
 mod dead_letters;
 mod offsets;

@@ -4,13 +4,9 @@
 //! all other changes since the last write, until it succeeds or is fenced. So nothing is ever rolled back. Members get their answer after
 //! the write.
 //!
-//! - `in_flight`: the state of each record. No clock, no lock, no disk.
-//! - `partition`: that state, shared by sessions and the task.
-//! - `reading`: reads records from the log and locks them.
-//! - `session`: the partitions of one member.
-//! - `manager`: all share partitions and sessions of a broker.
-//!
 //! Lock order: a session, the partitions of the manager, a share partition.
+//!
+//! Start with [`InFlightRecords`]: the state of each record, without clock, lock or disk.
 
 mod in_flight;
 mod manager;

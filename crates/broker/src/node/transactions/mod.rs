@@ -1,8 +1,7 @@
 //! The requests between transaction coordinators and the leaders of partitions. If both are on one broker, no request is sent.
 //!
-//! - `verification`: a leader asks the coordinator before the first batch of a transaction (Kafka: `AddPartitionsToTxnManager`).
-//! - `markers`: a coordinator sends markers, and a leader writes them (Kafka: `TransactionMarkerChannelManager`).
-//! - `hanging`: a leader logs open transactions that no coordinator knows.
+//! A leader asks the coordinator before the first batch of a transaction (Kafka: `AddPartitionsToTxnManager`). The coordinator ends it with
+//! a marker to each leader (Kafka: `TransactionMarkerChannelManager`).
 
 mod hanging;
 mod markers;

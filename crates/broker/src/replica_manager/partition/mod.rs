@@ -1,7 +1,6 @@
 //! [`Partition`]: a replica with its role and its log.
 
 mod append;
-mod progress;
 mod view;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -24,8 +23,8 @@ use crate::replica_manager::replica::{
 };
 
 pub(crate) use self::append::{AppendRejection, Appended, LeaderAppend};
-pub(crate) use self::progress::PartitionProgress;
-use self::progress::ProgressCounters;
+pub(crate) use self::view::PartitionProgress;
+use self::view::ProgressCounters;
 
 /// `DeleteRecordsRequest.HIGH_WATERMARK`.
 const HIGH_WATERMARK: i64 = -1;

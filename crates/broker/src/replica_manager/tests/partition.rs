@@ -15,9 +15,9 @@ use tokio::time::timeout;
 use super::recreation::{OTHER, OWN, leader_append, manager, records, role};
 use super::view::append_aborted;
 use crate::configs::DEFAULT_REPLICA_LAG_TIME_MAX;
-use crate::replica_manager::local_logs::LocalLogs;
 use crate::replica_manager::purgatory::Waiter;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerFetch, FollowerLogs};
+use crate::replica_manager::replication::LocalLogs;
 use crate::replica_manager::{LeaderAppend, Partition, ReplicaManager};
 
 const TOPIC: Uuid = Uuid([1; 16]);

@@ -12,10 +12,11 @@ use milena_storage::{AppendOrigin, LogConfig, LogManager, LogManagerOptions, Top
 
 use crate::cluster_state::{ClusterState, PartitionRegistration};
 use crate::configs::SharedConfigs;
-use crate::replica_manager::local_logs::LocalLogs;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerLogs};
-use crate::replica_manager::{LeaderAndIsrTopic, StopReplica, StopReplicaPartition, StopReplicaTopic};
-use crate::replica_manager::{LeaderAppend, ReplicaManager};
+use crate::replica_manager::replication::LocalLogs;
+use crate::replica_manager::{
+    LeaderAndIsrTopic, LeaderAppend, ReplicaManager, StopReplica, StopReplicaPartition, StopReplicaTopic,
+};
 use crate::tasks::Clock;
 
 pub(super) const OWN: i32 = 1;

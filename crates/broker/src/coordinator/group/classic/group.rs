@@ -8,10 +8,9 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::GroupMetadataValue;
 use tokio::time::Instant;
 
-use super::group_memory::{GroupMemory, HeldBytes, MAX_PROTOCOL_TYPE_BYTES};
-use super::member::Member;
-use super::requests::{
-    JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup,
+use super::member::{
+    GroupMemory, HeldBytes, JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MAX_PROTOCOL_TYPE_BYTES,
+    Member, MemberInGeneration, SyncAnswer, SyncGroup,
 };
 use crate::configs::GroupConfig;
 use crate::coordinator::group::description::{GroupDescription, MemberDescription};

@@ -1,15 +1,16 @@
-//! [`Member`]: one member of a group of the classic protocol (Kafka: `ClassicGroupMember`).
+//! The members of classic groups (Kafka: `ClassicGroupMember`): their state, their memory, and their requests in a form for all versions.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::group_metadata_value::MemberMetadata;
 use tokio::time::Instant;
 
-use super::group_memory::{GroupMemory, HeldBytes};
-use super::requests::{JoinAnswer, JoinGroup, SyncAnswer};
 use crate::coordinator::runtime::Responder;
 
+/// One member of a group of the classic protocol (Kafka: `ClassicGroupMember`).
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(super) instance_id: Option<String>,
@@ -115,4 +116,127 @@ impl Member {
 /// Copies the bytes, because a slice would keep the whole request in memory.
 fn copied(slice: &Bytes) -> Bytes {
     Bytes::copy_from_slice(slice)
+}
+
+/// A JoinGroup request.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JoinGroup {
+    pub(crate) group_id: String,
+    /// Empty for a new member.
+    pub(crate) member_id: String,
+    pub(crate) instance_id: Option<String>,
+    pub(crate) client_id: String,
+    pub(crate) client_host: String,
+    pub(crate) session_timeout: Duration,
+    pub(crate) rebalance_timeout: Duration,
+    pub(crate) protocol_type: String,
+    /// Names and metadata, in the member's order of preference.
+    pub(crate) protocols: Vec<(String, Bytes)>,
+    /// Whether a new member first gets its id and then joins again with it. A client that fails in between leaves no
+    /// member behind (KIP-394).
+    pub(crate) require_known_member: bool,
+    /// Whether the client understands `skip_assignment`, for a static leader that joins again (KIP-814).
+    pub(crate) supports_skipping_assignment: bool,
+}
+
+/// The answer to a JoinGroup request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum JoinAnswer {
+    Joined(JoinedGeneration),
+    /// The new member's id. The member must join again with it.
+    MemberIdRequired(String),
+}
+
+/// The generation that a member has joined.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct JoinedGeneration {
+    pub(crate) generation: i32,
+    pub(crate) protocol_type: Option<String>,
+    pub(crate) protocol: Option<String>,
+    pub(crate) leader: String,
+    pub(crate) member_id: String,
+    /// Whether the leader must keep the current assignment.
+    pub(crate) skip_assignment: bool,
+    /// Id, instance id and metadata of each member. Empty unless the receiver is the leader.
+    pub(crate) members: Vec<(String, Option<String>, Bytes)>,
+}
+
+/// A SyncGroup request: a member fetches its assignment. The leader's request has the assignments of all
+/// members.
+#[derive(Debug, Clone)]
+pub(crate) struct SyncGroup {
+    pub(crate) group_id: String,
+    pub(crate) member_id: String,
+    pub(crate) instance_id: Option<String>,
+    pub(crate) generation: i32,
+    pub(crate) protocol_type: Option<String>,
+    pub(crate) protocol: Option<String>,
+    pub(crate) assignments: Vec<(String, Bytes)>,
+}
+
+/// The answer to a SyncGroup request: the member's assignment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SyncAnswer {
+    pub(crate) protocol_type: Option<String>,
+    pub(crate) protocol: Option<String>,
+    pub(crate) assignment: Bytes,
+}
+
+/// A member that leaves the group, named by its member id or its instance id.
+#[derive(Debug, Clone)]
+pub(crate) struct LeavingMember {
+    pub(crate) member_id: String,
+    pub(crate) instance_id: Option<String>,
+}
+
+/// The sender of a heartbeat or a commit. The generation is −1 for a consumer that assigns partitions to itself.
+#[derive(Debug, Clone)]
+pub(crate) struct MemberInGeneration {
+    pub(crate) group_id: String,
+    pub(crate) member_id: String,
+    pub(crate) instance_id: Option<String>,
+    /// In a consumer group, the member epoch.
+    pub(crate) generation: i32,
+    /// Whether the version of the request is one that members of the consumer protocol may use.
+    pub(crate) supports_member_epochs: bool,
+}
+
+/// The limit for all groups of one partition of `__consumer_offsets`.
+pub(crate) const MAX_BYTES: usize = 32 << 20;
+/// The limit for the metadata of one member. A group's record must fit into one batch, which has the same limit
+/// by default.
+pub(crate) const MAX_MEMBER_BYTES: usize = 1 << 20;
+/// The limit for a group's protocol type, such as `consumer`. It is not counted, and stays in the record of an empty group.
+pub(super) const MAX_PROTOCOL_TYPE_BYTES: usize = 255;
+
+/// Counts the bytes that the groups of one partition hold.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct GroupMemory(Arc<AtomicUsize>);
+
+/// Bytes that are counted until this is dropped.
+#[derive(Debug)]
+pub(super) struct HeldBytes {
+    memory: GroupMemory,
+    bytes: usize,
+}
+
+impl GroupMemory {
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        self.held() + bytes <= MAX_BYTES
+    }
+
+    pub(super) fn held(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn hold(&self, bytes: usize) -> HeldBytes {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+        HeldBytes { memory: self.clone(), bytes }
+    }
+}
+
+impl Drop for HeldBytes {
+    fn drop(&mut self) {
+        self.memory.0.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }

@@ -1,13 +1,17 @@
 //! [`ConsumerGroup`]: the state of one group of the consumer protocol, and the records that change it.
 
+use std::sync::{Arc, Weak};
+
+use foldhash::HashMap;
 use milena_protocol::messages::{
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue, ConsumerGroupRegularExpressionValue,
     ConsumerGroupTargetAssignmentMetadataValue,
 };
 use rpds::RedBlackTreeMapSync as Map;
+use tokio::time::Instant;
 
-use super::current_assignment::CurrentAssignment;
-use super::partitions::{PartitionSet, TopicIdPartition};
+use super::current_assignment::{CurrentAssignment, PartitionSet, TopicIdPartition};
+use crate::cluster_state::ClusterState;
 
 /// The epoch of a group in which nothing was assigned yet.
 pub(crate) const INITIAL_EPOCH: i32 = 1;
@@ -283,5 +287,50 @@ fn count<K: Ord + Clone>(counts: &mut Map<K, usize>, key: &K, by: isize) {
     match counts.get(key).copied().unwrap_or(0).saturating_add_signed(by) {
         0 => _ = counts.remove_mut(key),
         count => counts.insert_mut(key.clone(), count),
+    }
+}
+
+/// What only the current coordinator knows about a consumer group with members.
+#[derive(Debug, Default)]
+pub(crate) struct ConsumerGroupSessions {
+    /// By member id. Each entry has a timer, which also removes the entry of a member that is gone.
+    pub(crate) deadlines: HashMap<String, MemberDeadlines>,
+    /// The last state of the cluster for which the group's metadata hash was correct.
+    pub(crate) hashed: SeenCluster,
+    /// When the patterns were last resolved, and with which topics.
+    pub(crate) resolved: Option<(Instant, SeenCluster)>,
+    /// The version of the ACLs at that time.
+    pub(crate) resolved_acls: u64,
+    /// Whether a blocking thread is resolving the patterns.
+    pub(crate) is_resolving: bool,
+    /// Whether this coordinator has made sure that the partitions of a share group have their state.
+    pub(crate) has_share_state: bool,
+}
+
+/// When a member is removed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MemberDeadlines {
+    pub(crate) session: Instant,
+    /// Set while the member must revoke partitions, or a classic member must join or sync.
+    pub(crate) rebalance: Option<Instant>,
+}
+
+impl MemberDeadlines {
+    pub(crate) fn first(self) -> Instant {
+        self.rebalance.map_or(self.session, |rebalance| rebalance.min(self.session))
+    }
+}
+
+/// Identifies a state of the cluster without keeping its topics in memory.
+#[derive(Debug, Default)]
+pub(crate) struct SeenCluster(Weak<ClusterState>);
+
+impl SeenCluster {
+    pub(crate) fn new(cluster: &Arc<ClusterState>) -> Self {
+        Self(Arc::downgrade(cluster))
+    }
+
+    pub(crate) fn is(&self, cluster: &Arc<ClusterState>) -> bool {
+        self.0.as_ptr() == Arc::as_ptr(cluster)
     }
 }

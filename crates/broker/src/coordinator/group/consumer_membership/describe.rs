@@ -5,8 +5,8 @@ use milena_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
 
-use super::checks::find_group;
 use super::draft::choose_assignor;
+use super::requests::find_group;
 use super::topics::AssignedTopicNames;
 use crate::coordinator::group::consumer::{ConsumerGroup, by_topic};
 use crate::coordinator::group::context::GroupContext;

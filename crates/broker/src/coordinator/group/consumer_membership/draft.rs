@@ -1,22 +1,24 @@
-//! [`GroupDraft`]: a consumer group or a share group while an operation changes it.
+//! [`GroupDraft`]: a consumer group or a share group while an operation changes it, with the deadlines of its members, and its conversion
+//! into a classic group.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
+use milena_protocol::messages::consumer_group_member_metadata_value::ClassicProtocol;
+use milena_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use milena_protocol::messages::{ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMetadataValue};
 
-use super::deadlines::{start_sessions, times_of};
-use super::downgrade::try_downgrade;
 use super::requests::{GroupRefusal, JOIN_EPOCH};
-use super::topics::{is_hash_unchecked, metadata_hash, topic_sizes};
-use crate::configs::ConsumerGroupAssignor;
+use super::topics::{AssignedTopicNames, is_hash_unchecked, metadata_hash, topic_sizes};
+use crate::configs::{ConsumerGroupAssignor, ConsumerGroupTimes};
 use crate::coordinator::group::classic_membership;
 use crate::coordinator::group::consumer::{
-    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, OwnedPartitions, SeenCluster,
-    Subscriber, assign, pattern_of,
+    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, MemberDeadlines, OwnedPartitions,
+    SeenCluster, Subscriber, assign, pattern_of,
 };
+use crate::coordinator::group::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
 use crate::coordinator::group::context::{GroupContext, GroupTimer};
 use crate::coordinator::group::records::GroupRecord;
 use crate::coordinator::group::share::{ShareGroupRecord, ShareTopic, ShareTopics, simple_assignor};
@@ -267,4 +269,145 @@ pub(super) fn choose_assignor(context: &GroupContext<'_>, group: &ConsumerGroup)
     let assignors = context.config.broker.consumer.assignors.iter().copied();
     let chosen = assignors.min_by_key(|assignor| Reverse(group.votes_for(assignor.name())));
     chosen.unwrap_or(ConsumerGroupAssignor::Uniform)
+}
+
+/// What a request does to the rebalance timeout of its member.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum RebalanceTimeout {
+    Stop,
+    /// Starts it, unless it is running.
+    Start,
+    Restart,
+    Keep,
+}
+
+pub(super) fn times_of(context: &GroupContext<'_>, group_id: &str) -> ConsumerGroupTimes {
+    match context.state.share(group_id) {
+        Some(_) => context.config.share_times(group_id),
+        None => context.config.consumer_times(group_id),
+    }
+}
+
+/// Begins a new session timeout for a member.
+pub(super) fn renew_session(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+    (member_id, member): (&str, &ConsumerMember),
+    rebalance: RebalanceTimeout,
+) {
+    let now = context.now;
+    let after = |millis: i32| now + Duration::from_millis(u64::try_from(millis).unwrap_or(0));
+    let session = match &member.classic_member_metadata {
+        Some(classic) => after(classic.session_timeout_ms),
+        None => now + times_of(context, group_id).session_timeout.min(MAX_TIMEOUT),
+    };
+    let deadlines = &mut context.transient.consumer.entry(group_id.to_owned()).or_default().deadlines;
+    let running = deadlines.get(member_id).and_then(|before| before.rebalance);
+    let rebalance = match rebalance {
+        RebalanceTimeout::Stop => None,
+        RebalanceTimeout::Start => running.or(Some(after(member.rebalance_timeout_ms))),
+        RebalanceTimeout::Restart => Some(after(member.rebalance_timeout_ms)),
+        RebalanceTimeout::Keep => running,
+    };
+    let next = MemberDeadlines { session, rebalance };
+    // A later deadline does not move the timer: when that fires, it finds the new deadline.
+    if deadlines.insert(member_id.to_owned(), next).is_none_or(|before| next.first() < before.first()) {
+        context
+            .set_timer(GroupTimer::ConsumerMember(group_id.to_owned(), member_id.to_owned()), next.first());
+    }
+}
+
+/// Gives all members of a loaded or upgraded group their full timeouts.
+pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
+    let Some(group) = context.state.membership(group_id) else { return };
+    for (id, member) in &group.members {
+        let is_revoking = !group.current(id).revoking.is_empty();
+        let rebalance = if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
+        renew_session(context, group_id, (id, member), rebalance);
+    }
+}
+
+/// Converts the group if `changed`, its state after this operation, has only classic members. Returns whether it did.
+pub(super) fn try_downgrade(context: &mut GroupContext<'_>, group_id: &str, changed: &ConsumerGroup) -> bool {
+    let config = &context.config.broker;
+    let is_allowed =
+        config.consumer.migration_policy.allows_downgrade() && changed.members.size() <= config.max_size;
+    if !is_allowed || !changed.has_only_classic_members() {
+        return false;
+    }
+    let Some(stored) = context.state.consumer(group_id) else { return false };
+    let Some(record) = classic_record(context, changed) else { return false };
+    replace_group(context, group_id, stored, record);
+    let group_id = group_id.to_owned();
+    context.after_write(move |context, outcome| {
+        if outcome.is_ok() {
+            classic_membership::restore(context, &group_id);
+        }
+    });
+    true
+}
+
+/// Converts a group without members, because a classic member joins it in this operation.
+pub(crate) fn replace_empty_group(context: &mut GroupContext<'_>, group_id: &str, stored: &ConsumerGroup) {
+    replace_group(context, group_id, stored, empty_record(context));
+    let group_id = group_id.to_owned();
+    context.after_write(move |context, outcome| {
+        if let Err(error) = outcome {
+            classic_membership::dissolve(context, &group_id, error);
+        }
+    });
+}
+
+/// Returns the protocol with this name, if the member is a classic one and supports it.
+pub(super) fn find_protocol<'a>(member: &'a ConsumerMember, name: &str) -> Option<&'a ClassicProtocol> {
+    member.classic_member_metadata.as_ref()?.supported_protocols.iter().find(|protocol| protocol.name == name)
+}
+
+fn replace_group(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+    stored: &ConsumerGroup,
+    record: GroupMetadataValue,
+) {
+    stored.tombstones().for_each(|record| context.write(GroupRecord::Consumer(group_id.to_owned(), record)));
+    context.write(GroupRecord::classic(group_id, Some(record)));
+}
+
+fn empty_record(context: &GroupContext<'_>) -> GroupMetadataValue {
+    GroupMetadataValue {
+        protocol_type: CONSUMER_PROTOCOL_TYPE.to_owned(),
+        generation: 0,
+        protocol: None,
+        leader: None,
+        current_state_timestamp: context.now_ms,
+        members: Vec::new(),
+    }
+}
+
+/// Returns the group as a classic one. It has no leader, so it begins with a rebalance, also on the next coordinator.
+fn classic_record(context: &GroupContext<'_>, group: &ConsumerGroup) -> Option<GroupMetadataValue> {
+    let candidates = &group.members.values().next()?.classic_member_metadata.as_ref()?.supported_protocols;
+    let is_common =
+        |name: &&String| group.members.values().all(|member| find_protocol(member, name).is_some());
+    let protocol = candidates.iter().map(|protocol| &protocol.name).find(is_common)?;
+    let names = AssignedTopicNames::new(context.cluster, group);
+    let members = group.members.iter().map(|(id, member)| {
+        Some(MemberMetadata {
+            member_id: id.clone(),
+            group_instance_id: member.instance_id.clone(),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            rebalance_timeout: member.rebalance_timeout_ms,
+            session_timeout: member.classic_member_metadata.as_ref()?.session_timeout_ms,
+            subscription: find_protocol(member, protocol)?.metadata.clone(),
+            assignment: names.encode_assignment(group.current(id)),
+        })
+    });
+    Some(GroupMetadataValue {
+        // With any other number, all members would get ILLEGAL_GENERATION and could not commit before they join again.
+        generation: group.members.keys().map(|id| group.current(id).epoch).max()?,
+        protocol: Some(protocol.clone()),
+        members: members.collect::<Option<_>>()?,
+        ..empty_record(context)
+    })
 }

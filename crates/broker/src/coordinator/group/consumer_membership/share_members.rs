@@ -9,15 +9,13 @@ use milena_protocol::messages::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, ShareGroupMemberMetadataValue,
 };
 
-use super::checks::{check_epoch, find_member, group_not_found};
-use super::deadlines::{RebalanceTimeout, renew_session};
-use super::draft::GroupDraft;
-use super::requests::{GroupRefusal, JOIN_EPOCH};
+use super::draft::{GroupDraft, RebalanceTimeout, renew_session};
+use super::requests::{GroupRefusal, JOIN_EPOCH, check_epoch, find_member, group_not_found};
 use super::share_state::{ShareStateChange, begin_initialization, find_or_create, has_uninitialized_topic};
 use super::topics::AssignedTopicNames;
 use crate::coordinator::group::consumer::{OwnedPartitions, by_topic};
 use crate::coordinator::group::context::GroupContext;
-use crate::coordinator::group::share::records::to_member;
+use crate::coordinator::group::share::group::to_member;
 use crate::coordinator::group::share::simple_assignor;
 
 const LEAVE_EPOCH: i32 = -1;

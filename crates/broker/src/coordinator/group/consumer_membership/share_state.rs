@@ -9,9 +9,8 @@ use std::time::Duration;
 use milena_protocol::messages::AlterShareGroupOffsetsRequestTopic;
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::checks::{group_not_found, is_id_in_use};
 use super::draft::GroupDraft;
-use super::requests::GroupRefusal;
+use super::requests::{GroupRefusal, group_not_found, is_id_in_use};
 use crate::cluster_state::TopicState;
 use crate::coordinator::group::consumer::{
     ConsumerGroupRecord, INITIAL_EPOCH, PartitionSet, TopicIdPartition, of_topic,

@@ -1,12 +1,7 @@
 //! Share groups (KIP-932). Members, epochs and targets are those of a consumer group, but a partition can have many members. The
 //! operations are in `consumer_membership`.
-//!
-//! - `group`: the state of one group.
-//! - `records`: its records in Kafka's format.
-//! - `simple_assignor`: computes the target assignment.
 
-mod group;
-pub(super) mod records;
+pub(super) mod group;
 pub(super) mod simple_assignor;
 
 pub(super) use group::{ShareGroup, ShareGroupRecord, ShareTopic, ShareTopics};

@@ -25,7 +25,7 @@ fn uniform(subscriptions: &[Topics], before: &[PartitionSet]) -> Vec<PartitionSe
     for (member, target) in members.iter().zip(&targets) {
         assert!(target.iter().all(|(topic, number)| (*number as usize) < member.topics[topic]));
     }
-    let total: usize = subscriber::subscribers_by_topic(&members).keys().map(|(_, count)| count).sum();
+    let total: usize = subscribers_by_topic(&members).keys().map(|(_, count)| count).sum();
     assert_eq!(targets.iter().flatten().count(), total);
     assert_eq!(targets.iter().flatten().copied().collect::<PartitionSet>().len(), total);
     targets
