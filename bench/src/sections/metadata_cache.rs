@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use milena_broker::metadata_cache::{
+use milena_broker::simulation::{
     BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,
 };
 use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};

@@ -7,7 +7,7 @@
 //! 2. `network`: the `SocketServer` has one task for each connection. It reads requests, passes them to `kafka_apis` one by one, and writes
 //!    the responses in order. [`SocketConfig`] has all limits.
 //! 3. `kafka_apis`: one file for each API, with the supported versions and the missing parts at its top.
-//! 4. [`metadata_cache`]: the state of the cluster as this broker knows it, an immutable snapshot. All metadata responses come from it,
+//! 4. `metadata_cache`: the state of the cluster as this broker knows it, an immutable snapshot. All metadata responses come from it,
 //!    with the endpoints of the client's listener.
 //! 5. `control_plane`: the registry (in place of ZooKeeper), the controller, and the handling of the controller's requests.
 //! 6. `coordinator`: groups, transactions and the state of share groups. `node/share_partition` has the locks of their records.
@@ -35,6 +35,7 @@
 //! ```
 
 #![forbid(unsafe_code)]
+#![cfg_attr(not(feature = "simulation"), allow(unreachable_pub, reason = "`simulation` exports these items"))]
 
 mod authorizer;
 mod broker;
@@ -46,7 +47,7 @@ mod coordinator;
 mod error;
 mod faults;
 mod kafka_apis;
-pub mod metadata_cache;
+mod metadata_cache;
 mod metrics;
 mod network;
 mod node;
@@ -59,25 +60,6 @@ pub mod simulation;
 mod tasks;
 #[cfg(test)]
 mod tests;
-
-/// The pure state machines of a cluster, for the simulation. Not part of the stable API.
-#[doc(hidden)]
-pub mod engines {
-    pub use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
-    pub use crate::control_plane::controller::{
-        ConfigChange, ConfigOp, ControlBody, ControlFence, ControlRequest, ControlStamp, ControllerConfig,
-        ControllerEngine, ControllerError, CreateTopic, CreatedTopic, Effect, Election, ElectionKind,
-        IsrChange, LeaderRebalance, RequestId, TopicSelector, elect,
-    };
-    pub use crate::control_plane::registry::{
-        ControllerInfo, RegisteredBroker, Registration, RegistryConfig, RegistryEngine, RegistryError,
-        RegistryState, RegistryView,
-    };
-    pub use crate::replica_manager::{
-        EPOCH_DURING_DELETE, IntactLogs, LeaderAndIsr, LeaderAndIsrTopic, LeaderlessLog, LeaderlessLogs,
-        LiveLeader, StopReplica, StopReplicaPartition, StopReplicaTopic, replica,
-    };
-}
 
 pub use broker::{Broker, StartedOrJoined};
 pub use cluster::{

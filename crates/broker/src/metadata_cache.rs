@@ -69,10 +69,10 @@ impl MetadataCache {
 }
 
 /// The leader id of a partition without a leader.
-pub const NO_LEADER: i32 = -1;
+pub(crate) const NO_LEADER: i32 = -1;
 
 /// The topic of committed offsets (`Topic.GROUP_METADATA_TOPIC_NAME`).
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The topic of the transaction coordinators (`Topic.TRANSACTION_STATE_TOPIC_NAME`).
 pub(crate) const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
@@ -80,7 +80,7 @@ pub(crate) const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// Whether Kafka uses the topic for its own records (`Topic.isInternal`).
-pub fn is_internal_topic(name: &str) -> bool {
+pub(crate) fn is_internal_topic(name: &str) -> bool {
     matches!(name, OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | SHARE_STATE_TOPIC)
 }
 
@@ -238,7 +238,7 @@ impl PartitionMetadata {
 }
 
 /// The leader of a partition that is being deleted (`LeaderAndIsr.LEADER_DURING_DELETE`).
-pub const LEADER_DURING_DELETE: i32 = -2;
+pub(crate) const LEADER_DURING_DELETE: i32 = -2;
 
 /// An update from the controller.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -16,11 +16,16 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::cluster_state::ClusterState;
-use crate::control_plane::controller::{ControllerError, CreateTopic, TopicSelector};
+pub use crate::cluster_state::TopicState;
+use crate::control_plane::controller::TopicSelector;
+pub use crate::control_plane::controller::{ControllerError, CreateTopic};
 use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistryStore, RegistryView};
 use crate::faults::BrokerFaults;
 use crate::kafka_apis::KafkaApis;
-use crate::metadata_cache::{BrokerEndpoint, BrokerInfo};
+// For the benchmark of the cache.
+pub use crate::metadata_cache::{
+    BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,
+};
 use crate::network::{BrokerConnector, ConnectionSession, Reply, RequestHandler};
 use crate::node::{
     Background, BrokerContext, DataDir, HeartbeatOutcome, RegistryOwner, RegistrySession, create_context,

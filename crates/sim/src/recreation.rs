@@ -5,8 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::engines::{ControllerError, CreateTopic};
-use milena_broker::simulation::SimulatedBroker;
+use milena_broker::simulation::{ControllerError, CreateTopic, SimulatedBroker};
 use milena_protocol::Uuid;
 use milena_storage::FsyncPolicy;
 use tokio::task::JoinSet;

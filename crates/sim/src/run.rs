@@ -7,8 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::engines::{CreateTopic, TopicState};
-use milena_broker::simulation::{SimulatedBroker, SimulatedRegistry, enter};
+use milena_broker::simulation::{CreateTopic, SimulatedBroker, SimulatedRegistry, TopicState, enter};
 use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatches;
 use milena_storage::fs::MemoryFileSystem;

@@ -20,7 +20,7 @@ const ORDER: [(&str, &str); 2] = [
     (
         "broker",
         "os error principal tasks faults metadata_cache cluster_state configs metrics network authorizer replica_manager control_plane coordinator \
-         node kafka_apis broker simulation cluster engines",
+         node kafka_apis broker simulation cluster",
     ),
 ];
 

@@ -8,61 +8,61 @@ use crate::cluster_state::PartitionRegistration;
 
 /// The partitions that a broker must lead or follow.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LeaderAndIsr {
+pub(crate) struct LeaderAndIsr {
     /// The partitions, by topic.
-    pub topics: Vec<LeaderAndIsrTopic>,
+    pub(crate) topics: Vec<LeaderAndIsrTopic>,
     /// The brokers that lead these partitions.
-    pub live_leaders: Vec<LiveLeader>,
+    pub(crate) live_leaders: Vec<LiveLeader>,
 }
 
 /// One topic of [`LeaderAndIsr`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeaderAndIsrTopic {
+pub(crate) struct LeaderAndIsrTopic {
     /// Its name.
-    pub name: Arc<str>,
+    pub(crate) name: Arc<str>,
     /// Its id.
-    pub id: Uuid,
+    pub(crate) id: Uuid,
     /// Its partitions by number, each with its state.
-    pub partitions: Vec<(i32, PartitionRegistration)>,
+    pub(crate) partitions: Vec<(i32, PartitionRegistration)>,
 }
 
 /// A leader and its inter-broker endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LiveLeader {
+pub(crate) struct LiveLeader {
     /// Its id.
-    pub id: i32,
+    pub(crate) id: i32,
     /// The host of its inter-broker listener.
-    pub host: String,
+    pub(crate) host: String,
     /// The port of its inter-broker listener.
-    pub port: u16,
+    pub(crate) port: u16,
 }
 
 /// The replicas that a broker must stop serving.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct StopReplica {
+pub(crate) struct StopReplica {
     /// The partitions, by topic.
-    pub topics: Vec<StopReplicaTopic>,
+    pub(crate) topics: Vec<StopReplicaTopic>,
 }
 
 /// One topic of [`StopReplica`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StopReplicaTopic {
+pub(crate) struct StopReplicaTopic {
     /// Its name.
-    pub name: Arc<str>,
+    pub(crate) name: Arc<str>,
     /// Its partitions.
-    pub partitions: Vec<StopReplicaPartition>,
+    pub(crate) partitions: Vec<StopReplicaPartition>,
 }
 
 /// One partition of [`StopReplica`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StopReplicaPartition {
+pub(crate) struct StopReplicaPartition {
     /// Its number.
-    pub partition: i32,
+    pub(crate) partition: i32,
     /// The leader epoch of the decision; [`EPOCH_DURING_DELETE`] if the topic is being deleted.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// Whether to delete the log, too.
-    pub delete: bool,
+    pub(crate) delete: bool,
 }
 
 /// The leader epoch of a partition whose topic is deleted (`LeaderAndIsr.EpochDuringDelete`).
-pub const EPOCH_DURING_DELETE: i32 = -2;
+pub(crate) const EPOCH_DURING_DELETE: i32 = -2;

@@ -17,13 +17,13 @@ const MAX_NAMED_PARTITIONS: usize = 10;
 /// The claim is relative to a broker epoch. So it does not hold for a directory from a backup, nor for one that had lost records before
 /// its last clean shutdown without the controller noticing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct IntactLogs {
+pub(crate) struct IntactLogs {
     /// The broker epoch since which all logs are open. `None` for the first registration after they were opened.
-    pub open_since: Option<i64>,
+    pub(crate) open_since: Option<i64>,
     /// The broker epoch of the last clean shutdown.
-    pub clean_shutdown_epoch: Option<i64>,
+    pub(crate) clean_shutdown_epoch: Option<i64>,
     /// The partitions whose logs were opened as that shutdown left them, by topic id and number.
-    pub unchanged: BTreeSet<(Uuid, i32)>,
+    pub(crate) unchanged: BTreeSet<(Uuid, i32)>,
 }
 
 impl IntactLogs {
@@ -35,25 +35,25 @@ impl IntactLogs {
 }
 
 /// The logs of a broker's partitions without a leader, by topic id and number.
-pub type LeaderlessLogs = BTreeMap<(Uuid, i32), LeaderlessLog>;
+pub(crate) type LeaderlessLogs = BTreeMap<(Uuid, i32), LeaderlessLog>;
 
 /// The log of a replica without a leader. Its end does not change within the leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LeaderlessLog {
+pub(crate) struct LeaderlessLog {
     /// The leader epoch without a leader.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// The log start offset.
-    pub start_offset: i64,
+    pub(crate) start_offset: i64,
     /// The log end offset.
-    pub end_offset: i64,
+    pub(crate) end_offset: i64,
     /// The high watermark. After a crash, it is that of the last checkpoint.
-    pub high_watermark: i64,
+    pub(crate) high_watermark: i64,
     /// Size of all segments in bytes.
-    pub size: u64,
+    pub(crate) size: u64,
     /// The offset from which records are known to be missing.
-    pub damaged_from: Option<i64>,
+    pub(crate) damaged_from: Option<i64>,
     /// The leader epochs of the records, oldest first.
-    pub epochs: Vec<EpochEntry>,
+    pub(crate) epochs: Vec<EpochEntry>,
 }
 
 impl ReplicaManager {

@@ -7,7 +7,7 @@ mod log_dir;
 mod log_reports;
 mod partition;
 mod purgatory;
-pub mod replica;
+pub(crate) mod replica;
 mod replication;
 mod replication_queues;
 mod replication_quota;
@@ -32,12 +32,12 @@ use crate::configs::{DEFAULT_REPLICA_LAG_TIME_MAX, SharedConfigs};
 use crate::tasks::Clock;
 
 use disk_write_monitor::DiskWriteMonitor;
-pub use leader_and_isr::{
+pub(crate) use leader_and_isr::{
     EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica, StopReplicaPartition,
     StopReplicaTopic,
 };
 pub(crate) use log_dir::rename_stray_logs;
-pub use log_reports::{IntactLogs, LeaderlessLog, LeaderlessLogs};
+pub(crate) use log_reports::{IntactLogs, LeaderlessLog, LeaderlessLogs};
 pub(crate) use partition::{
     AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, error_code,
 };

@@ -23,11 +23,9 @@ pub(crate) use machine::{Clock, MAX_TIMEOUT, blocking, random_uuid};
 pub(crate) use task_gate::{TaskGate, TaskSet};
 
 /// A boxed future that can move between threads.
-#[cfg_attr(not(feature = "simulation"), allow(unreachable_pub, reason = "public for the simulation"))]
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Both directions of a connection.
-#[cfg_attr(not(feature = "simulation"), allow(unreachable_pub, reason = "public for the simulation"))]
 pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}

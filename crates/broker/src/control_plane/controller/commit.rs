@@ -15,7 +15,7 @@ use crate::replica_manager::{
 impl ControllerEngine {
     /// Combines the requests of several decisions. Separate requests would make the brokers' work grow with the square of their number. Use
     /// it only for decisions that do not depend on responses to earlier ones.
-    pub fn batched<T>(&mut self, decide: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn batched<T>(&mut self, decide: impl FnOnce(&mut Self) -> T) -> T {
         self.collected = Some(Batch::default());
         let answer = decide(self);
         let batch = self.collected.take().filter(|batch| *batch != Batch::default());

@@ -2,7 +2,7 @@
 
 /// The kind of an election, which decides which replicas are eligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ElectionKind {
+pub(crate) enum ElectionKind {
     /// The first replica that is alive and in sync. For a leader that is dead, shutting down, or loses its replica.
     Clean,
     /// Like [`Clean`](Self::Clean). If there is no such replica, the first one that is alive, although it may lack acknowledged records.
@@ -13,15 +13,15 @@ pub enum ElectionKind {
 
 /// The result of an election.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Election {
+pub(crate) struct Election {
     /// The new leader, a member of `isr`.
-    pub leader: i32,
+    pub(crate) leader: i32,
     /// The new in-sync replicas.
-    pub isr: Vec<i32>,
+    pub(crate) isr: Vec<i32>,
 }
 
 /// Elects a leader from `replicas`, in their order. `None` if no replica is eligible.
-pub fn elect(
+pub(crate) fn elect(
     kind: ElectionKind,
     replicas: &[i32],
     isr: &[i32],

@@ -12,28 +12,28 @@ use crate::replica_manager::{IntactLogs, LeaderlessLogs, StopReplicaPartition};
 
 /// Settings of the controller.
 #[derive(Debug, Clone)]
-pub struct ControllerConfig {
+pub(crate) struct ControllerConfig {
     /// The broker that runs the controller.
-    pub node_id: i32,
+    pub(crate) node_id: i32,
     /// `num.partitions`.
-    pub default_partitions: i32,
+    pub(crate) default_partitions: i32,
     /// `default.replication.factor`.
-    pub default_replication_factor: i16,
+    pub(crate) default_replication_factor: i16,
     /// `unclean.leader.election.enable`: the default for topics.
-    pub unclean_leader_election: bool,
+    pub(crate) unclean_leader_election: bool,
     /// The automatic leader rebalance, if enabled (`auto.leader.rebalance.enable`).
-    pub leader_rebalance: Option<LeaderRebalance>,
+    pub(crate) leader_rebalance: Option<LeaderRebalance>,
     /// The listener for requests between brokers.
-    pub inter_broker_listener: String,
+    pub(crate) inter_broker_listener: String,
 }
 
 /// Settings for moving leaderships back to the preferred replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeaderRebalance {
+pub(crate) struct LeaderRebalance {
     /// `leader.imbalance.check.interval.seconds`.
-    pub check_interval: Duration,
+    pub(crate) check_interval: Duration,
     /// `leader.imbalance.per.broker.percentage`: allowed percentage of partitions that are not led by their preferred leader.
-    pub imbalance_percentage: u32,
+    pub(crate) imbalance_percentage: u32,
 }
 
 /// The controller (Kafka: `KafkaController`).
@@ -41,7 +41,7 @@ pub struct LeaderRebalance {
 /// Each decision is in `state`, and [`Effect::Persist`] is emitted, before an effect sends it. It increases the leader epoch of its
 /// partitions, because brokers ignore a LeaderAndIsr without a newer epoch.
 #[derive(Debug, Clone)]
-pub struct ControllerEngine {
+pub(crate) struct ControllerEngine {
     pub(super) config: ControllerConfig,
     pub(super) state: Arc<ClusterState>,
     /// All live brokers, including those that are shutting down.
@@ -81,8 +81,7 @@ pub(super) struct InFlightControlRequest {
 impl ControllerEngine {
     /// Creates a newly elected controller. `state` comes from the election and has the new controller epoch. It decides nothing before the
     /// first call of [`handle_brokers`](Self::handle_brokers).
-    #[must_use]
-    pub fn elected(config: ControllerConfig, state: Arc<ClusterState>) -> Self {
+    pub(crate) fn elected(config: ControllerConfig, state: Arc<ClusterState>) -> Self {
         Self {
             config,
             state,
@@ -97,23 +96,23 @@ impl ControllerEngine {
     }
 
     /// The state to be saved.
-    pub fn state(&self) -> &Arc<ClusterState> {
+    pub(crate) fn state(&self) -> &Arc<ClusterState> {
         &self.state
     }
 
     /// The epoch of this controller.
-    pub fn controller_epoch(&self) -> i32 {
+    pub(crate) fn controller_epoch(&self) -> i32 {
         self.state.controller_epoch
     }
 
     /// Returns the next effect.
-    pub fn poll_effect(&mut self) -> Option<Effect> {
+    pub(crate) fn poll_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
     }
 
     /// Whether all live brokers have answered all requests about the topic: its leaders have their roles, and all metadata caches contain
     /// it.
-    pub fn is_complete(&self, topic: &str) -> bool {
+    pub(crate) fn is_complete(&self, topic: &str) -> bool {
         let about = |request: &InFlightControlRequest| {
             request.topics.binary_search_by(|name| (**name).cmp(topic)).is_ok()
         };
@@ -123,7 +122,7 @@ impl ControllerEngine {
     /// Applies the list of live brokers. A broker with a new epoch has restarted.
     ///
     /// Known brokers get the new list and the changes. New ones get everything, and for a new controller, all brokers are new.
-    pub fn handle_brokers(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) {
+    pub(crate) fn handle_brokers(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) {
         let is_elected_just_now = self.live.is_empty();
         let stays =
             |id: &i32, epoch: i64| registered.get(id).is_some_and(|registered| registered.epoch == epoch);
@@ -191,7 +190,7 @@ impl ControllerEngine {
     }
 
     /// Handles the response of a broker to a request. `failed` has the partitions whose log it cannot use.
-    pub fn handle_response(&mut self, id: RequestId, failed: &[(Arc<str>, i32)]) {
+    pub(crate) fn handle_response(&mut self, id: RequestId, failed: &[(Arc<str>, i32)]) {
         let Some(request) = self.in_flight.remove(&id) else { return };
         if let Some(broker) = self.live.get_mut(&request.broker) {
             let mut is_news = false;

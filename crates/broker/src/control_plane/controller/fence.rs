@@ -6,19 +6,19 @@ use crate::control_plane::registry::Registration;
 
 /// The epochs and the sequence number of a control request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ControlStamp {
+pub(crate) struct ControlStamp {
     /// The epoch of the controller.
-    pub controller_epoch: i32,
+    pub(crate) controller_epoch: i32,
     /// The broker epoch of the recipient; −1 for any.
-    pub broker_epoch: i64,
+    pub(crate) broker_epoch: i64,
     /// Increases with each request of a controller. −1 for Kafka's controller, which does not send it.
-    pub sequence: i64,
+    pub(crate) sequence: i64,
 }
 
 /// Rejects requests of a replaced controller, and requests for an earlier epoch of the broker (KIP-380). The registry stores both epochs,
 /// and returns them when a broker registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ControlFence {
+pub(crate) struct ControlFence {
     controller_epoch: i32,
     broker_epoch: i64,
     /// The sequence number of the last accepted request from the current controller.
@@ -29,14 +29,13 @@ pub struct ControlFence {
 
 impl ControlFence {
     /// Creates the fence of a broker that has registered.
-    #[must_use]
-    pub fn new(registration: Registration) -> Self {
+    pub(crate) fn new(registration: Registration) -> Self {
         let Registration { controller_epoch, broker_epoch } = registration;
         Self { controller_epoch, broker_epoch, sequence: -1, is_known: false }
     }
 
     /// Updates the epochs after the broker has registered again.
-    pub fn update_epochs(&mut self, registration: Registration) {
+    pub(crate) fn update_epochs(&mut self, registration: Registration) {
         self.broker_epoch = self.broker_epoch.max(registration.broker_epoch);
         self.is_known = false;
         self.record_controller_epoch(registration.controller_epoch);
@@ -54,7 +53,7 @@ impl ControlFence {
     /// # Errors
     /// STALE_BROKER_EPOCH, STALE_CONTROLLER_EPOCH, or INVALID_UPDATE_VERSION if a later request of the same controller was accepted
     /// already. Nothing changes then.
-    pub fn admit(&mut self, stamp: ControlStamp) -> Result<bool, ErrorCode> {
+    pub(crate) fn admit(&mut self, stamp: ControlStamp) -> Result<bool, ErrorCode> {
         let ControlStamp { controller_epoch, broker_epoch, sequence } = stamp;
         if broker_epoch != -1 && broker_epoch < self.broker_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);

@@ -19,7 +19,7 @@ impl ControllerEngine {
     ///
     /// # Errors
     /// STALE_BROKER_EPOCH if the request is from an old epoch of the broker.
-    pub fn handle_alter_partition(
+    pub(crate) fn handle_alter_partition(
         &mut self,
         broker: i32,
         broker_epoch: i64,
@@ -91,7 +91,7 @@ impl ControllerEngine {
     ///
     /// # Errors
     /// STALE_BROKER_EPOCH if the request is from an old epoch of the broker.
-    pub fn handle_controlled_shutdown(
+    pub(crate) fn handle_controlled_shutdown(
         &mut self,
         broker: i32,
         broker_epoch: i64,
@@ -145,7 +145,7 @@ impl ControllerEngine {
 
     /// Elects leaders (ElectLeaders, KIP-460). `kind` is [`ElectionKind::Preferred`] or [`ElectionKind::Unclean`]. Without `partitions`,
     /// considers all partitions that need an election.
-    pub fn handle_elect_leaders(
+    pub(crate) fn handle_elect_leaders(
         &mut self,
         kind: ElectionKind,
         partitions: Option<Vec<(String, i32)>>,
@@ -241,13 +241,12 @@ const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 
 impl ControllerEngine {
     /// The time of the next rebalance. `None` before the first call of [`handle_time`](Self::handle_time), or if it is disabled.
-    #[must_use]
-    pub fn next_timeout(&self) -> Option<Duration> {
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
         self.next_rebalance
     }
 
     /// Runs a rebalance that is due. `now` is the time since any fixed moment. The first call only schedules the first check.
-    pub fn handle_time(&mut self, now: Duration) {
+    pub(crate) fn handle_time(&mut self, now: Duration) {
         let Some(rebalance) = self.config.leader_rebalance else { return };
         // The first check is early, because the old controller often led partitions when it died.
         let first = FIRST_CHECK_DELAY.min(rebalance.check_interval);

@@ -22,12 +22,13 @@ mod topics;
 pub(crate) mod wire;
 
 pub(crate) use driver::{ControlTransport, Controller, CreatePartitions, LocalBroker};
-pub use election::{Election, ElectionKind, elect};
-pub use engine::{ControllerConfig, ControllerEngine, LeaderRebalance};
-pub use fence::{ControlFence, ControlStamp};
+pub(crate) use election::{Election, ElectionKind, elect};
+pub(crate) use engine::{ControllerConfig, ControllerEngine, LeaderRebalance};
+pub(crate) use fence::{ControlFence, ControlStamp};
 pub(crate) use requests::refuse;
-pub use requests::{
-    ConfigChange, ConfigOp, ControlBody, ControlRequest, ControllerError, CreateTopic, CreatedTopic, Effect,
-    IsrChange, RequestId, TopicSelector,
+pub(crate) use requests::{
+    ConfigChange, ConfigOp, ControlBody, ControlRequest, CreatedTopic, Effect, IsrChange, RequestId,
+    TopicSelector,
 };
+pub use requests::{ControllerError, CreateTopic};
 pub(crate) use topics::{MAX_PARTITIONS_PER_REQUEST, apply_config_changes, validate_topic_name};

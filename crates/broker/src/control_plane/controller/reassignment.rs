@@ -14,24 +14,11 @@ use crate::cluster_state::PartitionRegistration;
 use crate::replica_manager::StopReplicaPartition;
 
 impl ControllerEngine {
-    /// Starts to move a partition to the replicas `target`; `None` cancels a reassignment (AlterPartitionReassignments). With
-    /// `keeps_factor`, the number of replicas must not change (KIP-860).
+    /// Starts to move each partition to its target replicas, with one request to each broker (AlterPartitionReassignments). `None` cancels
+    /// a reassignment. With `keeps_factor`, the number of replicas must not change (KIP-860).
     ///
     /// # Errors
     /// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, NO_REASSIGNMENT_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION.
-    pub fn handle_alter_reassignment(
-        &mut self,
-        topic: &str,
-        number: i32,
-        target: Option<Vec<i32>>,
-        keeps_factor: bool,
-    ) -> Result<(), ControllerError> {
-        self.handle_alter_reassignments(vec![(topic.to_owned(), number, target)], keeps_factor)
-            .into_iter()
-            .collect()
-    }
-
-    /// Like [`handle_alter_reassignment`](Self::handle_alter_reassignment) for many partitions, with one request to each broker.
     pub(super) fn handle_alter_reassignments(
         &mut self,
         wanted: Vec<(String, i32, Option<Vec<i32>>)>,
@@ -53,6 +40,19 @@ impl ControllerEngine {
         });
         self.complete_reassignments();
         results
+    }
+
+    #[cfg(test)]
+    pub(crate) fn handle_alter_reassignment(
+        &mut self,
+        topic: &str,
+        number: i32,
+        target: Option<Vec<i32>>,
+        keeps_factor: bool,
+    ) -> Result<(), ControllerError> {
+        self.handle_alter_reassignments(vec![(topic.to_owned(), number, target)], keeps_factor)
+            .into_iter()
+            .collect()
     }
 
     fn start_reassignment(
@@ -103,7 +103,7 @@ impl ControllerEngine {
     }
 
     /// The partitions with a reassignment in progress (ListPartitionReassignments).
-    pub fn reassignments(&self) -> impl Iterator<Item = (&str, i32, &PartitionRegistration)> {
+    pub(crate) fn reassignments(&self) -> impl Iterator<Item = (&str, i32, &PartitionRegistration)> {
         self.state.topics.iter().flat_map(|(name, topic)| {
             let moving = (0i32..).zip(&topic.partitions).filter(|(_, partition)| partition.is_reassigning());
             moving.map(move |(number, partition)| (name.as_str(), number, partition))

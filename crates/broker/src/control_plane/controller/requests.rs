@@ -31,7 +31,7 @@ pub(crate) fn refuse<T>(code: ErrorCode, message: impl Into<String>) -> Result<T
 
 /// An action that a decision requires. Run the effects in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
+pub(crate) enum Effect {
     /// Saves the state. Must be complete before the following effects run.
     Persist,
     /// Sends a request to a broker, after all earlier ones. Pass the response to
@@ -41,26 +41,26 @@ pub enum Effect {
 
 /// Identifies a request of a controller. Increases with each request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RequestId(pub i64);
+pub(crate) struct RequestId(pub i64);
 
 /// A request of the controller to one broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ControlRequest {
+pub(crate) struct ControlRequest {
     /// Identifies the request when its response arrives.
-    pub id: RequestId,
+    pub(crate) id: RequestId,
     /// The recipient.
-    pub broker: i32,
+    pub(crate) broker: i32,
     /// The broker that runs the controller.
-    pub controller_id: i32,
+    pub(crate) controller_id: i32,
     /// The recipient rejects the request if the epochs are old.
-    pub stamp: ControlStamp,
+    pub(crate) stamp: ControlStamp,
     /// The changes.
-    pub body: ControlBody,
+    pub(crate) body: ControlBody,
 }
 
 /// The changes that a control request carries.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ControlBody {
+pub(crate) enum ControlBody {
     /// New roles of the broker.
     LeaderAndIsr(LeaderAndIsr),
     /// Changes for the broker's metadata cache.
@@ -88,20 +88,20 @@ pub struct CreateTopic {
 
 /// A created or validated topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CreatedTopic {
+pub(crate) struct CreatedTopic {
     /// Its id.
-    pub id: Uuid,
+    pub(crate) id: Uuid,
     /// Number of partitions.
-    pub num_partitions: i32,
+    pub(crate) num_partitions: i32,
     /// Number of replicas of each partition.
-    pub replication_factor: i16,
+    pub(crate) replication_factor: i16,
     /// The topic's settings.
-    pub configs: BTreeMap<String, String>,
+    pub(crate) configs: BTreeMap<String, String>,
 }
 
 /// Selects a topic by name or by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TopicSelector {
+pub(crate) enum TopicSelector {
     /// By name.
     Name(String),
     /// By id.
@@ -110,33 +110,33 @@ pub enum TopicSelector {
 
 /// A request of a leader to change the ISR of a partition (AlterPartition, KIP-497).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IsrChange {
+pub(crate) struct IsrChange {
     /// The topic's id.
-    pub topic_id: Uuid,
+    pub(crate) topic_id: Uuid,
     /// The partition's number.
-    pub partition: i32,
+    pub(crate) partition: i32,
     /// The leader epoch of the sender.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// The partition epoch that the change is based on.
-    pub partition_epoch: i32,
+    pub(crate) partition_epoch: i32,
     /// The new in-sync replicas with their broker epochs, −1 for an unknown epoch (KIP-903).
-    pub isr: Vec<(i32, i64)>,
+    pub(crate) isr: Vec<(i32, i64)>,
 }
 
 /// One change of a topic's settings (IncrementalAlterConfigs, KIP-339).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfigChange {
+pub(crate) struct ConfigChange {
     /// The name of the setting.
-    pub name: String,
+    pub(crate) name: String,
     /// The operation.
-    pub op: ConfigOp,
+    pub(crate) op: ConfigOp,
     /// The value. `None` is a null value in the request.
-    pub value: Option<String>,
+    pub(crate) value: Option<String>,
 }
 
 /// The operation of a [`ConfigChange`] (`AlterConfigOp.OpType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConfigOp {
+pub(crate) enum ConfigOp {
     /// Replaces the value.
     Set,
     /// Resets the value to the default.

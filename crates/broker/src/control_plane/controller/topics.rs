@@ -17,7 +17,7 @@ pub(crate) const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
 
 impl ControllerEngine {
     /// Creates a topic. With `validate_only`, only checks the request.
-    pub fn handle_create_topic(
+    pub(crate) fn handle_create_topic(
         &mut self,
         request: CreateTopic,
         validate_only: bool,
@@ -56,7 +56,7 @@ impl ControllerEngine {
     }
 
     /// Adds partitions to a topic until it has `count`.
-    pub fn handle_create_partitions(
+    pub(crate) fn handle_create_partitions(
         &mut self,
         name: &str,
         count: i32,
@@ -122,7 +122,7 @@ impl ControllerEngine {
     ///
     /// # Errors
     /// POLICY_VIOLATION.
-    pub fn check_total_created(&self, topics: &[CreateTopic]) -> Result<(), ControllerError> {
+    pub(crate) fn check_total_created(&self, topics: &[CreateTopic]) -> Result<(), ControllerError> {
         check_total(topics.iter().map(|topic| match (topic.assignments.len(), topic.num_partitions) {
             (0, -1) => self.config.default_partitions.try_into().unwrap_or(0),
             (0, count) => count.try_into().unwrap_or(0),
@@ -135,7 +135,7 @@ impl ControllerEngine {
     ///
     /// # Errors
     /// POLICY_VIOLATION.
-    pub fn check_total_added(&self, topics: &[(&str, i32)]) -> Result<(), ControllerError> {
+    pub(crate) fn check_total_added(&self, topics: &[(&str, i32)]) -> Result<(), ControllerError> {
         check_total(topics.iter().map(|(name, count)| {
             let current = self.state.topics.get(*name).map(|topic| topic.partitions.len());
             let wanted = usize::try_from(*count).unwrap_or(0);
@@ -144,7 +144,7 @@ impl ControllerEngine {
     }
 
     /// Deletes a topic. Returns its name and id.
-    pub fn handle_delete_topic(
+    pub(crate) fn handle_delete_topic(
         &mut self,
         selector: &TopicSelector,
     ) -> Result<(String, Uuid), ControllerError> {
@@ -180,7 +180,7 @@ impl ControllerEngine {
     ///
     /// # Errors
     /// INVALID_CONFIG, and UNKNOWN_TOPIC_OR_PARTITION.
-    pub fn handle_incremental_alter_configs(
+    pub(crate) fn handle_incremental_alter_configs(
         &mut self,
         name: &str,
         changes: Vec<ConfigChange>,

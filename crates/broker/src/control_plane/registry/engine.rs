@@ -18,9 +18,9 @@ const BROKER_EPOCH_BLOCK: i64 = 1_000;
 
 /// Settings of the registry.
 #[derive(Debug, Clone)]
-pub struct RegistryConfig {
+pub(crate) struct RegistryConfig {
     /// `broker.session.timeout.ms`: a broker without a heartbeat for this long counts as dead.
-    pub session_timeout: Duration,
+    pub(crate) session_timeout: Duration,
 }
 
 impl Default for RegistryConfig {
@@ -31,22 +31,21 @@ impl Default for RegistryConfig {
 
 /// The saved state of the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RegistryState {
+pub(crate) struct RegistryState {
     /// Increases by one with each transaction that changes the state.
-    pub version: u64,
+    pub(crate) version: u64,
     /// The next broker epoch. Epochs are never reused.
-    pub next_broker_epoch: i64,
+    pub(crate) next_broker_epoch: i64,
     /// The next producer id. Ids are never reused.
-    pub next_producer_id: i64,
+    pub(crate) next_producer_id: i64,
     /// The state of the controller, with its epoch.
-    pub cluster: Arc<ClusterState>,
+    pub(crate) cluster: Arc<ClusterState>,
     pub(crate) settings: DynamicSettings,
 }
 
 impl RegistryState {
     /// Creates the state of a new cluster.
-    #[must_use]
-    pub fn new(cluster_id: String) -> Self {
+    pub(crate) fn new(cluster_id: String) -> Self {
         Self {
             version: 0,
             settings: DynamicSettings::default(),
@@ -63,19 +62,18 @@ pub struct RegisteredBroker {
     /// The broker epoch. It increases with each registration.
     pub epoch: i64,
     /// The id and the endpoints of the broker.
-    pub info: BrokerInfo,
+    pub(crate) info: BrokerInfo,
     /// Whether the log directory of the broker has failed.
-    pub log_dir_failed: bool,
+    pub(crate) log_dir_failed: bool,
     /// The logs that had lost nothing when the broker registered.
-    pub intact_logs: Arc<IntactLogs>,
+    pub(crate) intact_logs: Arc<IntactLogs>,
     /// The last report of the broker about its partitions without a leader.
-    pub leaderless_logs: Arc<LeaderlessLogs>,
+    pub(crate) leaderless_logs: Arc<LeaderlessLogs>,
 }
 
 impl RegisteredBroker {
     /// Creates a broker that has just registered.
-    #[must_use]
-    pub fn new(epoch: i64, info: BrokerInfo, intact_logs: Arc<IntactLogs>) -> Self {
+    pub(crate) fn new(epoch: i64, info: BrokerInfo, intact_logs: Arc<IntactLogs>) -> Self {
         Self { epoch, info, log_dir_failed: false, intact_logs, leaderless_logs: Arc::default() }
     }
 }
@@ -100,16 +98,16 @@ pub struct RegistryView {
 
 /// The epochs that a broker gets when it registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Registration {
+pub(crate) struct Registration {
     /// The new epoch of the broker.
-    pub broker_epoch: i64,
+    pub(crate) broker_epoch: i64,
     /// The epoch of the last controller. The broker must reject requests of earlier ones.
-    pub controller_epoch: i32,
+    pub(crate) controller_epoch: i32,
 }
 
 /// Why the registry rejects a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RegistryError {
+pub(crate) enum RegistryError {
     /// The broker has no session with this epoch: it has timed out or registered again. The broker must register again.
     #[error("broker {broker} has no session with epoch {epoch}: it must register again")]
     NoSession {
@@ -136,7 +134,7 @@ pub enum RegistryError {
 
 /// The state machine of the registry. All times are since any fixed moment.
 #[derive(Debug, Clone)]
-pub struct RegistryEngine {
+pub(crate) struct RegistryEngine {
     config: RegistryConfig,
     state: RegistryState,
     /// The epoch of the next registration. The epochs from this one to `state.next_broker_epoch` are reserved.
@@ -155,32 +153,31 @@ struct Session {
 
 impl RegistryEngine {
     /// Creates a registry with this state, without live brokers.
-    #[must_use]
-    pub fn new(config: RegistryConfig, state: RegistryState) -> Self {
+    pub(crate) fn new(config: RegistryConfig, state: RegistryState) -> Self {
         let next_broker_epoch = state.next_broker_epoch;
         let sessions = BTreeMap::new();
         Self { config, state, next_broker_epoch, sessions, controller: None, needs_persist: false }
     }
 
     /// The state. Save it before any broker sees the last change.
-    pub fn state(&self) -> &RegistryState {
+    pub(crate) fn state(&self) -> &RegistryState {
         &self.state
     }
 
     /// Ends a transaction. Returns whether [`state`](Self::state) has changed since the last call; it has a new version then.
-    pub fn take_needs_persist(&mut self) -> bool {
+    pub(crate) fn take_needs_persist(&mut self) -> bool {
         self.state.version += u64::from(self.needs_persist);
         std::mem::take(&mut self.needs_persist)
     }
 
     /// The current view for watchers.
-    pub fn view(&self) -> RegistryView {
+    pub(crate) fn view(&self) -> RegistryView {
         let brokers = self.sessions.iter().map(|(id, session)| (*id, session.broker.clone())).collect();
         RegistryView { brokers, controller: self.controller }
     }
 
     /// Registers a broker. Ends its earlier session, and the controller on it: a broker registers when it starts.
-    pub fn register(
+    pub(crate) fn register(
         &mut self,
         info: BrokerInfo,
         intact_logs: Arc<IntactLogs>,
@@ -204,7 +201,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::NoSession`] if the session has timed out.
-    pub fn heartbeat(&mut self, broker: i32, epoch: i64, now: Duration) -> Result<(), RegistryError> {
+    pub(crate) fn heartbeat(&mut self, broker: i32, epoch: i64, now: Duration) -> Result<(), RegistryError> {
         self.expire_sessions(now);
         let timeout = self.config.session_timeout;
         let session = self.session_mut(broker, epoch)?;
@@ -216,7 +213,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::NoSession`] if the session has ended already, or the broker has registered again.
-    pub fn unregister(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
+    pub(crate) fn unregister(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
         self.session_mut(broker, epoch)?;
         self.end_session(broker);
         Ok(())
@@ -227,7 +224,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::NoSession`].
-    pub fn log_dir_failed(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
+    pub(crate) fn log_dir_failed(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
         self.session_mut(broker, epoch)?.broker.log_dir_failed = true;
         Ok(())
     }
@@ -236,7 +233,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::NoSession`].
-    pub fn report_leaderless_logs(
+    pub(crate) fn report_leaderless_logs(
         &mut self,
         broker: i32,
         epoch: i64,
@@ -251,14 +248,14 @@ impl RegistryEngine {
     }
 
     /// Extends all sessions by `time`, in which the whole process was stopped.
-    pub fn extend_sessions(&mut self, time: Duration) {
+    pub(crate) fn extend_sessions(&mut self, time: Duration) {
         for session in self.sessions.values_mut() {
             session.expires_at = session.expires_at.saturating_add(time);
         }
     }
 
     /// Ends the sessions that have timed out.
-    pub fn expire_sessions(&mut self, now: Duration) {
+    pub(crate) fn expire_sessions(&mut self, now: Duration) {
         let due = |session: &&i32| self.sessions[*session].expires_at <= now;
         let due: Vec<i32> = self.sessions.keys().filter(due).copied().collect();
         for broker in due {
@@ -267,7 +264,8 @@ impl RegistryEngine {
     }
 
     /// The time at which the next session ends without further heartbeats.
-    pub fn next_expiry(&self) -> Option<Duration> {
+    #[cfg(test)]
+    pub(crate) fn next_expiry(&self) -> Option<Duration> {
         self.sessions.values().map(|session| session.expires_at).min()
     }
 
@@ -275,7 +273,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::ControllerExists`], [`RegistryError::NoSession`].
-    pub fn elect(
+    pub(crate) fn elect(
         &mut self,
         broker: i32,
         broker_epoch: i64,
@@ -293,7 +291,7 @@ impl RegistryEngine {
     }
 
     /// Ends the role of a controller. Its broker stays registered.
-    pub fn resign(&mut self, controller: ControllerInfo) {
+    pub(crate) fn resign(&mut self, controller: ControllerInfo) {
         if self.controller == Some(controller) {
             self.controller = None;
         }
@@ -303,7 +301,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::StaleControllerEpoch`] if there is a newer controller than the one of `next`. Nothing changes then.
-    pub fn write(&mut self, next: Arc<ClusterState>) -> Result<(), RegistryError> {
+    pub(crate) fn write(&mut self, next: Arc<ClusterState>) -> Result<(), RegistryError> {
         let current = self.state.cluster.controller_epoch;
         if next.controller_epoch != current {
             return Err(RegistryError::StaleControllerEpoch { epoch: next.controller_epoch, current });
@@ -324,7 +322,7 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::NoProducerIds`].
-    pub fn allocate_producer_ids(&mut self) -> Result<Range<i64>, RegistryError> {
+    pub(crate) fn allocate_producer_ids(&mut self) -> Result<Range<i64>, RegistryError> {
         let start = self.state.next_producer_id;
         let end = start.checked_add(PRODUCER_ID_BLOCK).ok_or(RegistryError::NoProducerIds)?;
         self.state.next_producer_id = end;

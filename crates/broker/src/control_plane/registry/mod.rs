@@ -11,7 +11,7 @@ mod store;
 mod tests;
 
 pub(crate) use cluster::{ClusterRegistry, ClusterRegistryError};
-pub use engine::{
+pub(crate) use engine::{
     ControllerInfo, RegisteredBroker, Registration, RegistryConfig, RegistryEngine, RegistryError,
     RegistryState, RegistryView,
 };

@@ -23,29 +23,28 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Settings of a [`ReplicaFetcher`]. Defaults are Kafka's.
 #[derive(Debug, Clone)]
-pub struct FetcherConfig {
+pub(crate) struct FetcherConfig {
     /// The follower's id.
-    pub node_id: i32,
+    pub(crate) node_id: i32,
     /// The follower's broker epoch.
-    pub broker_epoch: i64,
+    pub(crate) broker_epoch: i64,
     /// `replica.fetch.wait.max.ms`.
-    pub max_wait: Duration,
+    pub(crate) max_wait: Duration,
     /// `replica.fetch.min.bytes`.
-    pub min_bytes: i32,
+    pub(crate) min_bytes: i32,
     /// `replica.fetch.response.max.bytes`.
-    pub max_bytes: i32,
+    pub(crate) max_bytes: i32,
     /// `replica.fetch.max.bytes`, for each partition.
-    pub partition_max_bytes: i32,
+    pub(crate) partition_max_bytes: i32,
     /// Pause for a partition after its first failure. Each further failure doubles it.
-    pub backoff: Duration,
+    pub(crate) backoff: Duration,
     /// Longest pause for a partition (`replica.fetch.backoff.ms`).
-    pub backoff_max: Duration,
+    pub(crate) backoff_max: Duration,
 }
 
 impl FetcherConfig {
     /// Kafka's defaults, except for a shorter first backoff: a follower often gets its role before the leader does.
-    #[must_use]
-    pub fn new(node_id: i32, broker_epoch: i64) -> Self {
+    pub(crate) fn new(node_id: i32, broker_epoch: i64) -> Self {
         Self {
             node_id,
             broker_epoch,
@@ -61,44 +60,44 @@ impl FetcherConfig {
 
 /// A partition to follow.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FollowedPartition {
+pub(crate) struct FollowedPartition {
     /// Its name.
-    pub name: TopicPartition,
+    pub(crate) name: TopicPartition,
     /// Its topic's id.
-    pub topic_id: Uuid,
+    pub(crate) topic_id: Uuid,
     /// The leader epoch that the follower knows.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
 }
 
 /// The end of a follower's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct LogEnd {
+pub(crate) struct LogEnd {
     /// Offset of its first record.
-    pub start_offset: i64,
+    pub(crate) start_offset: i64,
     /// Offset after its last record.
-    pub end_offset: i64,
+    pub(crate) end_offset: i64,
     /// The leader epoch of its last record; None without records.
-    pub last_epoch: Option<i32>,
+    pub(crate) last_epoch: Option<i32>,
     /// Its high watermark.
-    pub high_watermark: i64,
+    pub(crate) high_watermark: i64,
 }
 
 /// Fetched records, for a follower to append.
 #[derive(Debug, Clone)]
-pub struct FollowerAppend {
+pub(crate) struct FollowerAppend {
     /// Complete batches; the last one may be truncated. Can be empty.
-    pub records: Bytes,
+    pub(crate) records: Bytes,
     /// The leader's high watermark.
-    pub high_watermark: i64,
+    pub(crate) high_watermark: i64,
     /// The leader's log start offset. The follower may delete earlier records.
-    pub log_start_offset: i64,
+    pub(crate) log_start_offset: i64,
 }
 
 /// The logs of the partitions that a [`ReplicaFetcher`] follows.
 ///
 /// Every change names a leader epoch and a topic id. The implementation checks both under the lock that guards the role. It refuses a
 /// change with FENCED_LEADER_EPOCH if the partition has a newer leader epoch, and with UNKNOWN_TOPIC_ID if another topic has the name now.
-pub trait FollowerLogs {
+pub(crate) trait FollowerLogs {
     /// Returns the end of the log.
     ///
     /// # Errors
@@ -146,8 +145,7 @@ pub trait FollowerLogs {
 
 /// Returns the end offset of the reader's last epoch in the leader's log, if the reader has records that the leader does not have (KIP-595,
 /// diverging epoch).
-#[must_use]
-pub fn divergence(
+pub(crate) fn divergence(
     epochs: &LeaderEpochFileCache,
     log_end_offset: i64,
     last_fetched_epoch: i32,
@@ -161,8 +159,7 @@ pub fn divergence(
 /// follower's last epoch.
 ///
 /// Only leader epochs decide, not the high watermark (Kafka: `AbstractFetcherThread.getOffsetTruncationState`).
-#[must_use]
-pub fn truncation_offset(
+pub(crate) fn truncation_offset(
     epochs: &LeaderEpochFileCache,
     log_end_offset: i64,
     leader_end: &EpochEndOffset,
@@ -179,7 +176,7 @@ pub fn truncation_offset(
 
 /// A request of a [`ReplicaFetcher`].
 #[derive(Debug, Clone, PartialEq)]
-pub enum FetcherRequest {
+pub(crate) enum FetcherRequest {
     /// Fetches records.
     Fetch(FetchRequest),
     /// Asks for the start and end offsets of the leader's logs, for a follower that is out of range.
@@ -195,7 +192,7 @@ pub enum FetcherRequest {
 /// The caller sends the request from [`poll_request`](Self::poll_request), then calls one of the `handle_*` methods. Until then
 /// `poll_request` returns `None`.
 #[derive(Debug)]
-pub struct ReplicaFetcher {
+pub(crate) struct ReplicaFetcher {
     config: FetcherConfig,
     partitions: BTreeMap<TopicPartition, PartitionFetchState>,
     /// For each topic: its name, and the number of followed partitions.
@@ -257,8 +254,7 @@ enum InFlightFetch {
 
 impl ReplicaFetcher {
     /// Creates a fetcher without partitions.
-    #[must_use]
-    pub fn new(config: FetcherConfig) -> Self {
+    pub(crate) fn new(config: FetcherConfig) -> Self {
         Self {
             config,
             partitions: BTreeMap::new(),
@@ -272,7 +268,7 @@ impl ReplicaFetcher {
     }
 
     /// Sets the epoch from this broker's latest registration.
-    pub fn set_broker_epoch(&mut self, broker_epoch: i64) {
+    pub(crate) fn set_broker_epoch(&mut self, broker_epoch: i64) {
         if self.config.broker_epoch != broker_epoch {
             self.config.broker_epoch = broker_epoch;
             // Every partition must be fetched with the new broker epoch.
@@ -281,7 +277,7 @@ impl ReplicaFetcher {
     }
 
     /// Starts to follow a partition from the end of its log. For a followed partition it sets the new leader epoch.
-    pub fn add_partition(&mut self, partition: FollowedPartition) {
+    pub(crate) fn add_partition(&mut self, partition: FollowedPartition) {
         self.remove_partition(&partition.name);
         let topic = || (partition.name.topic.as_str().into(), 0);
         self.topics.entry(partition.topic_id).or_insert_with(topic).1 += 1;
@@ -299,7 +295,7 @@ impl ReplicaFetcher {
     }
 
     /// Stops following a partition. The response to a request in flight does not change it.
-    pub fn remove_partition(&mut self, name: &TopicPartition) {
+    pub(crate) fn remove_partition(&mut self, name: &TopicPartition) {
         let Some(mut removed) = self.partitions.remove(name) else { return };
         self.session.forget(&mut removed);
         self.changed.remove(name);
@@ -313,25 +309,17 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Whether no partition is followed.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.partitions.is_empty()
-    }
-
     /// The name of a topic with followed partitions.
-    #[must_use]
-    pub fn topic_name(&self, id: Uuid) -> Option<&str> {
+    pub(crate) fn topic_name(&self, id: Uuid) -> Option<&str> {
         self.topics.get(&id).map(|(name, _)| &**name)
     }
 
-    /// The followed partitions.
-    pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.partitions.keys()
-    }
-
     /// Returns the next request, if none is in flight and a partition can be fetched.
-    pub fn poll_request(&mut self, logs: &mut impl FollowerLogs, now: Duration) -> Option<FetcherRequest> {
+    pub(crate) fn poll_request(
+        &mut self,
+        logs: &mut impl FollowerLogs,
+        now: Duration,
+    ) -> Option<FetcherRequest> {
         if self.in_flight.is_some() {
             return None;
         }
@@ -346,8 +334,7 @@ impl ReplicaFetcher {
     }
 
     /// The end of the first backoff; `None` while a request is in flight.
-    #[must_use]
-    pub fn next_timeout(&self) -> Option<Duration> {
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
         if self.in_flight.is_some() {
             return None;
         }
@@ -355,7 +342,7 @@ impl ReplicaFetcher {
     }
 
     /// Applies the leader's response to a fetch.
-    pub fn handle_fetch_response(
+    pub(crate) fn handle_fetch_response(
         &mut self,
         response: FetchResponse,
         logs: &mut impl FollowerLogs,
@@ -419,7 +406,7 @@ impl ReplicaFetcher {
     }
 
     /// Applies the leader's response to a ListOffsets request.
-    pub fn handle_list_offsets_response(
+    pub(crate) fn handle_list_offsets_response(
         &mut self,
         response: ListOffsetsResponse,
         logs: &mut impl FollowerLogs,
@@ -451,13 +438,13 @@ impl ReplicaFetcher {
     }
 
     /// Called when the request in flight gets no response: the connection was lost or the request timed out.
-    pub fn handle_disconnect(&mut self, now: Duration) {
+    pub(crate) fn handle_disconnect(&mut self, now: Duration) {
         let in_flight = self.in_flight.take();
         self.back_off_all(in_flight, now);
     }
 
     /// Called when the driver cancelled the request in flight, to send another one.
-    pub fn handle_cancelled(&mut self) {
+    pub(crate) fn handle_cancelled(&mut self) {
         match self.in_flight.take() {
             Some(InFlightFetch::ListOffsets(asked)) => self.changed.extend(asked.into_keys()),
             // The leader may or may not have processed the request, so the session epoch is unknown.

@@ -10,10 +10,10 @@ mod partition_state;
 #[cfg(test)]
 mod tests;
 
-pub use fetcher::{
+pub(crate) use fetcher::{
     FetcherConfig, FetcherRequest, FollowedPartition, FollowerAppend, FollowerLogs, LogEnd, ReplicaFetcher,
     divergence, truncation_offset,
 };
-pub use partition_state::{
+pub(crate) use partition_state::{
     AlterPartition, AlterPartitionResult, Changes, FollowerFetch, ReplicationState, Role, Roles, SessionClock,
 };

@@ -14,22 +14,22 @@ const UNKNOWN_OFFSET: i64 = -1;
 
 /// A partition's leader and replicas as sent by the controller (LeaderAndIsr).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Roles {
+pub(crate) struct Roles {
     /// The leader's id; −1 for none.
-    pub leader: i32,
+    pub(crate) leader: i32,
     /// Increases with each decision of the controller.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// Increases with each change, also with those that the leader requests (AlterPartition).
-    pub partition_epoch: i32,
+    pub(crate) partition_epoch: i32,
     /// The in-sync replicas.
-    pub isr: Vec<i32>,
+    pub(crate) isr: Vec<i32>,
     /// All replicas, the preferred leader first.
-    pub replicas: Vec<i32>,
+    pub(crate) replicas: Vec<i32>,
 }
 
 /// This broker's role in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     /// Accepts records from producers.
     Leader,
     /// Fetches from the leader with this id; −1 if there is no leader.
@@ -38,18 +38,18 @@ pub enum Role {
 
 /// The leader's request to change the in-sync replicas (KIP-497).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AlterPartition {
+pub(crate) struct AlterPartition {
     /// The leader epoch.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// The partition epoch that the change is based on. The controller rejects the request if it has a newer one.
-    pub partition_epoch: i32,
+    pub(crate) partition_epoch: i32,
     /// The new in-sync replicas with their broker epochs, −1 for an unknown epoch (KIP-903).
-    pub isr: Vec<(i32, i64)>,
+    pub(crate) isr: Vec<(i32, i64)>,
 }
 
 /// The controller's response to [`AlterPartition`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AlterPartitionResult {
+pub(crate) enum AlterPartitionResult {
     /// The change is made.
     Altered {
         /// The leader epoch at the controller.
@@ -65,23 +65,22 @@ pub enum AlterPartitionResult {
 
 /// A follower's fetch request for one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FollowerFetch {
+pub(crate) struct FollowerFetch {
     /// The follower.
-    pub replica: i32,
+    pub(crate) replica: i32,
     /// Its broker epoch; −1 if the request has none.
-    pub broker_epoch: i64,
+    pub(crate) broker_epoch: i64,
     /// The fetch offset, which equals the end of the follower's log.
-    pub offset: i64,
+    pub(crate) offset: i64,
 }
 
 /// What the caller must publish or send after an event.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[must_use]
-pub struct Changes {
+pub(crate) struct Changes {
     /// The new high watermark, if it has changed.
-    pub high_watermark: Option<i64>,
+    pub(crate) high_watermark: Option<i64>,
     /// A request to the controller. The caller repeats it until there is a response. There is one at a time.
-    pub alter_partition: Option<AlterPartition>,
+    pub(crate) alter_partition: Option<AlterPartition>,
 }
 
 /// The replication state of one partition on one broker (Kafka: `Partition` without its log).
@@ -93,7 +92,7 @@ pub struct Changes {
 /// - The high watermark never decreases within a leader epoch.
 /// - The high watermark does not advance while the ISR is smaller than the minimum (KIP-966).
 #[derive(Debug, Clone)]
-pub struct ReplicationState {
+pub(crate) struct ReplicationState {
     node_id: i32,
     lag_time_max: Duration,
     /// `min.insync.replicas`.
@@ -138,11 +137,11 @@ struct Follower {
 
 /// The time of the last request in a follower's fetch session (KIP-227).
 #[derive(Debug, Default)]
-pub struct SessionClock(AtomicU64);
+pub(crate) struct SessionClock(AtomicU64);
 
 impl SessionClock {
     /// Records a request.
-    pub fn set(&self, now: Duration) {
+    pub(crate) fn set(&self, now: Duration) {
         self.0.store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::SeqCst);
     }
 
@@ -170,8 +169,12 @@ impl Follower {
 impl ReplicationState {
     /// Creates the state of a replica without a role. `high_watermark` is the checkpointed one, `lag_time_max` is
     /// `replica.lag.time.max.ms`.
-    #[must_use]
-    pub fn new(node_id: i32, lag_time_max: Duration, log_end_offset: i64, high_watermark: i64) -> Self {
+    pub(crate) fn new(
+        node_id: i32,
+        lag_time_max: Duration,
+        log_end_offset: i64,
+        high_watermark: i64,
+    ) -> Self {
         Self {
             node_id,
             lag_time_max,
@@ -190,7 +193,12 @@ impl ReplicationState {
 
     /// Applies the role from the controller. Returns `None` if the leader epoch is not newer. `log_end_offset` is the current end of the
     /// log.
-    pub fn update_roles(&mut self, roles: Roles, log_end_offset: i64, now: Duration) -> Option<Changes> {
+    pub(crate) fn update_roles(
+        &mut self,
+        roles: Roles,
+        log_end_offset: i64,
+        now: Duration,
+    ) -> Option<Changes> {
         if roles.leader_epoch <= self.roles.leader_epoch {
             return None;
         }
@@ -231,25 +239,23 @@ impl ReplicationState {
     }
 
     /// Sets `min.insync.replicas`. A lower value may let the high watermark advance.
-    pub fn set_min_insync_replicas(&mut self, count: i32, now: Duration) -> Changes {
+    pub(crate) fn set_min_insync_replicas(&mut self, count: i32, now: Duration) -> Changes {
         self.min_insync_replicas = count;
         Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
     }
 
     /// The size of the ISR that acks=all and the high watermark need.
-    #[must_use]
-    pub fn min_isr(&self) -> usize {
+    pub(crate) fn min_isr(&self) -> usize {
         effective_min_isr(self.min_insync_replicas, &self.roles.replicas)
     }
 
     /// No earlier leader has had a high watermark above this offset. Valid on a leader only.
-    #[must_use]
-    pub fn takeover_offset(&self) -> i64 {
+    pub(crate) fn takeover_offset(&self) -> i64 {
         self.takeover_offset
     }
 
     /// Records an append on the leader, up to `log_end_offset`.
-    pub fn record_leader_append(&mut self, log_end_offset: i64, now: Duration) -> Changes {
+    pub(crate) fn record_leader_append(&mut self, log_end_offset: i64, now: Duration) -> Changes {
         self.followers.values_mut().for_each(Follower::end_idleness);
         self.log_end_offset = log_end_offset;
         Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
@@ -260,7 +266,7 @@ impl ReplicationState {
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, UNKNOWN_TOPIC_OR_PARTITION if the other broker has no replica,
     /// STALE_BROKER_EPOCH if it has restarted since the request.
-    pub fn update_follower_fetch_state(
+    pub(crate) fn update_follower_fetch_state(
         &mut self,
         fetch: FollowerFetch,
         now: Duration,
@@ -292,7 +298,7 @@ impl ReplicationState {
     }
 
     /// Marks a follower with all records as idle: its session's requests omit the partition from now on.
-    pub fn set_follower_idle(&mut self, replica: i32, session: &Arc<SessionClock>) {
+    pub(crate) fn set_follower_idle(&mut self, replica: i32, session: &Arc<SessionClock>) {
         let leader_end = self.log_end_offset;
         if let Some(follower) = self.followers.get_mut(&replica).filter(|it| it.log_end_offset == leader_end)
         {
@@ -301,14 +307,14 @@ impl ReplicationState {
     }
 
     /// Called when a follower's session no longer contains the partition.
-    pub fn end_follower_session(&mut self, replica: i32) {
+    pub(crate) fn end_follower_session(&mut self, replica: i32) {
         if let Some(follower) = self.followers.get_mut(&replica) {
             follower.end_idleness();
         }
     }
 
     /// Records the log start offset of a follower. Returns whether it has changed.
-    pub fn update_follower_log_start(&mut self, replica: i32, log_start_offset: i64) -> bool {
+    pub(crate) fn update_follower_log_start(&mut self, replica: i32, log_start_offset: i64) -> bool {
         let Some(follower) = self.followers.get_mut(&replica) else { return false };
         let has_changed = follower.log_start_offset != log_start_offset;
         follower.log_start_offset = log_start_offset;
@@ -317,15 +323,14 @@ impl ReplicationState {
 
     /// The smallest log start offset of all live replicas. `own` is this leader's. Negative if a live follower has not sent its log start
     /// offset in this leader epoch.
-    #[must_use]
-    pub fn low_watermark(&self, own: i64, is_alive: impl Fn(i32) -> bool) -> i64 {
+    pub(crate) fn low_watermark(&self, own: i64, is_alive: impl Fn(i32) -> bool) -> i64 {
         let live = self.followers.iter().filter(|(id, _)| is_alive(**id));
         live.map(|(_, follower)| follower.log_start_offset).fold(own, i64::min)
     }
 
     /// Called when a follower's broker is not alive. The high watermark ignores it until its next fetch, unless it is in the ISR: the
     /// controller removes it from there (Kafka: `Partition.isReplicaIsrEligible`).
-    pub fn handle_follower_failure(&mut self, replica: i32, now: Duration) -> Changes {
+    pub(crate) fn handle_follower_failure(&mut self, replica: i32, now: Duration) -> Changes {
         if self.role != Role::Leader || self.in_maximal_isr(replica) {
             return Changes::default();
         }
@@ -336,7 +341,7 @@ impl ReplicationState {
     }
 
     /// Removes followers from the ISR that lag for too long (Kafka: `Partition.maybeShrinkIsr`).
-    pub fn maybe_shrink_isr(&mut self, now: Duration) -> Changes {
+    pub(crate) fn maybe_shrink_isr(&mut self, now: Duration) -> Changes {
         if self.role != Role::Leader {
             return Changes::default();
         }
@@ -354,7 +359,7 @@ impl ReplicationState {
 
     /// Applies the controller's response to `request`. If the outcome is unknown, the returned changes contain the request again; the
     /// caller sends it after a pause.
-    pub fn handle_alter_partition_response(
+    pub(crate) fn handle_alter_partition_response(
         &mut self,
         request: &AlterPartition,
         result: AlterPartitionResult,
@@ -399,7 +404,11 @@ impl ReplicationState {
 
     /// Records an append on a follower, with the leader's high watermark. The follower's high watermark does not decrease, although that of
     /// a new leader may be lower at first.
-    pub fn record_follower_append(&mut self, log_end_offset: i64, leader_high_watermark: i64) -> Changes {
+    pub(crate) fn record_follower_append(
+        &mut self,
+        log_end_offset: i64,
+        leader_high_watermark: i64,
+    ) -> Changes {
         self.log_end_offset = log_end_offset;
         let before = self.high_watermark;
         self.high_watermark = before.max(leader_high_watermark.min(log_end_offset));
@@ -411,55 +420,44 @@ impl ReplicationState {
 
     /// Records that the log was truncated to `log_end_offset`. That is below the high watermark only after an unclean election, or if the
     /// log restarts at the leader's start offset.
-    pub fn record_truncation(&mut self, log_end_offset: i64) {
+    pub(crate) fn record_truncation(&mut self, log_end_offset: i64) {
         self.log_end_offset = log_end_offset;
         self.high_watermark = self.high_watermark.min(log_end_offset);
     }
 
     /// Records a new log start offset, from DeleteRecords or a restarted log. The high watermark is never below it.
-    pub fn record_log_start(&mut self, log_start_offset: i64) {
+    pub(crate) fn record_log_start(&mut self, log_start_offset: i64) {
         self.high_watermark = self.high_watermark.max(log_start_offset).min(self.log_end_offset);
     }
 
     /// This broker's role.
-    #[must_use]
-    pub fn role(&self) -> Role {
+    pub(crate) fn role(&self) -> Role {
         self.role
     }
 
     /// The last roles from the controller, with the partition epoch of the last confirmed change.
-    #[must_use]
-    pub fn roles(&self) -> &Roles {
+    pub(crate) fn roles(&self) -> &Roles {
         &self.roles
     }
 
     /// The offset after the last record that all in-sync replicas have.
-    #[must_use]
-    pub fn high_watermark(&self) -> i64 {
+    pub(crate) fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
     /// The log end offset of this replica.
-    #[must_use]
-    pub fn log_end_offset(&self) -> i64 {
+    #[cfg(test)]
+    pub(crate) fn log_end_offset(&self) -> i64 {
         self.log_end_offset
     }
 
-    /// The start offset of the current leader epoch. Valid on a leader only.
-    #[must_use]
-    pub fn epoch_start_offset(&self) -> i64 {
-        self.epoch_start_offset
-    }
-
     /// The in-sync replicas that the controller has confirmed. Empty on a follower.
-    #[must_use]
-    pub fn isr(&self) -> &BTreeSet<i32> {
+    pub(crate) fn isr(&self) -> &BTreeSet<i32> {
         &self.isr
     }
 
     /// The number of replicas in the ISR, including a pending change (Kafka: `maximalIsr`).
-    #[must_use]
-    pub fn maximal_isr_len(&self) -> usize {
+    pub(crate) fn maximal_isr_len(&self) -> usize {
         match &self.pending_isr {
             None => self.isr.len(),
             Some(pending) => self.isr.union(&pending.isr).count(),
@@ -467,21 +465,19 @@ impl ReplicationState {
     }
 
     /// The ISR change that the controller has not answered yet.
-    #[must_use]
-    pub fn pending_alter_partition(&self) -> Option<&AlterPartition> {
+    pub(crate) fn pending_alter_partition(&self) -> Option<&AlterPartition> {
         self.pending_isr.as_ref().map(|pending| &pending.request)
     }
 
     /// The log end offset of a follower; `None` before its first fetch in this leader epoch.
-    #[must_use]
-    pub fn follower_end_offset(&self, replica: i32) -> Option<i64> {
+    #[cfg(test)]
+    pub(crate) fn follower_end_offset(&self, replica: i32) -> Option<i64> {
         let end = self.followers.get(&replica)?.log_end_offset;
         (end != UNKNOWN_OFFSET).then_some(end)
     }
 
     /// The in-sync followers that a consumer can read `offset` from, the one with the longest log first (KIP-392).
-    #[must_use]
-    pub fn preferred_read_replicas(&self, offset: i64) -> Vec<i32> {
+    pub(crate) fn preferred_read_replicas(&self, offset: i64) -> Vec<i32> {
         let in_sync = self.followers.iter().filter(|(id, _)| self.isr.contains(id));
         let mut readable: Vec<_> = in_sync
             .filter(|(_, follower)| (follower.log_start_offset..=follower.log_end_offset).contains(&offset))
