@@ -39,6 +39,7 @@ pub mod host_port;
 pub mod message;
 pub mod messages;
 pub mod records;
+mod response;
 pub mod uuid;
 pub mod wire;
 
@@ -51,5 +52,6 @@ pub use frame::{
 };
 pub use host_port::HostPort;
 pub use message::{Message, RecordKey, Request, VersionRange};
+pub use response::Response;
 pub use uuid::Uuid;
 pub use wire::{Decoder, Encoder};

@@ -190,6 +190,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         files.insert(format!("{GENERATED}/{}.rs", message.module), emit::message(message)?);
     }
     files.insert(format!("{GENERATED}/mod.rs"), table::module(&messages));
+    files.insert(format!("{GENERATED}/responses.rs"), table::responses(&messages));
     files.insert(format!("{GENERATED}/api_key.rs"), table::api_key(&apis));
     files.insert(format!("{GENERATED_TESTS}/mod.rs"), emit::fill::module(&messages)?);
     let files = format(root, &work, &files)?;

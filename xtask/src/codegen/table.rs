@@ -5,7 +5,7 @@ use std::fmt::Write;
 use anyhow::Context;
 
 use super::jar::Jar;
-use super::model::{Message, Role, name_counts};
+use super::model::{Field, Kind, Message, Role, name_counts};
 use super::schema::{Schema, Versions};
 
 pub(super) const NOTICE: &str =
@@ -105,10 +105,46 @@ pub(super) fn module(messages: &[Message]) -> String {
         }
     }
     format!(
-        "{NOTICE}pub(crate) mod api_key;\n{modules}\n{names}\n\
+        "{NOTICE}pub(crate) mod api_key;\nmod responses;\n{modules}\n{names}\n\
         /// Calls the macro `$callback` with a list of `(module Type)`, one for each message.\n\
         #[doc(hidden)]\n#[macro_export]\nmacro_rules! for_each_message {{ ($callback:ident) => {{ $callback! {{ {all} }} }}; }}\n\n\
         /// Calls the macro `$callback` with a list of `(ApiKey Type)`, one for each request.\n\
         #[doc(hidden)]\n#[macro_export]\nmacro_rules! for_each_request {{ ($callback:ident) => {{ $callback! {{ {requests} }} }}; }}\n"
     )
+}
+
+/// `responses.rs`: where each response has its throttle time, its error message and its error codes.
+pub(super) fn responses(messages: &[Message]) -> String {
+    let mut rows = String::new();
+    for message in messages.iter().filter(|message| matches!(message.role, Role::Response(_))) {
+        let find = |is_wanted: &dyn Fn(&Field) -> bool| paths(message, &message.name, is_wanted);
+        let _ = write!(rows, "    {} {{ ", message.name);
+        if let Some(path) = find(&|field| field.snake == "throttle_time_ms").first() {
+            let _ = write!(rows, "throttle: {path}; ");
+        }
+        // The broker sets the message in all versions, on the whole response or on the entries of its list.
+        let can_be_set = |field: &Field| field.ignorable || field.versions == message.versions;
+        let texts = find(&|field| field.snake == "error_message" && can_be_set(field));
+        let depth = |path: &&String| path.matches('.').count();
+        if let Some(path) = texts.iter().filter(|path| depth(path) <= 1).min_by_key(depth) {
+            let _ = write!(rows, "message: {path}; ");
+        }
+        let _ = writeln!(rows, "codes: {}; }}", find(&|field| field.kind == Kind::ErrorCode).join(", "));
+    }
+    format!("{NOTICE}use crate::response::responses;\n\nresponses! {{\n{rows}}}\n")
+}
+
+/// The paths to the wanted fields of a struct, and of the structs in it.
+fn paths(message: &Message, of: &str, is_wanted: &dyn Fn(&Field) -> bool) -> Vec<String> {
+    let mut found = Vec::new();
+    for field in message.structs.iter().filter(|one| one.name == of).flat_map(|one| &one.fields) {
+        if let Kind::Struct(inner) = &field.kind {
+            found.extend(
+                paths(message, inner, is_wanted).iter().map(|path| format!("{}.{path}", field.snake)),
+            );
+        } else if is_wanted(field) {
+            found.push(field.snake.clone());
+        }
+    }
+    found
 }

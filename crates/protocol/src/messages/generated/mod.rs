@@ -309,6 +309,7 @@ pub mod renew_delegation_token_response;
 pub mod request_header;
 /// `ResponseHeader`, versions 0-1.
 pub mod response_header;
+mod responses;
 /// `SaslAuthenticateRequest`, versions 0-2.
 pub mod sasl_authenticate_request;
 /// `SaslAuthenticateResponse`, versions 0-2.
