@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use milena_protocol::messages::ProduceRequest;
 use milena_protocol::{
-    ApiKey, Decoder, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
+    ApiKey, Decoder, EncodeError, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -26,7 +26,7 @@ const LENGTH_PREFIX: usize = 4;
 ///
 /// ```
 /// use milena_broker::{Intercept, InterceptAction};
-/// use milena_protocol::{ApiKey, ErrorCode};
+/// use milena_protocol::{EncodeError, ApiKey, ErrorCode};
 ///
 /// let first_of_x = Intercept::on(ApiKey::Produce).client_id("x").broker(2).times(1);
 /// let action = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
@@ -158,7 +158,7 @@ impl InterceptAction {
     /// Responds with the result of `answer`, without handling the request. A produce request with acks=0 gets no response.
     #[must_use]
     pub fn respond<R: Request>(answer: impl Fn(&R) -> R::Response + Send + Sync + 'static) -> Self {
-        Self(Action::Respond(R::API_KEY, make_response(answer)))
+        Self(Action::Respond(R::API_KEY, Arc::new(move |body, call| call.respond(body, &answer))))
     }
 
     /// Handles the request, and passes the response to `change` before sending it.
@@ -303,22 +303,32 @@ pub(crate) struct InterceptedCall {
 pub(crate) type MakeResponse =
     Arc<dyn Fn(&mut Decoder, InterceptedCall) -> Result<Option<Frame>, String> + Send + Sync>;
 
-pub(crate) fn make_response<R: Request>(
-    answer: impl Fn(&R) -> R::Response + Send + Sync + 'static,
-) -> MakeResponse {
-    Arc::new(move |body, call| {
-        let request = R::decode(body, call.version).map_err(to_string_error)?;
-        let produce = (&request as &dyn Any).downcast_ref::<ProduceRequest>();
-        if produce.is_some_and(|request| request.acks == 0) {
-            return Ok(None);
+impl InterceptedCall {
+    /// Decodes the body of the request, and encodes the response to it. `None` if the client expects no response.
+    pub(crate) fn respond<R: Request>(
+        self,
+        body: &mut Decoder,
+        respond: impl Fn(&R) -> R::Response,
+    ) -> Result<Option<Frame>, String> {
+        match &R::decode(body, self.version) {
+            Err(error) => Err(error.to_string()),
+            Ok(request) if expects_no_response(request) => Ok(None),
+            Ok(request) => {
+                to_response(encode_response(R::API_KEY, self.version, self.correlation_id, &respond(request)))
+            }
         }
-        encode_response(R::API_KEY, call.version, call.correlation_id, &answer(&request))
-            .map(Some)
-            .map_err(to_string_error)
-    })
+    }
 }
 
-pub(super) fn to_string_error(error: impl fmt::Display) -> String {
+fn expects_no_response(request: &dyn Any) -> bool {
+    request.downcast_ref::<ProduceRequest>().is_some_and(|request| request.acks == 0)
+}
+
+fn to_response(encoded: Result<Frame, EncodeError>) -> Result<Option<Frame>, String> {
+    encoded.map(Some).map_err(to_string_error)
+}
+
+fn to_string_error(error: impl fmt::Display) -> String {
     error.to_string()
 }
 

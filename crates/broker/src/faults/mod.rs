@@ -25,8 +25,7 @@ use self::stream::LinkState;
 pub use self::client_activity::ClientStatus;
 pub(crate) use self::client_activity::{ClientActivity, ClientTable};
 pub(crate) use self::intercept::{
-    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts, MakeResponse,
-    make_response,
+    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts,
 };
 pub use self::intercept::{Intercept, InterceptAction, MockedPartition};
 pub(crate) use self::machine::{BrokerMachine, MachineFault};

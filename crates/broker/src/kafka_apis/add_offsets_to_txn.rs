@@ -2,24 +2,25 @@
 //!
 //! Adds the group's partition of `__consumer_offsets` to the transaction. Creates that topic if no client has used a group yet.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::TopicPartition;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode};
 use crate::metadata_cache::OFFSETS_TOPIC;
 use crate::node::auto_create;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 4);
+pub(super) const API: ApiRow =
+    row!(AddOffsetsToTxnRequest, 0..=4, waits, [Write on transactional_id, rights], error_code);
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: AddOffsetsToTxnRequest,
     rights: Rights,

@@ -2,28 +2,28 @@
 //!
 //! Producers send versions 0 to 3, which add all partitions or none. Only brokers may send the later ones (KIP-890).
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::TopicPartition;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode};
 use crate::metadata_cache::is_internal_topic;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const API: ApiRow = row!(AddPartitionsToTxnRequest, 0..=5, waits, [rights], error_response);
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
 const BROKER_VERSION: i16 = 4;
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: AddPartitionsToTxnRequest,
     rights: Rights,
@@ -121,10 +121,7 @@ fn results(
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
-    request: &AddPartitionsToTxnRequest,
-    error_code: ErrorCode,
-) -> AddPartitionsToTxnResponse {
+fn error_response(request: &AddPartitionsToTxnRequest, error_code: ErrorCode) -> AddPartitionsToTxnResponse {
     let results_by_topic_v3_and_below = results(&request.v3_and_below_topics, |_, _| error_code);
     AddPartitionsToTxnResponse { error_code, results_by_topic_v3_and_below, ..Default::default() }
 }

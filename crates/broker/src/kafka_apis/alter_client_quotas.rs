@@ -2,22 +2,20 @@
 
 use std::net::IpAddr;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_client_quotas_request::EntryData;
 use milena_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, OpData, alter_client_quotas_response as response,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::{RequestContext, each, error_fields, repeated};
+use super::{ApiRow, RequestContext, each, error_fields, repeated, row};
 use crate::configs::{ClientQuotaEntity, QuotaEntityType, QuotaType, SettingResource};
 use crate::control_plane::controller::ControllerError;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow =
+    row!(AlterClientQuotasRequest, 0..=1, waits, [AlterConfigs on cluster], error_response);
 
-pub(super) async fn handle(
-    context: &RequestContext,
-    request: AlterClientQuotasRequest,
-) -> AlterClientQuotasResponse {
+async fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     let entities = each(&request.entries, parse_entity);
     let repeated_entities = repeated(entities.iter().flatten());
     let check = |(entry, entity): (&EntryData, &Result<ClientQuotaEntity, String>)| {
@@ -78,10 +76,7 @@ fn check_op(OpData { key, value, remove }: &OpData, entity: &ClientQuotaEntity) 
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(
-    request: &AlterClientQuotasRequest,
-    error_code: ErrorCode,
-) -> AlterClientQuotasResponse {
+fn error_response(request: &AlterClientQuotasRequest, error_code: ErrorCode) -> AlterClientQuotasResponse {
     let entries = each(&request.entries, |entry| {
         let entity = each(&entry.entity, |part| response::EntityData {
             entity_type: part.entity_type.clone(),

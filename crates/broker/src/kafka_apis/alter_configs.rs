@@ -2,23 +2,23 @@
 //!
 //! Sets the settings in the request, and removes all other settings of the resource. That often surprises users, so the log names them.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, alter_configs_request,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::config_helper::ConfigTarget;
 use super::incremental_alter_configs::{self, DELETE, SET};
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::Rights;
 use crate::configs::SettingResource;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(AlterConfigsRequest, 0..=2, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: AlterConfigsRequest,
     rights: Rights,
@@ -81,7 +81,7 @@ fn unnamed_settings(
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &AlterConfigsRequest, error_code: ErrorCode) -> AlterConfigsResponse {
+fn error_response(request: &AlterConfigsRequest, error_code: ErrorCode) -> AlterConfigsResponse {
     let responses = each(&request.resources, |resource| AlterConfigsResourceResponse {
         error_code,
         error_message: None,

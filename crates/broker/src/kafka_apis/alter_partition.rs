@@ -5,18 +5,15 @@
 use milena_protocol::messages::alter_partition_request::{PartitionData as Asked, TopicData as AskedTopic};
 use milena_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::cluster_state::PartitionRegistration;
 use crate::control_plane::controller::IsrChange;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 3);
+pub(super) const API: ApiRow = row!(AlterPartitionRequest, 2..=3, waits, [brokers], error_code);
 
-pub(super) async fn handle(
-    context: &RequestContext,
-    request: AlterPartitionRequest,
-) -> AlterPartitionResponse {
+async fn handle(context: &RequestContext, request: AlterPartitionRequest) -> AlterPartitionResponse {
     let refused = |error_code| AlterPartitionResponse { error_code, ..Default::default() };
     let requested: Vec<(Uuid, Vec<i32>)> = request.topics.iter().map(partition_numbers).collect();
     let changes = request.topics.into_iter().flat_map(changes).collect();

@@ -2,18 +2,19 @@
 //!
 //! The response is sent when the reassignment has started, not when it is complete. `timeout_ms` is ignored.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use milena_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::control_plane::controller::ControllerError;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow =
+    row!(AlterPartitionReassignmentsRequest, 0..=1, waits, [Alter on cluster], error_code);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {

@@ -2,20 +2,18 @@
 
 use std::path::Path;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
+pub(super) const API: ApiRow =
+    row!(AlterReplicaLogDirsRequest, 1..=2, inline, [Alter on cluster], error_response);
 
-pub(super) fn handle(
-    context: &RequestContext,
-    request: AlterReplicaLogDirsRequest,
-) -> AlterReplicaLogDirsResponse {
+fn handle(context: &RequestContext, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let replicas = &context.broker.replica_manager;
     respond(&request, |path, topic, partition| match replicas.partition(topic, partition) {
         _ if Path::new(path) != replicas.logs().dir() => ErrorCode::LOG_DIR_NOT_FOUND,
@@ -27,10 +25,7 @@ pub(super) fn handle(
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(
-    request: &AlterReplicaLogDirsRequest,
-    code: ErrorCode,
-) -> AlterReplicaLogDirsResponse {
+fn error_response(request: &AlterReplicaLogDirsRequest, code: ErrorCode) -> AlterReplicaLogDirsResponse {
     respond(request, |_, _, _| code)
 }
 

@@ -2,23 +2,24 @@
 //!
 //! All fields are supported.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition as PartitionResult,
     AlterShareGroupOffsetsResponseTopic as TopicResult,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::share_requests::{authorized_topic_id, check_group, missing_as_error};
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::Rights;
 use crate::coordinator::group::share_state;
 use crate::node::share_groups::apply_state_change;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(AlterShareGroupOffsetsRequest, 0..=0, waits, [Read on group, rights], error_code);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: AlterShareGroupOffsetsRequest,
     rights: Rights,

@@ -5,19 +5,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
     ScramCredentialUpsertion,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::{MECHANISM_CODES, ScramKeys};
 use milena_security::server::{CredentialStore, ScramCredential};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::configs::DynamicSettings;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(AlterUserScramCredentialsRequest, 0..=0, waits, [Alter on cluster], error_response);
 
 const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 /// The salt is sent to clients that have not logged in.
@@ -27,7 +28,7 @@ type UserResult<T> = Result<T, (ErrorCode, &'static str)>;
 /// A new credential, or `None` for a deletion.
 type CredentialChange = (Hash, Option<ScramCredential>);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
@@ -99,7 +100,7 @@ fn apply(settings: &mut DynamicSettings, user: &str, (hash, credential): Credent
 }
 
 /// Creates the response with the same error for all users.
-pub(super) fn error_response(
+fn error_response(
     request: &AlterUserScramCredentialsRequest,
     code: ErrorCode,
 ) -> AlterUserScramCredentialsResponse {

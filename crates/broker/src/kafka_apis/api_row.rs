@@ -1,111 +1,132 @@
 //! [`ApiRow`]: how the broker serves one API.
+//!
+//! The code of [`row!`] exists once for each API. To keep the build fast, it leaves all that it can to functions that are not generic.
 
-use milena_protocol::{ApiKey, Decoder, ErrorCode, VersionRange};
+use std::future::ready;
+use std::ops::RangeInclusive;
+
+use milena_protocol::{ApiKey, Decoder, ErrorCode, Frame, VersionRange};
 
 use super::RequestContext;
-use crate::faults::MakeResponse;
-use crate::network::{CloseReason, Reply};
-use crate::tasks::BoxFuture;
+use crate::configs::QuotaType;
+use crate::faults::InterceptedCall;
+use crate::network::{ClientQuota, CloseReason, Reply};
+use crate::tasks::{BoxFuture, blocking};
+
+/// A request while it is handled.
+pub(super) type Serving = BoxFuture<'static, Result<Reply, CloseReason>>;
+
+type ErrorResponse = fn(&mut Decoder, InterceptedCall, ErrorCode) -> Result<Option<Frame>, String>;
+type BlockingHandler = Box<dyn FnOnce(&RequestContext) -> Result<Frame, CloseReason> + Send>;
 
 /// One supported API. Created with [`row!`].
 pub(super) struct ApiRow {
     pub(super) api: ApiKey,
     pub(super) versions: VersionRange,
-    /// Decodes the request's body and handles it.
-    pub(super) serve: fn(RequestContext, Decoder) -> BoxFuture<'static, Result<Reply, CloseReason>>,
+    /// Decodes the request's body, checks its rights, and starts to handle it.
+    pub(super) serve: fn(RequestContext, Decoder) -> Serving,
     /// Creates the error response to any request of the API, without handling the request (Kafka: `AbstractRequest.getErrorResponse`).
-    pub(super) error_response: fn(ErrorCode) -> MakeResponse,
+    pub(super) error_response: ErrorResponse,
 }
 
-/// Limits the versions of a module that serves several APIs to those that one of them has.
-pub(super) const fn up_to(versions: VersionRange, max: i16) -> VersionRange {
-    if versions.max > max { VersionRange::new(versions.min, max) } else { versions }
+/// Limits the versions of a row to those that its messages have.
+pub(super) const fn up_to(versions: &RangeInclusive<i16>, max: i16) -> VersionRange {
+    VersionRange::new(*versions.start(), if *versions.end() > max { max } else { *versions.end() })
 }
 
-/// Creates an [`ApiRow`]. The arguments are:
+pub(super) fn reply_now(response: Result<Frame, CloseReason>) -> Serving {
+    Box::pin(ready(response.map(Reply::from)))
+}
+
+pub(super) fn reply_blocking(context: RequestContext, handle: BlockingHandler) -> Serving {
+    Box::pin(async move {
+        let quota = context.quota(QuotaType::Request);
+        let response =
+            blocking(move || ClientQuota::record_time(quota.as_ref(), move || handle(&context))).await;
+        response.map_err(|_| CloseReason("the broker is stopping".to_owned()))?.map(Reply::from)
+    })
+}
+
+/// Creates an [`ApiRow`] for the function `handle(context, request)` of the same file. The arguments are:
 ///
 /// - the type of the request;
-/// - the module of the API, with its `VERSIONS` and its `handle`;
+/// - the supported versions;
 /// - how `handle` runs: `inline` on the connection's thread; `blocking` on a blocking thread, for functions that may wait for the disk;
-///   `waits` for an `async fn`; `replies` for an `async fn` that takes request and context by value and returns the [`Reply`];
+///   `waits` for an `async fn`; `replies` for an `async fn` that takes the context by value and returns the [`Reply`];
 /// - who may send the request: `[anyone]`; `[brokers]` of this cluster; clients with a right for the whole request, such as
 ///   `[Alter on cluster]` or `[Read on group]`; or `[rights]` if each part of the request needs its own check. `handle` then gets the
 ///   client's `Rights` as its last argument, and does not compile unless it uses them. `[Read on group, rights]` does both;
 /// - a function from a request and an error code to the error response, or `error_code` if the response has one field for the whole
 ///   request.
 macro_rules! row {
-    ($request:ident, $module:ident, $run:ident, $access:tt, error_code) => {
-        row!($request, $module, $run, $access, |_: &$request, error_code| {
-            let mut response = <$request as Request>::Response::default();
-            response.error_code = error_code;
-            response
-        })
-    };
-    ($request:ident, $module:ident, $run:ident, $access:tt, $error_response:expr) => {
+    ($request:ident, $versions:expr, $run:ident, $access:tt, error_code) => {{
+        type Response = <$request as milena_protocol::Request>::Response;
+        #[allow(clippy::needless_update, reason = "some responses have no other field")]
+        fn with_code(_: &$request, error_code: milena_protocol::ErrorCode) -> Response {
+            Response { error_code, ..Response::default() }
+        }
+        row!($request, $versions, $run, $access, with_code)
+    }};
+    ($request:ident, $versions:expr, $run:ident, $access:tt, $error:ident) => {{
+        use milena_protocol::{Message, Request};
+        use $crate::kafka_apis::api_row;
         ApiRow {
             api: $request::API_KEY,
-            versions: api_row::up_to($module::VERSIONS, <$request as Message>::VERSIONS.max),
-            serve: |context, mut body| {
-                Box::pin(async move {
-                    let request: $request = context.decode(&mut body)?;
-                    row!(@authorize $access $run $module, context, request, $error_response)
-                })
+            versions: api_row::up_to(&$versions, $request::VERSIONS.max),
+            serve: |context, mut body| match $request::decode(&mut body, context.version()) {
+                Ok(request) => row!(@authorize $access $run context, request, $error),
+                Err(error) => api_row::reply_now(Err(context.malformed(&error))),
             },
-            error_response: |error_code| {
-                make_response(move |request: &$request| ($error_response)(request, error_code))
-            },
+            error_response: |body, call, code| call.respond(body, |request: &$request| $error(request, code)),
         }
+    }};
+    (@authorize [anyone] $run:ident $context:ident, $request:ident, $error:ident) => {
+        row!(@$run $context, $request)
     };
-    (@authorize [anyone] $run:ident $module:ident, $context:ident, $request:ident, $error:expr) => {
-        row!(@$run $module, $context, $request)
-    };
-    (@authorize [brokers] $run:ident $module:ident, $context:ident, $request:ident, $error:expr) => {
+    (@authorize [brokers] $run:ident $context:ident, $request:ident, $error:ident) => {
         match $context.broker.authorizer.authorize_broker(&$context.session, $context.api) {
-            Ok(()) => row!(@$run $module, $context, $request),
-            Err(code) => $context.reply(($error)(&$request, code)).map(Reply::from),
+            Ok(()) => row!(@$run $context, $request),
+            Err(code) => api_row::reply_now($context.reply($error(&$request, code))),
         }
     };
-    (@authorize [rights] $run:ident $module:ident, $context:ident, $request:ident, $error:expr) => {{
+    (@authorize [rights] $run:ident $context:ident, $request:ident, $error:ident) => {{
         let rights = $context.broker.authorizer.rights_of(&$context.session);
-        row!(@$run $module, $context, $request, rights)
+        row!(@$run $context, $request, rights)
     }};
     (
         @authorize [$operation:ident on $resource:ident $(, $rights:ident)?]
-        $run:ident $module:ident, $context:ident, $request:ident, $error:expr
+        $run:ident $context:ident, $request:ident, $error:ident
     ) => {{
         let rights = $context.broker.authorizer.rights_of(&$context.session);
-        if let Err(denied) = rights.authorize(AclOperation::$operation, row!(@$resource $request)) {
-            let mut response = ($error)(&$request, denied.code());
-            response.set_error_message(&denied.to_string());
-            return $context.reply(response).map(Reply::from);
+        let operation = milena_security::acl::AclOperation::$operation;
+        if let Err(denied) = rights.authorize(operation, row!(@$resource $request)) {
+            let mut response = $error(&$request, denied.code());
+            milena_protocol::Response::set_error_message(&mut response, &denied.to_string());
+            return api_row::reply_now($context.reply(response));
         }
         $(let $rights = rights;)?
-        row!(@$run $module, $context, $request $(, $rights)?)
+        row!(@$run $context, $request $(, $rights)?)
     }};
     (@cluster $request:ident) => {
-        Resource::Cluster
+        $crate::authorizer::Resource::Cluster
     };
     (@group $request:ident) => {
-        Resource::Group(&$request.group_id)
+        $crate::authorizer::Resource::Group(&$request.group_id)
     };
     (@transactional_id $request:ident) => {
-        Resource::TransactionalId(&$request.transactional_id)
+        $crate::authorizer::Resource::TransactionalId(&$request.transactional_id)
     };
-    (@inline $module:ident, $context:ident, $($argument:ident),+) => {
-        $context.reply($module::handle(&$context, $($argument),+)).map(Reply::from)
+    (@inline $context:ident, $($argument:ident),+) => {
+        api_row::reply_now($context.reply(handle(&$context, $($argument),+)))
     };
-    (@blocking $module:ident, $context:ident, $($argument:ident),+) => {{
-        let quota = $context.quota(QuotaType::Request);
-        let handle = move || row!(@inline $module, $context, $($argument),+);
-        blocking(move || ClientQuota::record_time(quota.as_ref(), handle))
-            .await
-            .map_err(|_| CloseReason("the broker is stopping".to_owned()))?
-    }};
-    (@waits $module:ident, $context:ident, $($argument:ident),+) => {
-        $context.reply($module::handle(&$context, $($argument),+).await).map(Reply::from)
+    (@blocking $context:ident, $($argument:ident),+) => {
+        api_row::reply_blocking($context, Box::new(move |context| context.reply(handle(context, $($argument),+))))
     };
-    (@replies $module:ident, $context:ident, $request:ident $(, $rights:ident)?) => {
-        $module::handle($request, $context $(, $rights)?).await
+    (@waits $context:ident, $($argument:ident),+) => {
+        Box::pin(async move { $context.reply(handle(&$context, $($argument),+).await).map(Into::into) })
+    };
+    (@replies $context:ident, $($argument:ident),+) => {
+        Box::pin(handle($context, $($argument),+))
     };
 }
 pub(super) use row;

@@ -10,11 +10,11 @@ use milena_protocol::messages::api_versions_response::{
 use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 
-use super::{APIS, RequestContext, each, init_producer_id};
+use super::{APIS, ApiRow, RequestContext, each, init_producer_id, row};
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const API: ApiRow = row!(ApiVersionsRequest, 0..=5, inline, [anyone], error_code);
 
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
@@ -22,7 +22,7 @@ const ANNOUNCED_PRODUCE_MIN: i16 = 0;
 /// The node id of a client that does not expect a certain broker.
 const ANY_NODE: i32 = -1;
 
-pub(super) fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
+fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let error = if context.version() >= 3 && !has_valid_software_name(&request) {
         ErrorCode::INVALID_REQUEST
     } else {
@@ -85,7 +85,7 @@ pub(super) fn features(broker: &BrokerContext) -> Vec<(&'static str, i16)> {
 pub(super) fn unsupported(context: &RequestContext) -> Result<Reply, CloseReason> {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
-        api_keys: vec![listed(ApiKey::ApiVersions, VERSIONS)],
+        api_keys: vec![listed(ApiKey::ApiVersions, API.versions)],
         ..Default::default()
     };
     context.reply_in(0, &response).map(Reply::from)

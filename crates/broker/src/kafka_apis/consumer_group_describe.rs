@@ -2,21 +2,21 @@
 //!
 //! All fields are supported.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow = row!(ConsumerGroupDescribeRequest, 0..=1, replies, [rights], error_response);
 
-pub(super) async fn handle(
-    request: ConsumerGroupDescribeRequest,
+async fn handle(
     context: RequestContext,
+    request: ConsumerGroupDescribeRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut answers = Vec::new();
@@ -62,10 +62,7 @@ fn failed_group(group_id: String, error_code: ErrorCode) -> DescribedGroup {
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
-    request: &ConsumerGroupDescribeRequest,
-    code: ErrorCode,
-) -> ConsumerGroupDescribeResponse {
+fn error_response(request: &ConsumerGroupDescribeRequest, code: ErrorCode) -> ConsumerGroupDescribeResponse {
     let groups = each(&request.group_ids, |group_id| failed_group(group_id.clone(), code));
     ConsumerGroupDescribeResponse { groups, ..Default::default() }
 }

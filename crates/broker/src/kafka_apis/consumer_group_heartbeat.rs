@@ -4,24 +4,25 @@
 
 use std::sync::Arc;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::ConsumerHeartbeat;
 use crate::network::{CloseReason, Reply};
 use crate::tasks::random_uuid;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow =
+    row!(ConsumerGroupHeartbeatRequest, 0..=1, replies, [Read on group, rights], error_code);
 
 /// From this version, a member creates its own id (KIP-1082).
 const OWN_MEMBER_ID_VERSION: i16 = 1;
 
-pub(super) async fn handle(
-    mut request: ConsumerGroupHeartbeatRequest,
+async fn handle(
     context: RequestContext,
+    mut request: ConsumerGroupHeartbeatRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut topics = request.subscribed_topic_names.iter().flatten();

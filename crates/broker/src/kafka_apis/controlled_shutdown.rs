@@ -1,17 +1,13 @@
 //! ControlledShutdown (key 7), versions 0 to 3 of Kafka 3.9. Handled by the controller, on the inter-broker listener only.
 
-use milena_protocol::VersionRange;
 use milena_protocol::messages::controlled_shutdown_response::RemainingPartition;
 use milena_protocol::messages::{ControlledShutdownRequest, ControlledShutdownResponse};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
+pub(super) const API: ApiRow = row!(ControlledShutdownRequest, 0..=3, waits, [brokers], error_code);
 
-pub(super) async fn handle(
-    context: &RequestContext,
-    request: ControlledShutdownRequest,
-) -> ControlledShutdownResponse {
+async fn handle(context: &RequestContext, request: ControlledShutdownRequest) -> ControlledShutdownResponse {
     match context.broker.controller.controlled_shutdown(request.broker_id, request.broker_epoch).await {
         Ok(remaining) => ControlledShutdownResponse {
             remaining_partitions: remaining

@@ -1,19 +1,19 @@
 //! CreateAcls (key 30), versions 1 to 3. Any broker handles it. All brokers apply the ACLs before the response is sent.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::{
     AclBinding, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
 
 use super::acls::check_authorizer;
-use super::{RequestContext, each, error_fields};
+use super::{ApiRow, RequestContext, each, error_fields, row};
 use crate::configs::{DynamicSettings, parse_acl_host};
 use crate::control_plane::controller::{ControllerError, refuse};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
+pub(super) const API: ApiRow = row!(CreateAclsRequest, 1..=3, waits, [Alter on cluster], error_response);
 
-pub(super) async fn handle(context: &RequestContext, request: CreateAclsRequest) -> CreateAclsResponse {
+async fn handle(context: &RequestContext, request: CreateAclsRequest) -> CreateAclsResponse {
     let acls = each(&request.creations, |creation| check_authorizer(context).and_then(|()| parse(creation)));
     if let Some(acl) =
         acls.iter().flatten().find(|acl| acl.host != "*" && parse_acl_host(&acl.host).is_none())
@@ -57,7 +57,7 @@ fn parse(creation: &AclCreation) -> Result<AclBinding, ControllerError> {
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &CreateAclsRequest, error_code: ErrorCode) -> CreateAclsResponse {
+fn error_response(request: &CreateAclsRequest, error_code: ErrorCode) -> CreateAclsResponse {
     let results = each(&request.creations, |_| AclCreationResult { error_code, error_message: None });
     CreateAclsResponse { results, ..Default::default() }
 }

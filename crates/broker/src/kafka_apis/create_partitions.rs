@@ -1,18 +1,18 @@
 //! CreatePartitions (key 37), versions 0 to 3. Handled by the controller.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each, error_fields, repeated, repeated_topic, timeout};
+use super::{ApiRow, RequestContext, distinct, each, error_fields, repeated, repeated_topic, row, timeout};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::CreatePartitions;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
+pub(super) const API: ApiRow = row!(CreatePartitionsRequest, 0..=3, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: CreatePartitionsRequest,
     rights: Rights,
@@ -55,7 +55,7 @@ fn wanted(topic: CreatePartitionsTopic) -> CreatePartitions {
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &CreatePartitionsRequest, code: ErrorCode) -> CreatePartitionsResponse {
+fn error_response(request: &CreatePartitionsRequest, code: ErrorCode) -> CreatePartitionsResponse {
     let results = each(&request.topics, |topic| CreatePartitionsTopicResult {
         name: topic.name.clone(),
         error_code: code,

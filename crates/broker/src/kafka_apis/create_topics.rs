@@ -2,21 +2,21 @@
 //!
 //! Before the response is sent, each partition has a leader, and all live brokers have the topic in their metadata caches.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::config_helper::ConfigHelper;
-use super::{RequestContext, distinct, each, repeated, repeated_topic, timeout};
+use super::{ApiRow, RequestContext, distinct, each, repeated, repeated_topic, row, timeout};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::{ControllerError, CreateTopic, CreatedTopic};
 use crate::tasks::random_uuid;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 7);
+pub(super) const API: ApiRow = row!(CreateTopicsRequest, 2..=7, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: CreateTopicsRequest,
     rights: Rights,
@@ -109,7 +109,7 @@ fn refused(name: String, error: ControllerError) -> CreatableTopicResult {
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &CreateTopicsRequest, code: ErrorCode) -> CreateTopicsResponse {
+fn error_response(request: &CreateTopicsRequest, code: ErrorCode) -> CreateTopicsResponse {
     let topics = each(&request.topics, |topic| CreatableTopicResult {
         name: topic.name.clone(),
         error_code: code,

@@ -3,17 +3,21 @@
 //! This broker has no delegation tokens. It answers like a Kafka without `delegation.token.secret.key`.
 
 use milena_protocol::messages::{
-    CreateDelegationTokenResponse, DescribeDelegationTokenResponse, ExpireDelegationTokenResponse,
-    RenewDelegationTokenResponse,
+    CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
+    RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
-use milena_protocol::{ErrorCode, Request, VersionRange};
+use milena_protocol::{ErrorCode, Request};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::principal::Principal;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
+pub(super) const CREATE: ApiRow = row!(CreateDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const RENEW: ApiRow = row!(RenewDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const EXPIRE: ApiRow = row!(ExpireDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const DESCRIBE: ApiRow = row!(DescribeDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
 
-pub(super) fn handle<R: Request<Response: TokenResponse>>(context: &RequestContext, _: R) -> R::Response {
+fn handle<R: Request<Response: TokenResponse>>(context: &RequestContext, _: R) -> R::Response {
     TokenResponse::refusal(if context.session.principal == Principal::anonymous() {
         ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
     } else {
@@ -21,7 +25,7 @@ pub(super) fn handle<R: Request<Response: TokenResponse>>(context: &RequestConte
     })
 }
 
-pub(super) trait TokenResponse {
+trait TokenResponse {
     fn refusal(error_code: ErrorCode) -> Self;
 }
 

@@ -2,18 +2,18 @@
 //!
 //! An ACL that several filters match is listed for the first one, so that the response is never larger than all ACLs.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclBinding;
 
 use super::acls::parse_filter;
-use super::{RequestContext, each, error_fields};
+use super::{ApiRow, RequestContext, each, error_fields, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
+pub(super) const API: ApiRow = row!(DeleteAclsRequest, 1..=3, waits, [Alter on cluster], error_response);
 
-pub(super) async fn handle(context: &RequestContext, request: DeleteAclsRequest) -> DeleteAclsResponse {
+async fn handle(context: &RequestContext, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let configs = context.broker.configs.load();
     let mut remaining = configs.acls.all();
     let matching = request.filters.into_iter().map(|filter| {
@@ -46,7 +46,7 @@ fn to_response(acl: AclBinding) -> DeleteAclsMatchingAcl {
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &DeleteAclsRequest, error_code: ErrorCode) -> DeleteAclsResponse {
+fn error_response(request: &DeleteAclsRequest, error_code: ErrorCode) -> DeleteAclsResponse {
     let filter_results =
         each(&request.filters, |_| DeleteAclsFilterResult { error_code, ..Default::default() });
     DeleteAclsResponse { filter_results, ..Default::default() }

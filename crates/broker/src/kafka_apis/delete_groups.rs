@@ -4,22 +4,22 @@
 
 use std::sync::Arc;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::delete_groups_response::DeletableGroupResult;
 use milena_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
 use crate::node::share_groups::delete_share_group;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 3);
+pub(super) const API: ApiRow = row!(DeleteGroupsRequest, 0..=3, replies, [rights], error_response);
 
-pub(super) async fn handle(
-    request: DeleteGroupsRequest,
+async fn handle(
     context: RequestContext,
+    request: DeleteGroupsRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut answers = Vec::new();
@@ -46,7 +46,7 @@ pub(super) async fn handle(
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(request: &DeleteGroupsRequest, code: ErrorCode) -> DeleteGroupsResponse {
+fn error_response(request: &DeleteGroupsRequest, code: ErrorCode) -> DeleteGroupsResponse {
     let results = each(&request.groups_names, |group| DeletableGroupResult {
         group_id: group.clone(),
         error_code: code,

@@ -9,15 +9,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use milena_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use tokio::time::{Instant, timeout_at};
 
-use super::{RequestContext, each, timeout};
+use super::{ApiRow, RequestContext, each, row, timeout};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
@@ -25,16 +25,16 @@ use crate::node::BrokerContext;
 use crate::replica_manager::{Partition, Waiter};
 use crate::tasks::blocking;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(DeleteRecordsRequest, 0..=2, replies, [rights], error_response);
 
 /// `DeleteRecordsResponse.INVALID_LOW_WATERMARK`.
 const INVALID_LOW_WATERMARK: i64 = -1;
 /// Upper limit for `timeout_ms`.
 const MAX_WAIT: Duration = Duration::from_mins(5);
 
-pub(super) async fn handle(
-    request: DeleteRecordsRequest,
+async fn handle(
     context: RequestContext,
+    request: DeleteRecordsRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let deadline = Instant::now() + timeout(request.timeout_ms).min(MAX_WAIT);
@@ -168,7 +168,7 @@ fn set_result(
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &DeleteRecordsRequest, code: ErrorCode) -> DeleteRecordsResponse {
+fn error_response(request: &DeleteRecordsRequest, code: ErrorCode) -> DeleteRecordsResponse {
     let topics = each(&request.topics, |topic| DeleteRecordsTopicResult {
         name: topic.name.clone(),
         partitions: each(&topic.partitions, |requested| DeleteRecordsPartitionResult {

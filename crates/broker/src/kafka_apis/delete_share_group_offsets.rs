@@ -2,22 +2,23 @@
 //!
 //! All fields are supported. A topic in which the group has no offsets gets UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
     DeleteShareGroupOffsetsResponseTopic as TopicResult,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::share_requests::{authorized_topic_id, check_group, missing_as_error};
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::Rights;
 use crate::coordinator::group::share_state;
 use crate::node::share_groups::apply_state_change;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(DeleteShareGroupOffsetsRequest, 0..=0, waits, [Delete on group, rights], error_code);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: DeleteShareGroupOffsetsRequest,
     rights: Rights,

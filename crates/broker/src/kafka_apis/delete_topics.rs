@@ -6,19 +6,19 @@
 use std::collections::BTreeMap;
 
 use milena_protocol::messages::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, timeout};
+use super::{ApiRow, RequestContext, row, timeout};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::{ControllerError, TopicSelector, refuse};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 6);
+pub(super) const API: ApiRow = row!(DeleteTopicsRequest, 1..=6, waits, [rights], error_response);
 
 /// A topic as in the request: by name or by id.
 type NamedTopic = (Option<String>, Uuid);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: DeleteTopicsRequest,
     rights: Rights,
@@ -132,7 +132,7 @@ fn to_response(
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &DeleteTopicsRequest, code: ErrorCode) -> DeleteTopicsResponse {
+fn error_response(request: &DeleteTopicsRequest, code: ErrorCode) -> DeleteTopicsResponse {
     let by_name = request.topic_names.iter().map(|name| (Some(name.clone()), Uuid::ZERO));
     let by_either = request.topics.iter().map(|topic| (topic.name.clone(), topic.topic_id));
     let responses = by_name.chain(by_either).map(|(name, topic_id)| DeletableTopicResult {

@@ -1,16 +1,15 @@
 //! DescribeAcls (key 29), versions 1 to 3.
 
-use milena_protocol::VersionRange;
 use milena_protocol::messages::{
     AclDescription, DeleteAclsFilter, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 
 use super::acls::parse_filter;
-use super::{RequestContext, each, error_fields};
+use super::{ApiRow, RequestContext, each, error_fields, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 3);
+pub(super) const API: ApiRow = row!(DescribeAclsRequest, 1..=3, blocking, [Describe on cluster], error_code);
 
-pub(super) fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
+fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let filter = DeleteAclsFilter {
         resource_type_filter: request.resource_type_filter,
         resource_name_filter: request.resource_name_filter,

@@ -1,23 +1,21 @@
 //! DescribeClientQuotas (key 48), versions 0 and 1.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use milena_protocol::messages::{ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::configs::{ClientQuotaEntity, QuotaEntityType, SettingResource, SettingValues};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow =
+    row!(DescribeClientQuotasRequest, 0..=1, blocking, [DescribeConfigs on cluster], error_code);
 
 /// `DescribeClientQuotasRequest.MATCH_TYPE_*`.
 const EXACT_NAME: i8 = 0;
 const DEFAULT_NAME: i8 = 1;
 const ANY_NAME: i8 = 2;
 
-pub(super) fn handle(
-    context: &RequestContext,
-    request: DescribeClientQuotasRequest,
-) -> DescribeClientQuotasResponse {
+fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
     let (error_code, error_message, entries) = match describe(context, &request) {
         Ok(entries) => (ErrorCode::NONE, None, Some(entries)),
         Err(message) => (ErrorCode::INVALID_REQUEST, Some(message), None),

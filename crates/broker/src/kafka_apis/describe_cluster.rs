@@ -3,19 +3,19 @@
 //! Returns the endpoints of the listener that the request arrived on. Not supported: endpoints of controllers (`endpoint_type` 2), because
 //! clients reach the controller only through brokers. Fenced brokers are those that have died since the cluster started.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::metadata_cache::NO_LEADER;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(DescribeClusterRequest, 0..=2, inline, [rights], error_code);
 
 const BROKER_ENDPOINTS: i8 = 1;
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     request: DescribeClusterRequest,
     rights: Rights,

@@ -2,20 +2,20 @@
 //!
 //! Describes topics, brokers, loggers, client metrics and groups. Secrets have no value.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::config_helper::{ConfigHelper, ConfigTarget, RESOURCE_TYPES, unknown_type};
-use super::{RequestContext, distinct, each, error_fields};
+use super::{ApiRow, RequestContext, distinct, each, error_fields, row};
 use crate::authorizer::Rights;
 use crate::control_plane::controller::{ControllerError, refuse, validate_topic_name};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 4);
+pub(super) const API: ApiRow = row!(DescribeConfigsRequest, 1..=4, blocking, [rights], error_response);
 
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     request: DescribeConfigsRequest,
     rights: Rights,
@@ -69,7 +69,7 @@ fn check_topic(context: &RequestContext, name: &str) -> Result<(), ControllerErr
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &DescribeConfigsRequest, code: ErrorCode) -> DescribeConfigsResponse {
+fn error_response(request: &DescribeConfigsRequest, code: ErrorCode) -> DescribeConfigsResponse {
     let results = each(&request.resources, |resource| DescribeConfigsResult {
         error_code: code,
         resource_type: resource.resource_type,

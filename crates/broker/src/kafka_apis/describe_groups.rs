@@ -2,26 +2,26 @@
 //!
 //! All fields are supported.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use milena_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::GroupDescription;
 use crate::coordinator::runtime::PendingAnswer;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
+pub(super) const API: ApiRow = row!(DescribeGroupsRequest, 0..=6, replies, [rights], error_response);
 
 /// From this version, a group that does not exist is an error (KIP-1043). Earlier versions report it with the
 /// state `Dead`.
 const NOT_FOUND_VERSION: i16 = 6;
 
-pub(super) async fn handle(
-    request: DescribeGroupsRequest,
+async fn handle(
     context: RequestContext,
+    request: DescribeGroupsRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let fails_for_unknown = context.version() >= NOT_FOUND_VERSION;
@@ -80,7 +80,7 @@ fn described(
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(request: &DescribeGroupsRequest, code: ErrorCode) -> DescribeGroupsResponse {
+fn error_response(request: &DescribeGroupsRequest, code: ErrorCode) -> DescribeGroupsResponse {
     let groups = each(&request.groups, |group| DescribedGroup {
         group_id: group.clone(),
         error_code: code,

@@ -5,21 +5,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use milena_protocol::messages::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::os::volume_bytes;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 5);
+pub(super) const API: ApiRow =
+    row!(DescribeLogDirsRequest, 1..=5, blocking, [Describe on cluster], error_code);
 
 /// `DescribeLogDirsResponse.UNKNOWN_VOLUME_BYTES`.
 const UNKNOWN_VOLUME_BYTES: i64 = -1;
 
-pub(super) fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let replicas = &context.broker.replica_manager;
     let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     let offline = replicas.is_offline();

@@ -2,20 +2,20 @@
 //!
 //! Lists the idempotent and transactional producers of partitions. Followers answer too, like in Kafka.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
 use milena_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow = row!(DescribeProducersRequest, 0..=0, blocking, [rights], error_response);
 
 /// Call it on a blocking thread: it waits for the locks of logs.
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     mut request: DescribeProducersRequest,
     rights: Rights,
@@ -61,9 +61,6 @@ fn response(
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
-    request: &DescribeProducersRequest,
-    code: ErrorCode,
-) -> DescribeProducersResponse {
+fn error_response(request: &DescribeProducersRequest, code: ErrorCode) -> DescribeProducersResponse {
     response(request, |_, _| Err(code))
 }

@@ -5,14 +5,14 @@
 
 use milena_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState, TopicData};
 use milena_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::node::BrokerContext;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(DescribeQuorumRequest, 0..=2, inline, [Describe on cluster], error_code);
 
-pub(super) fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let topics = each(&request.topics, |topic| {
         // Like Kafka, answer only a request that names nothing else.
         let is_metadata_log = topic.topic_name == "__cluster_metadata"

@@ -4,25 +4,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as GroupResult,
     DescribeShareGroupOffsetsResponsePartition as PartitionResult,
     DescribeShareGroupOffsetsResponseTopic as TopicResult,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::share_requests::authorized_topic_id;
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::share_state;
 use crate::coordinator::share::NO_START_OFFSET;
 use crate::node::share_groups::describe_offsets;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow = row!(DescribeShareGroupOffsetsRequest, 0..=1, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: DescribeShareGroupOffsetsRequest,
     rights: Rights,
@@ -82,7 +82,7 @@ async fn describe(
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
+fn error_response(
     request: &DescribeShareGroupOffsetsRequest,
     error_code: ErrorCode,
 ) -> DescribeShareGroupOffsetsResponse {

@@ -4,16 +4,16 @@
 
 use std::collections::BTreeSet;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_topic_partitions_response::Cursor;
 use milena_protocol::messages::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition as DescribedPartition,
     DescribeTopicPartitionsResponseTopic as DescribedTopic,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::cluster_state::PartitionRegistration;
 use crate::control_plane::controller::validate_topic_name;
@@ -21,9 +21,10 @@ use crate::metadata_cache::{
     MetadataSnapshot, NO_LEADER, PartitionMetadata, TopicMetadata, is_internal_topic,
 };
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(DescribeTopicPartitionsRequest, 0..=0, blocking, [rights], error_response);
 
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     request: DescribeTopicPartitionsRequest,
     rights: Rights,
@@ -123,7 +124,7 @@ fn failed(name: &str, error_code: ErrorCode) -> DescribedTopic {
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(
+fn error_response(
     request: &DescribeTopicPartitionsRequest,
     code: ErrorCode,
 ) -> DescribeTopicPartitionsResponse {

@@ -2,18 +2,18 @@
 //!
 //! The response leaves out the topics that the client may not describe.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use milena_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::transaction::by_topic;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow = row!(DescribeTransactionsRequest, 0..=0, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: DescribeTransactionsRequest,
     rights: Rights,
@@ -52,10 +52,7 @@ fn failed(id: &str, error_code: ErrorCode) -> TransactionState {
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
-    request: &DescribeTransactionsRequest,
-    code: ErrorCode,
-) -> DescribeTransactionsResponse {
+fn error_response(request: &DescribeTransactionsRequest, code: ErrorCode) -> DescribeTransactionsResponse {
     DescribeTransactionsResponse {
         transaction_states: each(&request.transactional_ids, |id| failed(id, code)),
         ..Default::default()

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::sasl::scram::MECHANISM_CODES;
 use milena_security::server::CredentialStore;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(DescribeUserScramCredentialsRequest, 0..=0, blocking, [Describe on cluster], error_code);
 
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {

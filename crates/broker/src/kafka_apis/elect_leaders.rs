@@ -5,21 +5,34 @@
 
 use std::collections::BTreeMap;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::elect_leaders_response::PartitionResult;
 use milena_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, ReplicaElectionResult};
-use milena_protocol::{ErrorCode, VersionRange};
+use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each, error_fields};
+use super::{ApiRow, RequestContext, each, error_fields, row};
+use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::ElectionKind;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(ElectLeadersRequest, 0..=2, waits, [rights], error_response);
 
 /// `ElectionType`.
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-pub(super) async fn handle(context: &RequestContext, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let refused = |error_code| error_response(&request, error_code);
+async fn handle(
+    context: &RequestContext,
+    request: ElectLeadersRequest,
+    rights: Rights,
+) -> ElectLeadersResponse {
+    let refused = |error_code| ElectLeadersResponse {
+        // Version 0 has error codes only for partitions.
+        error_code: if context.version() == 0 { ErrorCode::NONE } else { error_code },
+        ..error_response(&request, error_code)
+    };
+    if let Err(denied) = rights.authorize(AclOperation::Alter, Resource::Cluster) {
+        return refused(denied.code());
+    }
     let kind = match request.election_type {
         PREFERRED => ElectionKind::Preferred,
         UNCLEAN => ElectionKind::Unclean,
@@ -49,7 +62,7 @@ pub(super) async fn handle(context: &RequestContext, request: ElectLeadersReques
 }
 
 /// Creates the response with the same error for the request and for its partitions.
-pub(super) fn error_response(request: &ElectLeadersRequest, error_code: ErrorCode) -> ElectLeadersResponse {
+fn error_response(request: &ElectLeadersRequest, error_code: ErrorCode) -> ElectLeadersResponse {
     let replica_election_results =
         each(request.topic_partitions.as_deref().unwrap_or_default(), |topic| ReplicaElectionResult {
             topic: topic.topic.clone(),

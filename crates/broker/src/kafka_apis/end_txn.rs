@@ -2,21 +2,21 @@
 //!
 //! The response is sent when the decision is replicated. The markers follow.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{EndTxnRequest, EndTxnResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{EndTransaction, LAST_EPOCH};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const API: ApiRow = row!(EndTxnRequest, 0..=5, waits, [Write on transactional_id], error_code);
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
 /// The first version that gives each transaction its own epoch (KIP-890).
 const EPOCH_BUMP_VERSION: i16 = 5;
 
-pub(super) async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnResponse {
+async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnResponse {
     match end_transaction(context, &request).await {
         Ok(next) => EndTxnResponse { producer_id: next.id, producer_epoch: next.epoch, ..Default::default() },
         Err(error) => EndTxnResponse {

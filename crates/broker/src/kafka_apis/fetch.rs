@@ -22,13 +22,13 @@ use milena_protocol::messages::fetch_response::{
     AbortedTransaction, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
 use milena_protocol::messages::{FetchRequest, FetchResponse, FetchableTopicResponse};
-use milena_protocol::{ErrorCode, Frame, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Frame, Uuid};
 use milena_security::acl::AclOperation;
 use milena_storage::{FetchData, LogView, StorageError};
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::{QuotaType, ReplicaSelector};
 use crate::faults::MockedPartition;
@@ -41,7 +41,7 @@ use crate::replica_manager::replica::{FollowerFetch, Role};
 use crate::replica_manager::{Partition, ReplicaManager, error_code};
 use crate::tasks::{MemoryReservation, blocking, random_uuid};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(4, 18);
+pub(super) const API: ApiRow = row!(FetchRequest, 4..=18, replies, [rights], error_response);
 
 /// The broker's `fetch.max.bytes`: upper limit of a response, whatever the client requests.
 pub(super) const FETCH_MAX_BYTES: usize = 55 * 1024 * 1024;
@@ -59,9 +59,9 @@ const LEADER_HINT_VERSION: i16 = 16;
 
 /// Handles a fetch. The records are read only when all previous responses of the connection are written, so that a connection never has two
 /// responses in memory. Memory for the records comes from `fetch_memory`.
-pub(super) async fn handle(
-    request: FetchRequest,
+async fn handle(
     context: RequestContext,
+    request: FetchRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
@@ -608,7 +608,7 @@ fn refused(requested: &FetchPartition, error_code: ErrorCode, result: &mut Parti
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &FetchRequest, code: ErrorCode) -> FetchResponse {
+fn error_response(request: &FetchRequest, code: ErrorCode) -> FetchResponse {
     let responses = each(&request.topics, |topic| FetchableTopicResponse {
         topic: topic.topic.clone(),
         topic_id: topic.topic_id,

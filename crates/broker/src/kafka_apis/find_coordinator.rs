@@ -3,23 +3,23 @@
 //! The coordinator is the leader of the key's partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state`. The first
 //! request creates that topic. An unknown key type gets UNSUPPORTED_VERSION, because clients would repeat a retriable error without end.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::share::SharePartitionKey;
 use crate::metadata_cache::{NO_LEADER, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::node::auto_create;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
+pub(super) const API: ApiRow = row!(FindCoordinatorRequest, 0..=6, waits, [rights], error_response);
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: FindCoordinatorRequest,
     rights: Rights,
@@ -127,7 +127,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(request: &FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse {
+fn error_response(request: &FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse {
     if request.coordinator_keys.is_empty() {
         let (node_id, port) = (NO_LEADER, NO_LEADER);
         return FindCoordinatorResponse { error_code: code, node_id, port, ..Default::default() };

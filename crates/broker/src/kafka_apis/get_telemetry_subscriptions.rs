@@ -4,19 +4,19 @@
 
 use milena_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 use milena_protocol::records::Compression;
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::configs::ClientSubscription;
 use crate::tasks::random_uuid;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow = row!(GetTelemetrySubscriptionsRequest, 0..=0, blocking, [anyone], error_code);
 
 /// In Kafka's order of preference.
 const CODECS: [Compression; 4] =
     [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy];
 
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {

@@ -2,16 +2,16 @@
 //!
 //! All fields are supported.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::coordinator::group::MemberInGeneration;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 4);
+pub(super) const API: ApiRow = row!(HeartbeatRequest, 0..=4, replies, [Read on group], error_code);
 
-pub(super) async fn handle(request: HeartbeatRequest, context: RequestContext) -> Result<Reply, CloseReason> {
+async fn handle(context: RequestContext, request: HeartbeatRequest) -> Result<Reply, CloseReason> {
     let member = MemberInGeneration {
         group_id: request.group_id,
         member_id: request.member_id,

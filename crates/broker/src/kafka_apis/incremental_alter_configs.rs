@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use milena_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use milena_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::config_helper::ConfigTarget;
-use super::{RequestContext, each, error_fields, repeated};
+use super::{ApiRow, RequestContext, each, error_fields, repeated, row};
 use crate::authorizer::Rights;
 use crate::configs::{
     DynamicSettings, GroupSetting, LOG_LEVELS, LogLevels, SettingResource, SettingScope, SettingValues,
@@ -22,7 +22,7 @@ use crate::control_plane::controller::{
 };
 use crate::tasks::blocking;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow = row!(IncrementalAlterConfigsRequest, 0..=1, waits, [rights], error_response);
 
 /// `AlterConfigOp.OpType`.
 pub(super) const SET: i8 = 0;
@@ -109,7 +109,7 @@ async fn alter_topics(
     }
     let resources = topics.into_iter().map(|(topic, _)| topic).collect();
     let request = IncrementalAlterConfigsRequest { resources, validate_only };
-    let response = context.broker.send_to_controller(VERSIONS.max, &request).await.map_err(|error| {
+    let response = context.broker.send_to_controller(API.versions.max, &request).await.map_err(|error| {
         let message = format!("Cannot reach the controller: {error}");
         ControllerError { code: ErrorCode::NOT_CONTROLLER, message }
     })?;
@@ -202,7 +202,7 @@ fn to_response(resource: &AlterConfigsResource, result: AlterResult) -> AlterCon
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(
+fn error_response(
     request: &IncrementalAlterConfigsRequest,
     code: ErrorCode,
 ) -> IncrementalAlterConfigsResponse {

@@ -7,18 +7,18 @@ use milena_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{InitProducer, InitializedProducer};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
+pub(super) const API: ApiRow = row!(InitProducerIdRequest, 0..=6, waits, [rights], error_code);
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 4;
 pub(super) const STABLE_VERSIONS: VersionRange = VersionRange::new(0, 5);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: InitProducerIdRequest,
     rights: Rights,

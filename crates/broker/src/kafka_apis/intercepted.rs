@@ -40,7 +40,7 @@ pub(super) async fn serve(
             Reply::Now(_) => never(),
         }),
         Action::Disconnect => Err(CloseReason("an injected fault".to_owned())),
-        Action::Error(code) => (row.error_response)(code)(&mut body, call).map(Reply::Now).map_err(failed),
+        Action::Error(code) => (row.error_response)(&mut body, call, code).map(Reply::Now).map_err(failed),
         Action::Respond(_, answer) => answer(&mut body, call).map(Reply::Now).map_err(failed),
         Action::Change(_, change) => Ok(match (row.serve)(context, body).await? {
             Reply::Now(answer) => Reply::Now(changed(&change, answer, call)?),

@@ -4,14 +4,14 @@
 
 use std::time::Duration;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::coordinator::group::{JoinAnswer, JoinGroup, JoinedGeneration};
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 9);
+pub(super) const API: ApiRow = row!(JoinGroupRequest, 0..=9, replies, [Read on group], error_code);
 
 /// From this version, a new member gets its id first and joins again with it (KIP-394).
 const KNOWN_MEMBER_VERSION: i16 = 4;
@@ -20,7 +20,7 @@ const NULL_PROTOCOL_VERSION: i16 = 7;
 /// From this version, the answer can tell a static leader to keep the assignment (KIP-814).
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
-pub(super) async fn handle(request: JoinGroupRequest, context: RequestContext) -> Result<Reply, CloseReason> {
+async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Reply, CloseReason> {
     let version = context.version();
     let millis = |millis: i32| Duration::from_millis(u64::try_from(millis).unwrap_or(0));
     let session_timeout = millis(request.session_timeout_ms);

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use milena_protocol::{ApiKey, Decoder};
 use tokio::sync::{Notify, Semaphore};
 
+use super::api_row::Serving;
 use crate::network::{CloseReason, Reply};
 use crate::tasks::{BoxFuture, blocking};
 
@@ -39,10 +40,7 @@ impl LargeRequests {
     }
 
     /// Handles a request, and later creates its response, on blocking threads.
-    pub(super) async fn serve(
-        self,
-        serving: BoxFuture<'static, Result<Reply, CloseReason>>,
-    ) -> Result<Reply, CloseReason> {
+    pub(super) async fn serve(self, serving: Serving) -> Result<Reply, CloseReason> {
         Ok(match self.drive(serving).await?? {
             Reply::Now(answer) => Reply::Now(answer),
             Reply::Later(later) => Reply::Later(Box::pin(async move { self.drive(later).await? })),

@@ -2,18 +2,19 @@
 //!
 //! `leader_recovery_state` and `is_new` are ignored.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::leader_and_isr_response::{
     LeaderAndIsrPartitionError, LeaderAndIsrTopicError,
 };
 use milena_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::control_plane::controller::wire::{LEADER_AND_ISR_VERSION, leader_and_isr};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(LEADER_AND_ISR_VERSION, LEADER_AND_ISR_VERSION);
+pub(super) const API: ApiRow =
+    row!(LeaderAndIsrRequest, LEADER_AND_ISR_VERSION..=LEADER_AND_ISR_VERSION, waits, [brokers], error_code);
 
-pub(super) async fn handle(context: &RequestContext, request: LeaderAndIsrRequest) -> LeaderAndIsrResponse {
+async fn handle(context: &RequestContext, request: LeaderAndIsrRequest) -> LeaderAndIsrResponse {
     let (stamp, request) = leader_and_isr(request);
     let ids: Vec<_> = request.topics.iter().map(|topic| topic.id).collect();
     let outcomes =

@@ -2,22 +2,19 @@
 //!
 //! Supported: everything; several members at once from version 3 on.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::leave_group_response::MemberResponse;
 use milena_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::coordinator::group::LeavingMember;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const API: ApiRow = row!(LeaveGroupRequest, 0..=5, replies, [Read on group], error_code);
 
 const SEVERAL_MEMBERS_VERSION: i16 = 3;
 
-pub(super) async fn handle(
-    request: LeaveGroupRequest,
-    context: RequestContext,
-) -> Result<Reply, CloseReason> {
+async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<Reply, CloseReason> {
     let names_members = context.version() >= SEVERAL_MEMBERS_VERSION;
     let members: Vec<LeavingMember> = if names_members {
         let members = request.members.into_iter();

@@ -1,18 +1,16 @@
 //! ListConfigResources (key 74), versions 0 and 1. Version 0 lists only client metrics. Groups are listed if they have settings.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
 use super::config_helper::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, RESOURCE_TYPES, TOPIC};
+use super::{ApiRow, RequestContext, row};
 use crate::configs::SettingResource;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow =
+    row!(ListConfigResourcesRequest, 0..=1, blocking, [DescribeConfigs on cluster], error_code);
 
-pub(super) fn handle(
-    context: &RequestContext,
-    request: ListConfigResourcesRequest,
-) -> ListConfigResourcesResponse {
+fn handle(context: &RequestContext, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     let mut wanted = if context.version() == 0 { vec![CLIENT_METRICS] } else { request.resource_types };
     wanted.sort_unstable();
     wanted.dedup();

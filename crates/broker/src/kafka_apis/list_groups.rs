@@ -2,21 +2,17 @@
 //!
 //! All fields are supported. Lists the groups that this broker coordinates.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_groups_response::ListedGroup;
 use milena_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const API: ApiRow = row!(ListGroupsRequest, 0..=5, waits, [rights], error_code);
 
-pub(super) async fn handle(
-    context: &RequestContext,
-    request: ListGroupsRequest,
-    rights: Rights,
-) -> ListGroupsResponse {
+async fn handle(context: &RequestContext, request: ListGroupsRequest, rights: Rights) -> ListGroupsResponse {
     let wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };

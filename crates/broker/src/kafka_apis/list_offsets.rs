@@ -4,19 +4,19 @@
 //! version 8), or a time: the first record at or after it. Tiered storage is not supported: latest tiered (−5, from version 9) and earliest
 //! pending upload (−6, from version 11) return no offset, like Kafka without tiered storage.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use milena_protocol::messages::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::TimestampAndOffset;
 
-use super::{RequestContext, each, repeated};
+use super::{ApiRow, RequestContext, each, repeated, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::replica_manager::error_code;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 11);
+pub(super) const API: ApiRow = row!(ListOffsetsRequest, 1..=11, blocking, [rights], error_response);
 
 /// `ListOffsetsRequest.*_TIMESTAMP`.
 const LATEST: i64 = -1;
@@ -34,11 +34,7 @@ const OFFSET_NOT_AVAILABLE_VERSION: i16 = 5;
 const UNKNOWN: i64 = -1;
 
 /// Call it on a blocking thread: the search for a timestamp may read and decompress a batch.
-pub(super) fn handle(
-    context: &RequestContext,
-    request: ListOffsetsRequest,
-    rights: Rights,
-) -> ListOffsetsResponse {
+fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights) -> ListOffsetsResponse {
     let reader = match request.isolation_level {
         // Replicas and debugging consumers (−2) read up to the log end offset.
         _ if request.replica_id != CONSUMER => Reader::Replica,
@@ -148,12 +144,12 @@ fn first_version(timestamp: i64) -> i16 {
         EARLIEST_LOCAL => 8,
         LATEST_TIERED => 9,
         EARLIEST_PENDING_UPLOAD => 11,
-        _ => VERSIONS.min,
+        _ => API.versions.min,
     }
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &ListOffsetsRequest, code: ErrorCode) -> ListOffsetsResponse {
+fn error_response(request: &ListOffsetsRequest, code: ErrorCode) -> ListOffsetsResponse {
     let topics = each(&request.topics, |topic| ListOffsetsTopicResponse {
         name: topic.name.clone(),
         partitions: each(&topic.partitions, |requested| ListOffsetsPartitionResponse {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milena_protocol::VersionRange;
 use milena_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
@@ -10,11 +9,12 @@ use milena_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ListPartitionReassignmentsTopics,
 };
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(ListPartitionReassignmentsRequest, 0..=0, waits, [Describe on cluster], error_code);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {

@@ -4,18 +4,18 @@
 
 use std::collections::BTreeSet;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use tokio::sync::Semaphore;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::configs::compile_pattern;
 use crate::coordinator::transaction::TransactionStatus;
 use crate::tasks::blocking;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(ListTransactionsRequest, 0..=2, waits, [rights], error_code);
 
 /// States of Kafka that are valid filters, but that no id has here.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
@@ -23,7 +23,7 @@ const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 /// Matching one long id can take seconds. So it has a thread of its own, and other large requests do not wait for it.
 static MATCHING: Semaphore = Semaphore::const_new(1);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: ListTransactionsRequest,
     rights: Rights,

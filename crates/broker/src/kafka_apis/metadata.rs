@@ -14,10 +14,10 @@ use milena_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::validate_topic_name;
 use crate::metadata_cache::{
@@ -25,16 +25,12 @@ use crate::metadata_cache::{
 };
 use crate::node::auto_create::create;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 13);
+pub(super) const API: ApiRow = row!(MetadataRequest, 0..=13, waits, [rights], error_response);
 
 /// Limit for automatically created topics in one request. A name costs the client nothing, but a topic costs the controller work.
 const MAX_AUTO_CREATED: usize = 1_000;
 
-pub(super) async fn handle(
-    context: &RequestContext,
-    request: MetadataRequest,
-    rights: Rights,
-) -> MetadataResponse {
+async fn handle(context: &RequestContext, request: MetadataRequest, rights: Rights) -> MetadataResponse {
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {
         Some(topics) if create => auto_create(context, topics, &rights).await,
@@ -237,7 +233,7 @@ fn unknown(error_code: ErrorCode, name: Option<String>, topic_id: Uuid) -> Metad
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &MetadataRequest, code: ErrorCode) -> MetadataResponse {
+fn error_response(request: &MetadataRequest, code: ErrorCode) -> MetadataResponse {
     let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| MetadataResponseTopic {
         error_code: code,
         name: topic.name.clone(),

@@ -1,7 +1,8 @@
 //! [`KafkaApis`]: handles the requests of clients and other brokers. Each API has its own file.
 //!
-//! The header of each file lists the supported versions, and what is missing. To add an API, add a file and a row in [`APIS`]. A file
-//! without a row does not compile, because of `deny(dead_code)`, and neither does a row that does not say who may send the request.
+//! The header of each file lists the supported versions, and what is missing. Its [`ApiRow`] says how the handler runs, and who
+//! may send the request. To add an API, add a file, and list its row in [`APIS`]. A row that is not listed does not compile, because of
+//! `deny(dead_code)`.
 
 #![deny(dead_code, unused_variables)]
 #![allow(clippy::needless_pass_by_value, reason = "all rows call `handle` with the request by value")]
@@ -16,13 +17,11 @@ mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod alter_share_group_offsets;
 mod alter_user_scram_credentials;
-mod api_response;
 mod api_row;
 mod api_versions;
 mod config_helper;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
-mod control;
 mod controlled_shutdown;
 mod create_acls;
 mod create_partitions;
@@ -47,7 +46,6 @@ mod describe_transactions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
 mod end_txn;
-mod error_counts;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
@@ -92,30 +90,25 @@ mod update_features;
 mod update_metadata;
 mod write_txn_markers;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::messages::*;
 use milena_protocol::{
-    ApiKey, Decoder, ErrorCode, Frame, Message, Request, RequestHead, Uuid, decode_request_head,
-    encode_response,
+    ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Frame, Message, RequestHead, Response, Uuid,
+    decode_request_head, encode_response,
 };
-use milena_security::acl::AclOperation;
 use tokio::time::Instant;
 
-use self::api_response::ApiResponse;
-use self::api_row::{ApiRow, row};
+use self::api_row::{ApiRow, Serving, row};
 use self::large_requests::LargeRequests;
-use crate::authorizer::Resource;
 use crate::configs::{DynamicSettings, QuotaType};
+use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::ControllerError;
-use crate::faults::{ClientActivity, make_response};
-use crate::network::{
-    ClientQuota, ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler,
-};
+use crate::faults::ClientActivity;
+use crate::network::{ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler};
 use crate::node::BrokerContext;
 use crate::tasks::{BoxFuture, blocking};
 
@@ -124,159 +117,87 @@ const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
 /// All supported APIs. ApiVersions returns exactly these.
 static APIS: &[ApiRow] = &[
-    row!(ProduceRequest, produce, replies, [rights], produce::error_response),
-    row!(FetchRequest, fetch, replies, [rights], fetch::error_response),
-    row!(ListOffsetsRequest, list_offsets, blocking, [rights], list_offsets::error_response),
-    row!(MetadataRequest, metadata, waits, [rights], metadata::error_response),
-    row!(LeaderAndIsrRequest, leader_and_isr, waits, [brokers], error_code),
-    row!(StopReplicaRequest, stop_replica, waits, [brokers], error_code),
-    row!(UpdateMetadataRequest, update_metadata, waits, [brokers], error_code),
-    row!(ControlledShutdownRequest, controlled_shutdown, waits, [brokers], error_code),
-    row!(OffsetCommitRequest, offset_commit, replies, [Read on group, rights], offset_commit::error_response),
-    row!(OffsetFetchRequest, offset_fetch, replies, [rights], offset_fetch::error_response),
-    row!(FindCoordinatorRequest, find_coordinator, waits, [rights], find_coordinator::error_response),
-    row!(JoinGroupRequest, join_group, replies, [Read on group], error_code),
-    row!(HeartbeatRequest, heartbeat, replies, [Read on group], error_code),
-    row!(LeaveGroupRequest, leave_group, replies, [Read on group], error_code),
-    row!(SyncGroupRequest, sync_group, replies, [Read on group], error_code),
-    row!(ConsumerGroupHeartbeatRequest, consumer_group_heartbeat, replies, [Read on group, rights], error_code),
-    row!(
-        ConsumerGroupDescribeRequest,
-        consumer_group_describe,
-        replies,
-        [rights],
-        consumer_group_describe::error_response
-    ),
-    row!(ShareGroupHeartbeatRequest, share_group_heartbeat, waits, [Read on group, rights], error_code),
-    row!(
-        ShareGroupDescribeRequest,
-        share_group_describe,
-        waits,
-        [rights],
-        share_group_describe::error_response
-    ),
-    row!(ShareFetchRequest, share_fetch, replies, [rights], error_code),
-    row!(ShareAcknowledgeRequest, share_acknowledge, replies, [rights], error_code),
-    row!(
-        DescribeShareGroupOffsetsRequest,
-        describe_share_group_offsets,
-        waits,
-        [rights],
-        describe_share_group_offsets::error_response
-    ),
-    row!(AlterShareGroupOffsetsRequest, alter_share_group_offsets, waits, [Read on group, rights], error_code),
-    row!(DeleteShareGroupOffsetsRequest, delete_share_group_offsets, waits, [Delete on group, rights], error_code),
-    row!(
-        InitializeShareGroupStateRequest,
-        share_group_state,
-        waits,
-        [brokers],
-        share_group_state::error_response
-    ),
-    row!(ReadShareGroupStateRequest, share_group_state, waits, [brokers], share_group_state::error_response),
-    row!(WriteShareGroupStateRequest, share_group_state, waits, [brokers], share_group_state::error_response),
-    row!(
-        DeleteShareGroupStateRequest,
-        share_group_state,
-        waits,
-        [brokers],
-        share_group_state::error_response
-    ),
-    row!(
-        ReadShareGroupStateSummaryRequest,
-        share_group_state,
-        waits,
-        [brokers],
-        share_group_state::error_response
-    ),
-    row!(DescribeGroupsRequest, describe_groups, replies, [rights], describe_groups::error_response),
-    row!(ListGroupsRequest, list_groups, waits, [rights], error_code),
-    row!(DeleteGroupsRequest, delete_groups, replies, [rights], delete_groups::error_response),
-    row!(ApiVersionsRequest, api_versions, inline, [anyone], error_code),
-    row!(CreateTopicsRequest, create_topics, waits, [rights], create_topics::error_response),
-    row!(DeleteTopicsRequest, delete_topics, waits, [rights], delete_topics::error_response),
-    row!(DeleteRecordsRequest, delete_records, replies, [rights], delete_records::error_response),
-    row!(InitProducerIdRequest, init_producer_id, waits, [rights], error_code),
-    row!(
-        AddPartitionsToTxnRequest,
-        add_partitions_to_txn,
-        waits,
-        [rights],
-        add_partitions_to_txn::error_response
-    ),
-    row!(AddOffsetsToTxnRequest, add_offsets_to_txn, waits, [Write on transactional_id, rights], error_code),
-    row!(EndTxnRequest, end_txn, waits, [Write on transactional_id], error_code),
-    row!(WriteTxnMarkersRequest, write_txn_markers, waits, [rights], write_txn_markers::error_response),
-    row!(TxnOffsetCommitRequest, txn_offset_commit, waits, [Write on transactional_id, rights], txn_offset_commit::error_response),
-    row!(
-        DescribeProducersRequest,
-        describe_producers,
-        blocking,
-        [rights],
-        describe_producers::error_response
-    ),
-    row!(
-        DescribeTransactionsRequest,
-        describe_transactions,
-        waits,
-        [rights],
-        describe_transactions::error_response
-    ),
-    row!(ListTransactionsRequest, list_transactions, waits, [rights], error_code),
-    row!(
-        OffsetForLeaderEpochRequest,
-        offset_for_leader_epoch,
-        inline,
-        [rights],
-        offset_for_leader_epoch::error_response
-    ),
-    row!(DescribeAclsRequest, describe_acls, blocking, [Describe on cluster], error_code),
-    row!(CreateAclsRequest, create_acls, waits, [Alter on cluster], create_acls::error_response),
-    row!(DeleteAclsRequest, delete_acls, waits, [Alter on cluster], delete_acls::error_response),
-    row!(DescribeConfigsRequest, describe_configs, blocking, [rights], describe_configs::error_response),
-    row!(DescribeLogDirsRequest, describe_log_dirs, blocking, [Describe on cluster], error_code),
-    row!(CreatePartitionsRequest, create_partitions, waits, [rights], create_partitions::error_response),
-    row!(ElectLeadersRequest, elect_leaders, waits, [Alter on cluster], elect_leaders::error_response),
-    row!(
-        IncrementalAlterConfigsRequest,
-        incremental_alter_configs,
-        waits,
-        [rights],
-        incremental_alter_configs::error_response
-    ),
-    row!(AlterPartitionReassignmentsRequest, alter_partition_reassignments, waits, [Alter on cluster], error_code),
-    row!(ListPartitionReassignmentsRequest, list_partition_reassignments, waits, [Describe on cluster], error_code),
-    row!(DescribeClientQuotasRequest, describe_client_quotas, blocking, [DescribeConfigs on cluster], error_code),
-    row!(AlterClientQuotasRequest, alter_client_quotas, waits, [AlterConfigs on cluster], alter_client_quotas::error_response),
-    row!(AlterConfigsRequest, alter_configs, waits, [rights], alter_configs::error_response),
-    row!(ListConfigResourcesRequest, list_config_resources, blocking, [DescribeConfigs on cluster], error_code),
-    row!(AlterReplicaLogDirsRequest, alter_replica_log_dirs, inline, [Alter on cluster], alter_replica_log_dirs::error_response),
-    row!(
-        DescribeTopicPartitionsRequest,
-        describe_topic_partitions,
-        blocking,
-        [rights],
-        describe_topic_partitions::error_response
-    ),
-    row!(DescribeQuorumRequest, describe_quorum, inline, [Describe on cluster], error_code),
-    row!(UpdateFeaturesRequest, update_features, inline, [Alter on cluster], error_code),
-    row!(UnregisterBrokerRequest, unregister_broker, inline, [Alter on cluster], error_code),
-    row!(UnregisterControllerRequest, raft_voters, inline, [Alter on cluster], error_code),
-    row!(AddRaftVoterRequest, raft_voters, inline, [Alter on cluster], error_code),
-    row!(RemoveRaftVoterRequest, raft_voters, inline, [Alter on cluster], error_code),
-    row!(AlterPartitionRequest, alter_partition, waits, [brokers], error_code),
-    row!(DescribeClusterRequest, describe_cluster, inline, [rights], error_code),
-    row!(OffsetDeleteRequest, offset_delete, replies, [Delete on group, rights], error_code),
-    row!(GetTelemetrySubscriptionsRequest, get_telemetry_subscriptions, blocking, [anyone], error_code),
-    row!(PushTelemetryRequest, push_telemetry, blocking, [anyone], error_code),
-    row!(SaslHandshakeRequest, sasl_handshake, inline, [anyone], error_code),
-    row!(SaslAuthenticateRequest, sasl_authenticate, inline, [anyone], error_code),
-    row!(DescribeUserScramCredentialsRequest, describe_user_scram_credentials, blocking, [Describe on cluster], error_code),
-    row!(AlterUserScramCredentialsRequest, alter_user_scram_credentials, waits, [Alter on cluster], alter_user_scram_credentials::error_response),
-    row!(CreateDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
-    row!(RenewDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
-    row!(ExpireDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
-    row!(DescribeDelegationTokenRequest, delegation_tokens, inline, [anyone], error_code),
+    produce::API,
+    fetch::API,
+    list_offsets::API,
+    metadata::API,
+    leader_and_isr::API,
+    stop_replica::API,
+    update_metadata::API,
+    controlled_shutdown::API,
+    offset_commit::API,
+    offset_fetch::API,
+    find_coordinator::API,
+    join_group::API,
+    heartbeat::API,
+    leave_group::API,
+    sync_group::API,
+    consumer_group_heartbeat::API,
+    consumer_group_describe::API,
+    share_group_heartbeat::API,
+    share_group_describe::API,
+    share_fetch::API,
+    share_acknowledge::API,
+    describe_share_group_offsets::API,
+    alter_share_group_offsets::API,
+    delete_share_group_offsets::API,
+    share_group_state::INITIALIZE,
+    share_group_state::READ,
+    share_group_state::WRITE,
+    share_group_state::DELETE,
+    share_group_state::READ_SUMMARY,
+    describe_groups::API,
+    list_groups::API,
+    delete_groups::API,
+    api_versions::API,
+    create_topics::API,
+    delete_topics::API,
+    delete_records::API,
+    init_producer_id::API,
+    add_partitions_to_txn::API,
+    add_offsets_to_txn::API,
+    end_txn::API,
+    write_txn_markers::API,
+    txn_offset_commit::API,
+    describe_producers::API,
+    describe_transactions::API,
+    list_transactions::API,
+    offset_for_leader_epoch::API,
+    describe_acls::API,
+    create_acls::API,
+    delete_acls::API,
+    describe_configs::API,
+    describe_log_dirs::API,
+    create_partitions::API,
+    elect_leaders::API,
+    incremental_alter_configs::API,
+    alter_partition_reassignments::API,
+    list_partition_reassignments::API,
+    describe_client_quotas::API,
+    alter_client_quotas::API,
+    alter_configs::API,
+    list_config_resources::API,
+    alter_replica_log_dirs::API,
+    describe_topic_partitions::API,
+    describe_quorum::API,
+    update_features::API,
+    unregister_broker::API,
+    raft_voters::UNREGISTER_CONTROLLER,
+    raft_voters::ADD_RAFT_VOTER,
+    raft_voters::REMOVE_RAFT_VOTER,
+    alter_partition::API,
+    describe_cluster::API,
+    offset_delete::API,
+    get_telemetry_subscriptions::API,
+    push_telemetry::API,
+    sasl_handshake::API,
+    sasl_authenticate::API,
+    describe_user_scram_credentials::API,
+    alter_user_scram_credentials::API,
+    delegation_tokens::CREATE,
+    delegation_tokens::RENEW,
+    delegation_tokens::EXPIRE,
+    delegation_tokens::DESCRIBE,
 ];
 
 /// The row of an API; `None` if it is not supported.
@@ -383,7 +304,9 @@ impl RequestHandler for KafkaApis {
         let intercepted =
             self.broker.faults.intercepts.intercept(self.broker.config.node_id, row.api, client_id);
         let time_quota = context.quota(QuotaType::Request);
-        let mut serving = match intercepted {
+        let mut serving: Serving = match intercepted {
+            // `serve` decodes the request at once, which must happen on the blocking thread, and must count for the quota.
+            None if is_large || time_quota.is_some() => Box::pin(async { (row.serve)(context, body).await }),
             None => (row.serve)(context, body),
             Some(intercepted) => Box::pin(intercepted::serve(intercepted, row, context, body)),
         };
@@ -410,30 +333,37 @@ impl RequestContext {
         self.head.api_version
     }
 
-    fn decode<R: Request>(&self, decoder: &mut Decoder) -> Result<R, CloseReason> {
-        R::decode(decoder, self.version())
-            .map_err(|error| CloseReason(format!("malformed {} request: {error}", self.api.name())))
+    fn malformed(&self, error: &DecodeError) -> CloseReason {
+        CloseReason(format!("malformed {} request: {error}", self.api.name()))
     }
 
     /// Encodes the response in the version of the request. All responses except injected ones are created here.
-    fn reply(&self, mut response: impl ApiResponse) -> Result<Frame, CloseReason> {
-        if let Some(time) = response.throttle_time_ms() {
-            *time = self.throttle_response().max(*time);
-        }
-        response.fit_to(self.version());
-        self.count(&response);
+    fn reply(&self, mut response: impl Message + Response) -> Result<Frame, CloseReason> {
+        self.throttle_and_count(&mut response);
         self.reply_in(self.version(), &response)
     }
 
+    fn throttle_and_count(&self, response: &mut dyn Response) {
+        if let Some(time) = response.throttle_time_ms() {
+            *time = self.throttle_response().max(*time);
+        }
+        self.count(response);
+    }
+
     /// Adds the request to the metrics.
-    fn count(&self, response: &impl ApiResponse) {
-        let time = self.received_at.elapsed();
-        self.broker.counters.requests.record(self.api, self.version(), time, &response.error_counts());
+    fn count(&self, response: &dyn Response) {
+        let (time, mut errors) = (self.received_at.elapsed(), BTreeMap::new());
+        response.for_each_error_code(&mut |code| *errors.entry(code).or_default() += 1);
+        self.broker.counters.requests.record(self.api, self.version(), time, &errors);
     }
 
     /// Like [`reply`](Self::reply), in another version.
     fn reply_in<M: Message>(&self, version: i16, response: &M) -> Result<Frame, CloseReason> {
-        encode_response(self.api, version, self.head.correlation_id, response).map_err(|error| {
+        self.check_encoded(encode_response(self.api, version, self.head.correlation_id, response))
+    }
+
+    fn check_encoded(&self, encoded: Result<Frame, EncodeError>) -> Result<Frame, CloseReason> {
+        encoded.map_err(|error| {
             tracing::error!(%error, api = self.api.name(), "cannot encode a response");
             CloseReason(format!("cannot encode the {} response: {error}", self.api.name()))
         })
@@ -441,11 +371,22 @@ impl RequestContext {
 
     /// Sends the reply when `response` is ready. All changes of the request must be queued before this call,
     /// to keep the order of the connection.
-    fn reply_later<M: ApiResponse>(self, response: impl Future<Output = M> + Send + 'static) -> Reply {
+    fn reply_later<M: Message + Response>(self, response: impl Future<Output = M> + Send + 'static) -> Reply {
         Reply::Later(Box::pin(async move {
             let response = response.await;
             self.reply(response).map(Some)
         }))
+    }
+
+    /// Passes the handler of control requests to `work`, on a blocking thread.
+    pub(super) async fn handle_control_request<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&ControlRequestHandler) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        let handler = Arc::clone(&self.broker.control_requests);
+        let done = blocking(move || work(&handler)).await;
+        // The task was cancelled: the broker is stopping.
+        done.unwrap_or(Err(ErrorCode::BROKER_NOT_AVAILABLE))
     }
 
     /// Saves the valid parts of a request in one transaction. If that fails, all of them get the error.

@@ -10,25 +10,26 @@ use milena_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use milena_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetCommitValue};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
 use crate::metadata_cache::TopicMetadata;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 10);
+pub(super) const API: ApiRow =
+    row!(OffsetCommitRequest, 2..=10, replies, [Read on group, rights], error_response);
 
 const TOPIC_ID_VERSION: i16 = 10;
 
 /// From this version, a commit can have a member epoch, and an unknown group is GROUP_ID_NOT_FOUND (KIP-848).
 const MEMBER_EPOCH_VERSION: i16 = 9;
 
-pub(super) async fn handle(
-    request: OffsetCommitRequest,
+async fn handle(
     context: RequestContext,
+    request: OffsetCommitRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
@@ -131,7 +132,7 @@ pub(super) fn known_topic(
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(request: &OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse {
+fn error_response(request: &OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse {
     let topics = each(&request.topics, |topic| OffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,

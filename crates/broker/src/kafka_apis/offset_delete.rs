@@ -4,21 +4,22 @@
 
 use std::collections::BTreeSet;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow =
+    row!(OffsetDeleteRequest, 0..=0, replies, [Delete on group, rights], error_code);
 
-pub(super) async fn handle(
-    request: OffsetDeleteRequest,
+async fn handle(
     context: RequestContext,
+    request: OffsetDeleteRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let snapshot = context.broker.metadata_cache.snapshot();

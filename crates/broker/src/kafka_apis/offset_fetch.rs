@@ -11,17 +11,17 @@ use milena_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::FetchedOffsets;
 use crate::coordinator::runtime::PendingAnswer;
 use crate::metadata_cache::MetadataSnapshot;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 10);
+pub(super) const API: ApiRow = row!(OffsetFetchRequest, 1..=10, replies, [rights], error_response);
 
 /// The first version with an error code for the whole group.
 const GROUP_ERROR_VERSION: i16 = 2;
@@ -46,9 +46,9 @@ struct GroupFetch {
     answer: PendingAnswer<FetchedOffsets>,
 }
 
-pub(super) async fn handle(
-    request: OffsetFetchRequest,
+async fn handle(
     context: RequestContext,
+    request: OffsetFetchRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
@@ -243,7 +243,7 @@ fn none(partition_index: i32) -> OffsetFetchResponsePartitions {
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchResponse {
+fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchResponse {
     if request.groups.is_empty() {
         // The first versions have no error code for the whole request.
         let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| OffsetFetchResponseTopic {

@@ -1,21 +1,21 @@
 //! OffsetForLeaderEpoch (key 23), versions 2 to 4: returns the end offset of a leader epoch, so that a client can detect a truncated log
 //! (KIP-101, KIP-320).
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
 use milena_protocol::messages::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(2, 4);
+pub(super) const API: ApiRow = row!(OffsetForLeaderEpochRequest, 2..=4, inline, [rights], error_response);
 
-pub(super) fn handle(
+fn handle(
     context: &RequestContext,
     request: OffsetForLeaderEpochRequest,
     rights: Rights,
@@ -50,10 +50,7 @@ fn epoch_end(
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(
-    request: &OffsetForLeaderEpochRequest,
-    code: ErrorCode,
-) -> OffsetForLeaderEpochResponse {
+fn error_response(request: &OffsetForLeaderEpochRequest, code: ErrorCode) -> OffsetForLeaderEpochResponse {
     let topics = each(&request.topics, |topic| OffsetForLeaderTopicResult {
         topic: topic.topic.clone(),
         partitions: each(&topic.partitions, |requested| EpochEndOffset {

@@ -19,13 +19,13 @@ use milena_protocol::messages::produce_response::{
 };
 use milena_protocol::messages::{ProduceRequest, ProduceResponse, TopicProduceData};
 use milena_protocol::records::{BatchHeader, Compression};
-use milena_protocol::{ErrorCode, Uuid, VersionRange};
+use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 use milena_storage::{AppendOrigin, TransactionCheck};
 use tokio::time::{Instant, timeout_at};
 
 use super::leader_hints::LeaderHints;
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::QuotaType;
 use crate::coordinator::runtime::ProducerInstance;
@@ -36,7 +36,7 @@ use crate::node::BrokerContext;
 use crate::node::transactions::{Verification, VerifiedPartitions};
 use crate::replica_manager::{AppendRejection, Appended, LeaderAppend, Partition, Waiter};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(3, 13);
+pub(super) const API: ApiRow = row!(ProduceRequest, 3..=13, replies, [rights], error_response);
 
 const NO_ACKS: i16 = 0;
 const LEADER_ACKS: i16 = 1;
@@ -53,9 +53,9 @@ const LARGE_REQUEST_PARTITIONS: usize = 1_000;
 /// Upper limit for `timeout_ms`. Clients use 30 s; a request with weeks must not occupy the broker for that long.
 const MAX_WAIT: Duration = Duration::from_mins(5);
 
-pub(super) async fn handle(
-    request: ProduceRequest,
+async fn handle(
     context: RequestContext,
+    request: ProduceRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let partitions: usize = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
@@ -420,7 +420,7 @@ fn to_response(index: i32, result: Result<&Appended, &AppendRejection>) -> Parti
 }
 
 /// Creates the response with the same error for all parts of the request.
-pub(super) fn error_response(request: &ProduceRequest, code: ErrorCode) -> ProduceResponse {
+fn error_response(request: &ProduceRequest, code: ErrorCode) -> ProduceResponse {
     let responses = request.topic_data.iter().map(|topic| TopicProduceResponse {
         name: topic.name.clone(),
         topic_id: topic.topic_id,

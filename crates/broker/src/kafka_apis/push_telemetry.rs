@@ -2,18 +2,18 @@
 //!
 //! telemetry.max.bytes limits the payload both before and after its decompression.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 use milena_protocol::records::RecordsError;
 use milena_protocol::records::compression::decompress;
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
 use super::get_telemetry_subscriptions::subscription_of;
+use super::{ApiRow, RequestContext, row};
 use crate::configs::ClientTelemetry;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow = row!(PushTelemetryRequest, 0..=0, blocking, [anyone], error_code);
 
-pub(super) fn handle(context: &RequestContext, request: PushTelemetryRequest) -> PushTelemetryResponse {
+fn handle(context: &RequestContext, request: PushTelemetryRequest) -> PushTelemetryResponse {
     PushTelemetryResponse {
         error_code: receive(context, &request).err().unwrap_or_default(),
         ..Default::default()

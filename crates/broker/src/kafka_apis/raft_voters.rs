@@ -3,19 +3,25 @@
 //! This cluster has no nodes that are only controllers. It answers like a Kafka with a static quorum.
 
 use milena_protocol::messages::{
-    AddRaftVoterResponse, RemoveRaftVoterResponse, UnregisterControllerResponse,
+    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+    UnregisterControllerRequest, UnregisterControllerResponse,
 };
-use milena_protocol::{ErrorCode, Request, VersionRange};
+use milena_protocol::{ErrorCode, Request};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const UNREGISTER_CONTROLLER: ApiRow =
+    row!(UnregisterControllerRequest, 0..=1, inline, [Alter on cluster], error_code);
+pub(super) const ADD_RAFT_VOTER: ApiRow =
+    row!(AddRaftVoterRequest, 0..=1, inline, [Alter on cluster], error_code);
+pub(super) const REMOVE_RAFT_VOTER: ApiRow =
+    row!(RemoveRaftVoterRequest, 0..=1, inline, [Alter on cluster], error_code);
 
-pub(super) fn handle<R: Request<Response: VoterResponse>>(_: &RequestContext, _: R) -> R::Response {
+fn handle<R: Request<Response: VoterResponse>>(_: &RequestContext, _: R) -> R::Response {
     VoterResponse::refusal()
 }
 
-pub(super) trait VoterResponse {
+trait VoterResponse {
     fn refusal() -> Self;
 }
 

@@ -1,13 +1,13 @@
 //! SaslAuthenticate (key 36), versions 0 to 2, outside of a login. `network::login` answers those of a login.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(SaslAuthenticateRequest, 0..=2, inline, [anyone], error_code);
 
-pub(super) fn handle(_: &RequestContext, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
+fn handle(_: &RequestContext, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
     let message = "No login is under way: the listener has no SASL, or the SaslHandshake is missing.";
     SaslAuthenticateResponse {
         error_code: ErrorCode::ILLEGAL_SASL_STATE,

@@ -1,12 +1,12 @@
 //! SaslHandshake (key 17), versions 0 and 1, on a listener without SASL. `network::login` answers those of a login.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 1);
+pub(super) const API: ApiRow = row!(SaslHandshakeRequest, 0..=1, inline, [anyone], error_code);
 
-pub(super) fn handle(_: &RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
+fn handle(_: &RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
     SaslHandshakeResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, mechanisms: Vec::new() }
 }

@@ -2,24 +2,24 @@
 //!
 //! All fields are supported.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
 };
 use milena_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::RequestContext;
 use super::leader_hints::LeaderHints;
 use super::share_requests::{ShareSessionRequest, acknowledgements};
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::Rights;
 use crate::network::{CloseReason, Reply};
 use crate::node::share_partition::OPENING_EPOCH;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
+pub(super) const API: ApiRow = row!(ShareAcknowledgeRequest, 1..=2, replies, [rights], error_code);
 
-pub(super) async fn handle(
-    request: ShareAcknowledgeRequest,
+async fn handle(
     context: RequestContext,
+    request: ShareAcknowledgeRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let begun = match request.share_session_epoch {

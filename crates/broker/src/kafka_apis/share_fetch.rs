@@ -10,13 +10,13 @@ use milena_protocol::messages::share_fetch_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
 };
 use milena_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
-use milena_protocol::{ErrorCode, Frame, VersionRange};
+use milena_protocol::{ErrorCode, Frame};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::fetch::{FETCH_MAX_BYTES, MAX_WAIT};
 use super::leader_hints::LeaderHints;
 use super::share_requests::{ShareSessionRequest, acknowledgements};
-use super::{RequestContext, timeout};
+use super::{ApiRow, RequestContext, row, timeout};
 use crate::authorizer::Rights;
 use crate::configs::QuotaType;
 use crate::coordinator::group::TopicIdPartition;
@@ -27,16 +27,16 @@ use crate::node::share_partition::{
 };
 use crate::tasks::MemoryReservation;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
+pub(super) const API: ApiRow = row!(ShareFetchRequest, 1..=2, replies, [rights], error_code);
 
 /// The value of `share_acquire_mode` with which `max_records` also cuts a batch (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
 /// How many more partitions than the cluster a session may have. It also keeps partitions that do not exist.
 const MAX_UNKNOWN_PARTITIONS: usize = 500;
 
-pub(super) async fn handle(
-    request: ShareFetchRequest,
+async fn handle(
     context: RequestContext,
+    request: ShareFetchRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let deadline = Instant::now() + timeout(request.max_wait_ms).min(MAX_WAIT);

@@ -2,18 +2,18 @@
 //!
 //! All fields are supported.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::share_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::{RequestContext, distinct, each};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::share_members;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 1);
+pub(super) const API: ApiRow = row!(ShareGroupDescribeRequest, 1..=1, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: ShareGroupDescribeRequest,
     rights: Rights,
@@ -48,10 +48,7 @@ fn failed_group(id: &str, error_code: ErrorCode) -> DescribedGroup {
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
-    request: &ShareGroupDescribeRequest,
-    code: ErrorCode,
-) -> ShareGroupDescribeResponse {
+fn error_response(request: &ShareGroupDescribeRequest, code: ErrorCode) -> ShareGroupDescribeResponse {
     ShareGroupDescribeResponse {
         groups: each(&request.group_ids, |id| failed_group(id, code)),
         ..Default::default()

@@ -4,18 +4,19 @@
 
 use std::sync::Arc;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::{ShareHeartbeat, share_members};
 use crate::node::share_groups::apply_state_change;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 1);
+pub(super) const API: ApiRow =
+    row!(ShareGroupHeartbeatRequest, 1..=1, waits, [Read on group, rights], error_code);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: ShareGroupHeartbeatRequest,
     rights: Rights,

@@ -1,16 +1,16 @@
 //! StopReplica (key 5), version 4 of Kafka 3.9, on the inter-broker listener only.
 
-use milena_protocol::VersionRange;
 use milena_protocol::messages::stop_replica_response::StopReplicaPartitionError;
 use milena_protocol::messages::{StopReplicaRequest, StopReplicaResponse};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::control_plane::TopicOutcomes;
 use crate::control_plane::controller::wire::{STOP_REPLICA_VERSION, stop_replica};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(STOP_REPLICA_VERSION, STOP_REPLICA_VERSION);
+pub(super) const API: ApiRow =
+    row!(StopReplicaRequest, STOP_REPLICA_VERSION..=STOP_REPLICA_VERSION, waits, [brokers], error_code);
 
-pub(super) async fn handle(context: &RequestContext, request: StopReplicaRequest) -> StopReplicaResponse {
+async fn handle(context: &RequestContext, request: StopReplicaRequest) -> StopReplicaResponse {
     let (stamp, request) = stop_replica(request);
     match context.handle_control_request(move |handler| handler.stop_replica(stamp, &request)).await {
         Ok(outcomes) => StopReplicaResponse {

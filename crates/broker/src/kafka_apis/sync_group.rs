@@ -2,16 +2,15 @@
 //!
 //! All fields are supported.
 
-use milena_protocol::VersionRange;
 use milena_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 
-use super::RequestContext;
+use super::{ApiRow, RequestContext, row};
 use crate::coordinator::group::SyncGroup;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 5);
+pub(super) const API: ApiRow = row!(SyncGroupRequest, 0..=5, replies, [Read on group], error_code);
 
-pub(super) async fn handle(request: SyncGroupRequest, context: RequestContext) -> Result<Reply, CloseReason> {
+async fn handle(context: RequestContext, request: SyncGroupRequest) -> Result<Reply, CloseReason> {
     // Before version 5, the request has no protocol type and name.
     let named = |name: Option<String>| name.filter(|_| context.version() >= 5);
     let sync = SyncGroup {

@@ -2,23 +2,24 @@
 //!
 //! The group coordinator verifies the transaction like the leader of any partition. The offsets take effect with the commit marker.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     OffsetCommitValue, TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
     TxnOffsetCommitResponseTopic,
 };
 use milena_protocol::records::NO_SEQUENCE;
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 
 use super::offset_commit::{accept_offset, known_topic};
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
 use crate::coordinator::runtime::{ProducerInstance, TransactionalWrite};
 use crate::metadata_cache::OFFSETS_TOPIC;
 use crate::node::transactions::Verification;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 6);
+pub(super) const API: ApiRow =
+    row!(TxnOffsetCommitRequest, 0..=6, waits, [Write on transactional_id, rights], error_response);
 
 /// The first version with TRANSACTION_ABORTABLE.
 const ABORTABLE_VERSION: i16 = 4;
@@ -27,7 +28,7 @@ const ADDING_VERSION: i16 = 5;
 /// The first version with topic ids and GROUP_ID_NOT_FOUND.
 const TOPIC_ID_VERSION: i16 = 6;
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     mut request: TxnOffsetCommitRequest,
     rights: Rights,
@@ -121,10 +122,7 @@ fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(
-    request: &TxnOffsetCommitRequest,
-    error_code: ErrorCode,
-) -> TxnOffsetCommitResponse {
+fn error_response(request: &TxnOffsetCommitRequest, error_code: ErrorCode) -> TxnOffsetCommitResponse {
     let topics = each(&request.topics, |topic| TxnOffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,

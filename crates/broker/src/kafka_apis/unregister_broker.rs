@@ -2,15 +2,15 @@
 //!
 //! Removes a dead broker from the fenced brokers and the voters. Kafka also removes a live broker, which then is in no metadata.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use milena_protocol::{ErrorCode, VersionRange};
 
-use super::{RequestContext, error_fields};
+use super::{ApiRow, RequestContext, error_fields, row};
 use crate::control_plane::controller::refuse;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 0);
+pub(super) const API: ApiRow = row!(UnregisterBrokerRequest, 0..=0, inline, [Alter on cluster], error_code);
 
-pub(super) fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let (registry, id) = (&context.broker.registry, request.broker_id);
     let result = if registry.watch().borrow().brokers.contains_key(&id) {
         refuse(ErrorCode::INVALID_REQUEST, format!("Broker {id} is alive: stop it first."))

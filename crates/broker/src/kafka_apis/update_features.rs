@@ -1,17 +1,17 @@
 //! UpdateFeatures (key 57), versions 0 to 2. The levels are fixed while the cluster runs: only the current level is accepted.
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 
 use super::api_versions::features;
-use super::{RequestContext, each, error_fields};
+use super::{ApiRow, RequestContext, each, error_fields, row};
 use crate::control_plane::controller::refuse;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(0, 2);
+pub(super) const API: ApiRow = row!(UpdateFeaturesRequest, 0..=2, inline, [Alter on cluster], error_code);
 
-pub(super) fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let check = |FeatureUpdateKey { feature, max_version_level: wanted, .. }: &FeatureUpdateKey| {
         let level = features(&context.broker)
             .into_iter()

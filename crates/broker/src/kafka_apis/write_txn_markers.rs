@@ -4,23 +4,23 @@
 
 use std::collections::BTreeSet;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use milena_protocol::records::EndTransactionMarker;
-use milena_protocol::{ErrorCode, VersionRange};
 use milena_security::acl::AclOperation;
 use milena_storage::TopicPartition;
 
-use super::{RequestContext, each};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::{ProducerInstance, TxnMarker};
 use crate::node::transactions::write_markers;
 
-pub(super) const VERSIONS: VersionRange = VersionRange::new(1, 2);
+pub(super) const API: ApiRow = row!(WriteTxnMarkersRequest, 1..=2, waits, [rights], error_response);
 
-pub(super) async fn handle(
+async fn handle(
     context: &RequestContext,
     request: WriteTxnMarkersRequest,
     rights: Rights,
@@ -70,6 +70,6 @@ fn result(marker: &WritableTxnMarker, error_of: impl Fn(&str, i32) -> ErrorCode)
 }
 
 /// The answer to a request that fails as a whole.
-pub(super) fn error_response(request: &WriteTxnMarkersRequest, code: ErrorCode) -> WriteTxnMarkersResponse {
+fn error_response(request: &WriteTxnMarkersRequest, code: ErrorCode) -> WriteTxnMarkersResponse {
     WriteTxnMarkersResponse { markers: each(&request.markers, |marker| result(marker, |_, _| code)) }
 }

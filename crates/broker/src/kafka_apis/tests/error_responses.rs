@@ -2,7 +2,7 @@
 
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::*;
-use milena_protocol::{Decoder, Message, Uuid, encode_request};
+use milena_protocol::{Decoder, Message, Request, Uuid, encode_request};
 
 use crate::faults::InterceptedCall;
 use crate::kafka_apis::*;
@@ -13,7 +13,7 @@ fn check<R: Request>(request: &R) -> usize {
 }
 
 fn check_from<R: Request>(first: i16, request: &R) -> usize {
-    let answer = (row_of(R::API_KEY).unwrap().error_response)(ErrorCode::UNKNOWN_SERVER_ERROR);
+    let error_response = row_of(R::API_KEY).unwrap().error_response;
     let versions = R::VERSIONS.intersect(R::Response::VERSIONS).unwrap();
     let mut checked = 0;
     for version in versions.min.max(first)..=versions.max {
@@ -21,7 +21,7 @@ fn check_from<R: Request>(first: i16, request: &R) -> usize {
         let mut decoder = Decoder::new(frame.to_bytes().slice(4..));
         milena_protocol::decode_request_head(&mut decoder).unwrap();
         let call = InterceptedCall { version, correlation_id: 1 };
-        let frame = answer(&mut decoder, call).unwrap().unwrap();
+        let frame = error_response(&mut decoder, call, ErrorCode::UNKNOWN_SERVER_ERROR).unwrap().unwrap();
         let mut decoder = Decoder::new(frame.to_bytes().slice(4..));
         milena_protocol::decode_response_header(&mut decoder, R::API_KEY, version).unwrap();
         let response = R::Response::decode(&mut decoder, version).unwrap();
