@@ -356,7 +356,7 @@ async fn lock(fs: &SharedFileSystem, path: &Path) -> Result<DataDir, BrokerError
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, BrokerError> + Send + 'static,
 ) -> Result<T, BrokerError> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| BrokerError::Cancelled)?
+    tasks::blocking(work).await.map_err(|_| BrokerError::Cancelled)?
 }
 
 async fn bind(

@@ -308,7 +308,7 @@ impl SimulatedBroker {
 
     /// Wraps a task that other code spawns, so that it stops while the broker is paused.
     pub fn guard(&self, task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
-        Box::pin(self.session.broker.gate.guard(task))
+        Box::pin(self.session.broker.gate.guard(Box::pin(task)))
     }
 
     /// Ends the broker's own tasks. The caller must abort the tasks that it has spawned.

@@ -14,6 +14,7 @@ use crate::broker::lock_with_retries;
 use crate::configs::SecurityConfig;
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
 use crate::node::{DataDir, apply_remembered_settings};
+use crate::tasks::blocking;
 use crate::tasks::open_files::{log_files, max_connections_of};
 use crate::{BrokerConfig, BrokerError, ListenerConfig};
 
@@ -151,7 +152,7 @@ impl EmbeddedClusterBuilder {
         (1..=self.brokers).try_for_each(|id| self.address(id).map(drop))?;
         let (fs, dir) = self.location();
         let data_dir = lock_with_retries(&log_files().wrap(fs.clone()), &dir).await?;
-        let prepared = tokio::task::spawn_blocking(move || self.prepare(&fs, data_dir)).await;
+        let prepared = blocking(move || self.prepare(&fs, data_dir)).await;
         // A function of `configure` may have panicked.
         let prepared = prepared.map_err(|error| {
             error.try_into_panic().map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))

@@ -9,6 +9,7 @@ use milena_protocol::records::{Headers, Record, RecordBatches};
 use super::{ClusterError, EmbeddedCluster, is_unavailable};
 use crate::BrokerError;
 use crate::replica_manager::Partition;
+use crate::tasks::blocking;
 
 /// The number of bytes in one read from a log.
 const READ_BYTES: usize = 4 << 20;
@@ -65,7 +66,7 @@ impl EmbeddedCluster {
                 let what = format!("a leader of {topic}-{partition}");
                 self.wait(&what, |cluster| cluster.leader_replica(topic, partition).is_some()).await?;
             };
-            let read = tokio::task::spawn_blocking(move || read_log(&leader, partition));
+            let read = blocking(move || read_log(&leader, partition));
             let unreadable =
                 |source| ClusterError::UnreadableLog { topic: topic.to_owned(), partition, source };
             records.extend(read.await.map_err(|_| BrokerError::Cancelled)?.map_err(unreadable)?);

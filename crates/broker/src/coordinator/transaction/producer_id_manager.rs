@@ -3,8 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use tokio::sync::Mutex;
-use tokio::task::JoinHandle;
+use tokio::sync::{Mutex, oneshot};
 
 use crate::control_plane::controller::{Controller, ControllerError};
 use crate::tasks::TaskGate;
@@ -22,7 +21,7 @@ pub(crate) struct ProducerIdManager {
 #[derive(Debug, Default)]
 struct ProducerIdBlocks {
     current: Range<i64>,
-    next: Option<JoinHandle<Result<Range<i64>, ControllerError>>>,
+    next: Option<oneshot::Receiver<Result<Range<i64>, ControllerError>>>,
 }
 
 impl ProducerIdManager {
@@ -46,8 +45,9 @@ impl ProducerIdManager {
         let id = blocks.current.start;
         blocks.current.start += 1;
         if blocks.current.end - id == PREFETCH_AT {
-            let controller = Arc::clone(controller);
-            blocks.next = Some(gate.spawn(async move { controller.allocate_producer_ids().await }));
+            let (controller, (sender, next)) = (Arc::clone(controller), oneshot::channel());
+            gate.spawn(async move { drop(sender.send(controller.allocate_producer_ids().await)) });
+            blocks.next = Some(next);
         }
         Ok(id)
     }
