@@ -17,10 +17,10 @@ const LAYERS: [(&str, &[&str]); 11] = [
     ("milena", &["milena-core", "milena-metrics", "milena-protocol", "milena-security"]),
     ("milena-storage", &["milena-protocol"]),
     ("milena-broker", &["milena-metrics", "milena-protocol", "milena-security", "milena-storage"]),
-    ("milena-old-producer", &["milena-protocol"]),
+    ("milena-incident", &["milena", "milena-broker", "milena-protocol", "milena-ui"]),
     ("milena-ui", &["milena"]),
     ("milena-rdkafka", &["milena", "milena-broker", "milena-core", "milena-protocol"]),
-    ("milena-cli", &["milena", "milena-ui", "milena-broker", "milena-old-producer", "milena-protocol"]),
+    ("milena-cli", &["milena", "milena-ui", "milena-broker", "milena-incident", "milena-protocol"]),
 ];
 
 /// Crates without async runtime and sockets. They must not depend on [`IMPURE`] crates, not even indirectly.

@@ -22,8 +22,8 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use milena_incident::IncidentArgs;
 
-pub(crate) use crate::incident::IncidentArgs;
 use crate::settings::SettingsFile;
 use crate::{data_dir, in_one_line, say, usage_error};
 pub(crate) use broker::BrokerArgs;

@@ -1,8 +1,7 @@
-//! Systems without Unix sockets, signals and process groups.
+//! Systems without Unix sockets and signals.
 
 use std::future::pending;
 use std::path::Path;
-use std::process::Command;
 use std::{fs, io};
 
 /// The signals that stop a command. Receives Ctrl-C only during a call of `received`.
@@ -33,7 +32,3 @@ pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
 pub(crate) fn connect_socket(_path: &Path) -> io::Result<fs::File> {
     Err(io::ErrorKind::Unsupported.into())
 }
-
-pub(crate) fn use_own_process_group(_command: &mut Command) {}
-
-pub(crate) fn end_process_group(_leader: u32) {}

@@ -6,11 +6,8 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
 
-use rustix::process::{Pid, kill_process_group};
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -75,14 +72,4 @@ pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
 
 pub(crate) fn connect_socket(path: &Path) -> io::Result<UnixStream> {
     UnixStream::connect(path)
-}
-
-pub(crate) fn use_own_process_group(command: &mut Command) {
-    command.process_group(0);
-}
-
-pub(crate) fn end_process_group(leader: u32) {
-    if let Some(leader) = Pid::from_raw(leader.cast_signed()) {
-        let _ended_already = kill_process_group(leader, rustix::process::Signal::TERM);
-    }
 }
