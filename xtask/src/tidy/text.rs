@@ -26,6 +26,17 @@ const REGISTRIES: [&str; 5] = [
     concat!("<mir", "ror>"),
     concat!("<reposi", "tory>"),
 ];
+/// The project owns no account on a code host and no name in a registry. A stranger could serve anything under these names.
+const FOREIGN_ADDRESSES: [&str; 8] = [
+    concat!("github.com/", "milena"),
+    concat!("crates.io/crates/", "milena"),
+    concat!("docs.rs/", "milena"),
+    concat!("ghcr.io/", "milena"),
+    concat!("install ", "milena"),
+    concat!("--locked ", "milena"),
+    concat!("cargo add ", "milena"),
+    concat!("npx ", "milena"),
+];
 
 /// Adds all violations in the file `name` to `faults`, with their lines.
 ///
@@ -38,6 +49,9 @@ pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<
         }
         for registry in REGISTRIES.iter().filter(|registry| line.contains(**registry)) {
             faults.push(format!("{name}:{number}: name of a package registry or mirror ({registry})"));
+        }
+        for address in FOREIGN_ADDRESSES.iter().filter(|address| line.contains(**address)) {
+            faults.push(format!("{name}:{number}: `{address}` is not ours: use a path or a relative link"));
         }
         let source = line.trim().strip_prefix("source = ").filter(|_| name.ends_with("Cargo.lock"));
         if source.is_some_and(|source| source != "\"registry+https://github.com/rust-lang/crates.io-index\"")
@@ -221,9 +235,11 @@ mod tests {
     }
 
     #[test]
-    fn local_paths_and_mirrors_are_reported() {
+    fn local_paths_mirrors_and_foreign_addresses_are_reported() {
         for (name, text) in [
             ("README.md", concat!("see /wo", "rk/main")),
+            ("README.md", concat!("pip install ", "milena")),
+            ("Cargo.toml", concat!("repository = \"https://github.com/", "milena/milena\"")),
             ("a.rs", concat!("const A: &str = \"/ho", "me/joe/x\";")),
             (".cargo/config.toml", concat!("replace", "-with = \"near\"")),
             ("interop/pom.xml", concat!("<reposi", "tory>")),
