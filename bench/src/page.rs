@@ -1,4 +1,4 @@
-//! Writes docs/benchmarks.md and its plots from the saved results.
+//! Writes docs/benchmarks.md, docs/dev/measurements.md and the plots from the saved results.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -11,13 +11,41 @@ use crate::{plot, targets};
 
 const INTRODUCTION: &str = "# Benchmarks
 
-`cargo run --release --bin all` in `bench/` writes this page. [Performance](dev/performance.md) has the profiles, and the reasons for missed targets.
-
 The clients run in turns against Apache Kafka 4.4.0, and share the machine's cores with it. The peers are franz-go 1.22, Java's client 4.4.0,
-librdkafka through rdkafka 0.39, and krafka 0.28. `drop-in` is librdkafka's program on [Milena's rdkafka package](from-rdkafka.md#keep-your-code).
-A cell has the median of the runs, and in the first two columns also their range. Ratios are calculated within each round.
-Each run is a new process and includes its start. That costs Java and librdkafka most: see the long runs under [Variations](#variations).
+librdkafka through rdkafka 0.39, and krafka 0.28. Each run is a new process and includes its start, which costs Java and librdkafka most.
 ";
+
+const COMPARISON: &str = "
+## Milena and the best peer
+
+Each case has the medians of Milena, and of the best peer for that figure. **Bold** is a peer that beats Milena. Many cases have only one
+to three runs, so differences of 20 % can be noise. In some, franz-go is the only peer.
+
+| case | figure | Milena | best peer | CPU µs/record: Milena | best peer |
+|---|---|---:|---:|---:|---:|
+";
+
+const DETAILS: &str = "
+The sections below have the main cases in full. A cell has the median, and in the first two columns also the range. Ratios are calculated
+within each round. `drop-in` is librdkafka's program on [Milena's rdkafka package](from-rdkafka.md#keep-your-code).
+The other cases are in `docs/dev/measurements.md`, and `bench/README.md` says how to repeat them.
+";
+
+const TARGETS: &str = "# Targets and measurements
+
+`cargo run --release --bin all` in `bench/` writes this page, and [Benchmarks](../benchmarks.md), which has the setup and the main cases.
+[Performance](performance.md) has the profiles, and the reasons for missed targets.
+
+## Targets
+
+| section | figure | target | reached | |
+|---|---|---:|---:|---|
+";
+
+/// The sections that the book has in full.
+const IN_BOOK: [&str; 6] = ["produce", "consume", "latency", "dead-host", "first-ack", "broker-start"];
+/// The figures for which the largest value is the best.
+const MORE_IS_BETTER: [&str; 2] = ["rec_per_s", "percent"];
 
 /// The clients whose ratios are shown.
 const PAIRS: [[&str; 2]; 4] = [
@@ -32,40 +60,79 @@ const MAIN_COLUMNS: usize = 2;
 pub fn write(docs: &Path) -> Result<()> {
     let all = SECTIONS.iter().map(|section| Ok((section, Results::load(docs, section.name)?)));
     let all = all.collect::<Result<Vec<_>>>()?;
-    let mut page = INTRODUCTION.to_owned();
+    let (mut book, mut dev) = (INTRODUCTION.to_owned(), TARGETS.to_owned());
     for origin in
         distinct(all.iter().map(|(_, results)| &*results.origin).filter(|origin| !origin.is_empty()))
     {
-        writeln!(page, "\nMeasured on {origin}.")?;
+        writeln!(book, "\nMeasured on {origin}.")?;
     }
-    page += "\n## Targets\n\n| section | figure | target | reached | |\n|---|---|---:|---:|---|\n";
+    book += COMPARISON;
     for (section, results) in &all {
-        let anchor = section.title.to_lowercase().replace([':', ','], "").replace(' ', "-");
+        book.extend(results.cases().into_iter().filter_map(|case| comparison(section, results, case)));
         for target in targets::of(section.name, results) {
-            writeln!(page, "| [{}](#{anchor}) | {target} |", section.name)?;
+            writeln!(dev, "| [{}](#{}) | {target} |", section.name, anchor(section))?;
         }
     }
-    for (section @ Section { name, title, text, .. }, results) in &all {
-        write!(page, "\n## {title}\n\n{text}\n\n{}", table(section, results))?;
-        let Some(case) = results.cases().first().copied() else { continue };
-        if section.has_plot {
-            let (key, heading) = section.columns[0];
-            let bar = |client| (client, median(&results.values(case, client, key)));
-            let bars: Vec<_> =
-                results.clients(case).into_iter().map(bar).filter(|bar| bar.1.is_finite()).collect();
-            std::fs::write(
-                docs.join(format!("results/{name}.svg")),
-                plot::svg(&format!("{case}: {heading}"), &bars),
-            )?;
-            writeln!(page, "\n![{case}: {heading}](results/{name}.svg)")?;
+    book += DETAILS;
+    for (section, results) in &all {
+        match IN_BOOK.contains(&section.name) {
+            true => book += &details(docs, section, results, "results")?,
+            false => dev += &details(docs, section, results, "../results")?,
         }
-        writeln!(
-            page,
-            "\n[All runs as JSON](results/{name}.json). `--only {name}` repeats them in {} s.",
-            results.seconds
+    }
+    for section in SECTIONS.iter().filter(|section| IN_BOOK.contains(&section.name)) {
+        let link = format!("#{})", anchor(section));
+        dev = dev.replace(&format!("({link}"), &format!("(../benchmarks.md{link}"));
+    }
+    std::fs::create_dir_all(docs.join("dev"))?;
+    std::fs::write(docs.join("dev/measurements.md"), dev)?;
+    Ok(std::fs::write(docs.join("benchmarks.md"), book)?)
+}
+
+fn anchor(section: &Section) -> String {
+    section.title.to_lowercase().replace([':', ','], "").replace(' ', "-")
+}
+
+/// The row of a case in the table that opens the book's page. `None` if no peer has run it.
+fn comparison(section: &Section, results: &Results, case: &str) -> Option<String> {
+    let cells = |key: &str| {
+        let figure = |client| median(&results.values(case, client, key));
+        let cost = |client| if MORE_IS_BETTER.contains(&key) { -figure(client) } else { figure(client) };
+        let mut peers = results.clients(case);
+        peers.retain(|client| !client.starts_with("milena") && !client.starts_with("drop-in"));
+        peers.retain(|peer| figure(peer).is_finite() && figure("milena").is_finite());
+        let best = peers.into_iter().min_by(|one, other| cost(one).total_cmp(&cost(other)))?;
+        let (ours, theirs) = (number(figure("milena")), number(figure(best)));
+        let mark = if cost(best) < cost("milena") && ours != theirs { "**" } else { "" };
+        Some(format!("{ours} | {mark}{theirs} ({best}){mark}"))
+    };
+    let (key, heading) = section.columns[0];
+    let cpu = cells("cpu_us_per_rec").unwrap_or_else(|| "|".to_owned());
+    Some(format!("| {case} | {heading} | {} | {cpu} |\n", cells(key)?))
+}
+
+/// Returns the text and the table of a section, and writes its plot. `folder` is the path from the page to the results.
+fn details(docs: &Path, section: &Section, results: &Results, folder: &str) -> Result<String> {
+    let Section { name, title, text, .. } = section;
+    let mut page = format!("\n## {title}\n\n{text}\n\n{}", table(section, results));
+    let Some(case) = results.cases().first().copied() else { return Ok(page) };
+    if section.has_plot {
+        let (key, heading) = section.columns[0];
+        let bar = |client| (client, median(&results.values(case, client, key)));
+        let bars: Vec<_> =
+            results.clients(case).into_iter().map(bar).filter(|bar| bar.1.is_finite()).collect();
+        std::fs::write(
+            docs.join(format!("results/{name}.svg")),
+            plot::svg(&format!("{case}: {heading}"), &bars),
         )?;
+        writeln!(page, "\n![{case}: {heading}]({folder}/{name}.svg)")?;
     }
-    Ok(std::fs::write(docs.join("benchmarks.md"), page)?)
+    writeln!(
+        page,
+        "\n[All runs as JSON]({folder}/{name}.json). `--only {name}` repeats them in {} s.",
+        results.seconds
+    )?;
+    Ok(page)
 }
 
 pub fn table(section: &Section, results: &Results) -> String {
@@ -120,17 +187,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn page_judges_the_targets_by_the_saved_results() -> Result<()> {
+    fn pages_judge_peers_and_targets_by_the_saved_results() -> Result<()> {
         let docs = tempfile::tempdir()?;
         let json = r#"{"origin":"a test","seconds":1,"errors":[],"runs":[
             {"case":"produce, 100 B","client":"milena","rec_per_s":30,"cpu_us_per_rec":0.1},
-            {"case":"produce, 100 B","client":"franz-go","rec_per_s":10},
+            {"case":"produce, 100 B","client":"franz-go","rec_per_s":10,"cpu_us_per_rec":0.05},
             {"case":"produce, 100 B","client":"franz-go","rec_per_s":20},
             {"case":"produce, 100 B","client":"milena","rec_per_s":30,"cpu_us_per_rec":0.1}]}"#;
         serde_json::from_str::<Results>(json)?.save(docs.path(), "produce")?;
         write(docs.path())?;
-        let page = std::fs::read_to_string(docs.path().join("benchmarks.md"))?;
+        let read = |name| std::fs::read_to_string(docs.path().join(name));
+        let page = read("benchmarks.md")? + &read("dev/measurements.md")?;
         for part in [
+            "| produce, 100 B | records/s | 30 | 15 (franz-go) | 0.100 | **0.050 (franz-go)** |",
             "| 2.25 (1.50 to 3) |",
             "≥ 2 | 1.50 | **missed**",
             "≤ 0.15 | 0.100 | met",
