@@ -18,8 +18,8 @@ enum Command {
     Codegen(codegen::Args),
     /// Prints the behaviours in docs/dev/behaviours.md with their tests. Fails if a behaviour has no test.
     Behaviours,
-    /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, dependencies between crates and
-    /// modules, C code in the default build.
+    /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
+    /// crates, import cycles, C code in the default build.
     Tidy,
 }
 

@@ -1,9 +1,12 @@
-//! `cargo xtask tidy`: rules that compilers and linters do not check. [`text`] has the rules for files, [`crates`] those for crates, and
-//! [`modules`] those for modules.
+//! `cargo xtask tidy`: rules that compilers and linters do not check. [`text`] has the rules for files, [`links`] those for
+//! Markdown, [`crates`] those for crates, and [`modules`] those for modules.
 
 mod crates;
+mod links;
 mod modules;
 mod text;
+
+use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
 
@@ -16,6 +19,7 @@ use crate::source;
 pub(crate) fn run() -> Result<()> {
     let root = source::root();
     let mut faults = Vec::new();
+    let mut pages = BTreeMap::new();
     let files = source::tracked_files(&root)?;
     for file in &files {
         let bytes =
@@ -23,7 +27,11 @@ pub(crate) fn run() -> Result<()> {
         // Ignores binary files.
         let Ok(text) = String::from_utf8(bytes) else { continue };
         text::check(&file.to_string_lossy(), &text, &mut faults)?;
+        if file.extension().is_some_and(|extension| extension == "md") {
+            pages.insert(file.clone(), text);
+        }
     }
+    links::check(&pages, &files, &mut faults);
     modules::check(&root, &files, &mut faults)?;
     crates::check(&root, &mut faults)?;
     if faults.is_empty() {

@@ -1,4 +1,10 @@
-//! Rules for the modules of a crate: the allowed imports, and no cycles.
+//! Rules for the modules of each crate: no import cycles, and the order of the modules in `core` and `broker`.
+//!
+//! At every level of nesting, modules with the same parent must not import each other, directly or through other such modules. A module
+//! counts together with its inner modules. An import is a `use`, or a path that starts with `crate` or `super`, also in a macro. It counts
+//! for the module that defines the item, however many re-exports lie between.
+//!
+//! A module and its own inner modules may use each other, because they are one unit. Code for tests and method calls are not checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,7 +17,7 @@ use crate::source::{self, is_punct};
 /// The name of this file, for messages.
 const THIS_FILE: &str = "xtask/src/tidy/modules.rs";
 
-/// The modules of each crate. A module can only import modules before it.
+/// The top modules of the large crates. A module can only import modules before it.
 const ORDER: [(&str, &str); 2] = [
     (
         "core",
@@ -24,22 +30,29 @@ const ORDER: [(&str, &str); 2] = [
     ),
 ];
 
+const ITEM_KEYWORDS: [&str; 7] = ["struct", "enum", "trait", "type", "fn", "const", "static"];
+
 /// Adds all violations to `faults`.
 ///
 /// # Errors
 /// If a file cannot be read or is not valid Rust.
 pub(crate) fn check(root: &Path, files: &[PathBuf], faults: &mut Vec<String>) -> Result<()> {
-    for (name, order) in ORDER {
-        let source = Path::new("crates").join(name).join("src");
-        let mut modules = Modules::default();
-        for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
-            if let Ok(inner) = file.strip_prefix(&source) {
-                let text = std::fs::read_to_string(root.join(file))
-                    .with_context(|| format!("cannot read {}", file.display()))?;
-                modules.add(module_of(inner), &source::tokens(&text)?);
-            }
-        }
-        modules.check(name, &order.split(' ').collect::<Vec<_>>(), faults);
+    let is_root =
+        |folder: &Path| ["lib.rs", "main.rs"].iter().any(|name| root.join(folder).join(name).is_file());
+    let mut crates: BTreeMap<&Path, Modules> = BTreeMap::new();
+    for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
+        let folder = file.ancestors().find(|folder| is_root(folder));
+        let Some(folder) = folder.filter(|folder| !folder.iter().any(|part| part == "tests")) else {
+            continue;
+        };
+        let text = std::fs::read_to_string(root.join(file))
+            .with_context(|| format!("cannot read {}", file.display()))?;
+        crates.entry(folder).or_default().add(module_of(file.strip_prefix(folder)?), &source::tokens(&text)?);
+    }
+    for (folder, modules) in crates {
+        let order = ORDER.iter().filter(|(name, _)| folder == Path::new("crates").join(name).join("src"));
+        let order: Vec<&str> = order.flat_map(|(_, order)| order.split(' ')).collect();
+        modules.check(&folder.to_string_lossy(), &order, faults);
     }
     Ok(())
 }
@@ -47,11 +60,11 @@ pub(crate) fn check(root: &Path, files: &[PathBuf], faults: &mut Vec<String>) ->
 /// The names from the root of the crate, for example `["network", "handshake"]`. A module is sorted before its inner modules.
 type ModulePath = Vec<String>;
 
-/// The module path of a file: `network::handshake` for `network/handshake.rs`. `mod.rs` and `lib.rs` have the path of their folder.
+/// The module path of a file: `network::handshake` for `network/handshake.rs`. `mod.rs`, `lib.rs` and `main.rs` stand for their folder.
 fn module_of(file: &Path) -> ModulePath {
     let mut path: ModulePath =
         file.with_extension("").iter().map(|part| part.to_string_lossy().into_owned()).collect();
-    path.pop_if(|last| last == "mod" || last == "lib");
+    path.pop_if(|last| ["mod", "lib", "main"].contains(&last.as_str()));
     path
 }
 
@@ -63,6 +76,10 @@ struct Modules {
     tests: BTreeSet<ModulePath>,
     /// The names that a module imports. Other modules can use them through it.
     names: BTreeMap<(ModulePath, String), ModulePath>,
+    /// The imports with `*`: the importing module and the imported one.
+    globs: BTreeSet<(ModulePath, ModulePath)>,
+    /// The paths of the items that the modules define.
+    items: BTreeSet<ModulePath>,
     /// The importing module and the imported item.
     imports: BTreeSet<(ModulePath, ModulePath)>,
 }
@@ -111,6 +128,9 @@ impl Modules {
                         self.import(module, &path);
                     }
                 }
+                TokenTree::Ident(ident) if ITEM_KEYWORDS.iter().any(|keyword| ident == keyword) => {
+                    self.items.extend(rest.get(1).map(|name| [&module[..], &[name.to_string()]].concat()));
+                }
                 TokenTree::Group(group) => {
                     if !is_test {
                         self.read(module, &group.stream());
@@ -129,7 +149,10 @@ impl Modules {
         let mut path = before.to_vec();
         path.extend(path_at(tree));
         match tree.last() {
-            Some(TokenTree::Punct(_)) => self.import(module, &path),
+            Some(TokenTree::Punct(_)) => {
+                self.import(module, &path);
+                self.globs.extend(self.absolute(module, &path).map(|target| (module.clone(), target)));
+            }
             Some(TokenTree::Group(group)) => {
                 let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
                 for part in tokens.split(|token| is_punct(Some(token), ',')) {
@@ -175,13 +198,22 @@ impl Modules {
         for _ in 0..10 {
             let inside = (0..=item.len()).rev().find(|len| self.all.contains(&item[..*len]));
             let (module, rest) = item.split_at(inside.unwrap_or_default());
-            let alias = rest.first().and_then(|name| self.names.get(&(module.to_vec(), name.clone())));
-            match alias {
-                Some(target) if *target != item => item = [&target[..], &rest[1..]].concat(),
+            match rest.first().and_then(|name| self.imported_item(module, name)) {
+                Some(target) if target != item => item = [&target[..], &rest[1..]].concat(),
                 _ => return module.to_vec(),
             }
         }
         item
+    }
+
+    /// The item that `module` imports under this name.
+    fn imported_item(&self, module: &[String], name: &str) -> Option<ModulePath> {
+        self.names.get(&(module.to_vec(), name.to_owned())).cloned().or_else(|| {
+            let globs = self.globs.iter().filter(|(importer, _)| importer == module);
+            globs
+                .map(|(_, from)| [&from[..], &[name.to_owned()]].concat())
+                .find(|item| self.items.contains(item))
+        })
     }
 
     /// Imports between sibling modules, including those of their inner modules. The value is an example.
@@ -202,7 +234,7 @@ impl Modules {
         let place = |module: &str| order.iter().position(|listed| *listed == module);
         let imports = self.siblings();
         for module in self.all.iter().filter(|module| module.len() == 1 && !self.tests.contains(*module)) {
-            if place(&module[0]).is_none() {
+            if !order.is_empty() && place(&module[0]).is_none() {
                 faults.push(format!("{name}: the module {} is missing in ORDER: add it after all modules that it imports, in {THIS_FILE}", module[0]));
             }
         }
@@ -211,7 +243,7 @@ impl Modules {
                 faults.push(format!(
                     "{name}: {from} must not import {to}, which is a higher module: {example}"
                 ));
-            } else if from.contains("::") && imports_indirectly(to, from, &imports) {
+            } else if place(from).is_none() && imports_indirectly(to, from, &imports) {
                 faults.push(format!(
                     "{name}: {from} and {to} import each other, directly or through other modules: {example}"
                 ));
@@ -307,6 +339,21 @@ mod tests {
             ("a/d.rs", "use super::B;"),
         ];
         assert_eq!(violations(&files, &["a"]).len(), 3);
+    }
+
+    #[test]
+    fn cycle_is_reported_in_a_crate_without_an_order() {
+        for (export, count) in [("pub use b::B;", 2), ("pub use b::*;", 2), ("pub struct B;", 0)] {
+            let files = [
+                ("main.rs", export),
+                ("a/inner.rs", "fn f(_: crate::B) {}"),
+                ("a.rs", "mod inner; pub struct A;"),
+                ("b.rs", "use super::a::A; pub struct B;"),
+            ];
+            let faults = violations(&files, &[]);
+            assert_eq!(faults.len(), count, "{export}: {faults:?}");
+            assert!(faults.iter().all(|fault| fault.contains("import each other")), "{faults:?}");
+        }
     }
 
     #[test]
