@@ -6,8 +6,9 @@ use milena::consumer::RebalanceListener;
 use milena::properties::ClientKind;
 use milena::{Admin, Consumer, ErrorKind, GroupConsumer, Producer, ShareConsumer, TransactionalProducer};
 
-use crate::args::{Global, Properties, Property};
+use crate::args::{Global, Properties};
 use crate::cluster::Cluster;
+use crate::settings::Property;
 use crate::signals::Stop;
 use crate::silence::{self, Limit};
 use crate::{Outcome, usage_error};

@@ -1,12 +1,13 @@
-//! The settings of the command's clients: a properties file (`-F`), and references to secrets in values.
+//! The settings of the command's clients: a [`Property`], a properties file (`-F`), and references to secrets in values.
 
+use std::fmt;
 use std::path::Path;
+use std::str::FromStr;
 
 use anyhow::{Context as _, bail};
 use milena::properties::{self, ClientKind, ConfigProviders};
-use zeroize::Zeroizing;
+use zeroize::{Zeroize as _, Zeroizing};
 
-use crate::args::Property;
 use crate::say;
 
 /// Ignoring a setting with such a prefix could make a connection less secure than the file asks for.
@@ -23,6 +24,49 @@ const LOGIN_SETTINGS: [&str; 5] = [
     "ssl.truststore.type",
     "ssl.truststore.certificates",
 ];
+
+/// A setting with its Kafka name.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Property {
+    pub(crate) key: String,
+    pub(crate) value: String,
+}
+
+impl Property {
+    pub(crate) fn new(key: &str, value: &str) -> Self {
+        Self { key: key.to_owned(), value: value.to_owned() }
+    }
+
+    /// Whether this setting turns on TLS or a login.
+    pub(crate) fn is_secure_protocol(&self) -> bool {
+        self.key == "security.protocol" && !self.value.eq_ignore_ascii_case("PLAINTEXT")
+    }
+}
+
+impl Drop for Property {
+    /// The value may be a secret (security_33).
+    fn drop(&mut self) {
+        self.value.zeroize();
+    }
+}
+
+impl fmt::Debug for Property {
+    /// The value may be a secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}=[hidden]", self.key)
+    }
+}
+
+impl FromStr for Property {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.split_once('=') {
+            Some((key, value)) if !key.trim().is_empty() => Ok(Self::new(key.trim(), value.trim())),
+            _ => Err("expected key=value".to_owned()),
+        }
+    }
+}
 
 /// The properties file of a Java client. It may have settings of several kinds of clients.
 #[derive(Clone, Debug, Default)]
@@ -188,5 +232,14 @@ mod tests {
             format!("{error:#}"),
             "cannot resolve ${env:MILENA_UNSET}: the variable is not set, or not UTF-8"
         );
+    }
+
+    #[test]
+    fn properties() {
+        let property: Property = "a.b = c=d".parse().unwrap();
+        assert_eq!((property.key.as_str(), property.value.as_str()), ("a.b", "c=d"));
+        assert!("a.b".parse::<Property>().is_err());
+        assert!("=c".parse::<Property>().is_err());
+        assert_eq!("a=".parse::<Property>().unwrap().value, "");
     }
 }

@@ -13,11 +13,11 @@ use milena::properties::ClientKind;
 use milena_broker::{EmbeddedCluster, FsyncPolicy};
 use milena_ui::{AccessConfig, ClusterConfig, ControlSocket, UiServer};
 
-use crate::args::{Global, Property, UiArgs};
+use crate::args::{Global, UiArgs};
 use crate::cluster::Cluster;
 use crate::cluster_cmd::{ControlServer, SocketFiles, short_dir};
 use crate::output::Sink;
-use crate::settings::SettingsFile;
+use crate::settings::{Property, SettingsFile};
 use crate::signals::Stop;
 use crate::{Outcome, data_dir, incident, say, usage_error};
 

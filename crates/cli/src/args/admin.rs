@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use milena::admin::ConfigResource;
 
+use super::Properties;
 use super::acls::required;
 use super::groups::{TopicSelector, duration};
 use super::property::setting;
-use super::{Properties, Property};
+use crate::settings::Property;
 
 const CONFIG_EXAMPLES: &str = "\
 Examples:

@@ -5,7 +5,8 @@ use clap::Args;
 use milena_broker::FsyncPolicy;
 use milena_protocol::host_port::bare_host;
 
-use super::property::{Property, SettingParser, setting};
+use super::property::{SettingParser, setting};
+use crate::settings::Property;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -32,7 +32,7 @@ pub(crate) use consume::ConsumeArgs;
 pub(crate) use metadata::MetadataArgs;
 pub(crate) use mirror::MirrorArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
-pub(crate) use property::{Properties, Property};
+pub(crate) use property::Properties;
 pub(crate) use topics::{CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicsCommand};
 pub(crate) use ui::UiArgs;
 pub(crate) use users::{PasswordArg, UserArgs, UsersCommand};

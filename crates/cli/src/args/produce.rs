@@ -3,9 +3,10 @@ use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
 
-use super::{Properties, Property};
+use super::Properties;
 use crate::input::{KeyRule, LineFormat};
 use crate::output::unescape;
+use crate::settings::Property;
 
 const EXAMPLES: &str = "\
 Examples:

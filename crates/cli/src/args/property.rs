@@ -1,60 +1,14 @@
 //! `-X key=value`.
 
 use std::ffi::OsStr;
-use std::fmt;
-use std::str::FromStr;
 
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Args, Command};
 use milena::properties::{ClientKind, clients_of};
-use zeroize::Zeroize as _;
 
 use crate::in_one_line;
-use crate::settings::resolve;
-
-/// A setting with its Kafka name.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Property {
-    pub(crate) key: String,
-    pub(crate) value: String,
-}
-
-impl Property {
-    pub(crate) fn new(key: &str, value: &str) -> Self {
-        Self { key: key.to_owned(), value: value.to_owned() }
-    }
-
-    /// Whether this setting turns on TLS or a login.
-    pub(crate) fn is_secure_protocol(&self) -> bool {
-        self.key == "security.protocol" && !self.value.eq_ignore_ascii_case("PLAINTEXT")
-    }
-}
-
-impl Drop for Property {
-    /// The value may be a secret (security_33).
-    fn drop(&mut self) {
-        self.value.zeroize();
-    }
-}
-
-impl fmt::Debug for Property {
-    /// The value may be a secret.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}=[hidden]", self.key)
-    }
-}
-
-impl FromStr for Property {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once('=') {
-            Some((key, value)) if !key.trim().is_empty() => Ok(Self::new(key.trim(), value.trim())),
-            _ => Err("expected key=value".to_owned()),
-        }
-    }
-}
+use crate::settings::{Property, resolve};
 
 /// The option `-X`, which may be repeated.
 #[derive(Debug, Clone, Default, Args)]
@@ -102,18 +56,4 @@ pub(super) fn setting(text: &str) -> Result<Property, String> {
     let property: Property = text.parse()?;
     let value = resolve(&property.value).map_err(|error| in_one_line(&error))?;
     Ok(Property { key: property.key.clone(), value })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn properties() {
-        let property: Property = "a.b = c=d".parse().unwrap();
-        assert_eq!((property.key.as_str(), property.value.as_str()), ("a.b", "c=d"));
-        assert!("a.b".parse::<Property>().is_err());
-        assert!("=c".parse::<Property>().is_err());
-        assert_eq!("a=".parse::<Property>().unwrap().value, "");
-    }
 }

@@ -2,8 +2,9 @@ use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
 
+use super::Properties;
 use super::admin::{AlterTopicArgs, ReassignArgs, TopicName};
-use super::{Properties, Property};
+use crate::settings::Property;
 
 /// List, create, describe, change, move and delete topics
 #[derive(Debug, Subcommand)]

@@ -15,10 +15,11 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::{Printer, setting};
-use crate::args::{ConsumeArgs, Global, Property};
+use crate::args::{ConsumeArgs, Global};
 use crate::client::{self, Scope, topic_error};
 use crate::cluster::Cluster;
 use crate::output::partition_list;
+use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
 

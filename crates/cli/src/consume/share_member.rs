@@ -11,11 +11,12 @@ use tokio::time::timeout;
 
 use super::Printer;
 use super::member::{CLOSE_TIMEOUT, tolerate};
+use crate::args::ConsumeArgs;
 use crate::args::groups::TopicSelector;
-use crate::args::{ConsumeArgs, Property};
 use crate::client::{self, Scope};
 use crate::cluster::Cluster;
 use crate::offsets::{Offsets, log_ranges, select_partitions};
+use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
 

@@ -32,11 +32,12 @@ use milena::consumer::StartAt;
 use milena::properties::ClientKind;
 use milena::{Admin, Consumer, TopicPartition};
 
-use crate::args::{Global, MirrorArgs, Property};
+use crate::args::{Global, MirrorArgs};
 use crate::client::{self, Scope};
 use crate::cluster::Cluster;
 use crate::offsets::Offsets;
 use crate::output::{count, print};
+use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say};
 

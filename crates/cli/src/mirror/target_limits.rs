@@ -1,8 +1,11 @@
-//! [`TargetLimits`]: the records that a topic in the target is known to accept.
+//! [`TargetLimits`]: the records that a topic in the target is known to accept, and the [`TopicSettings`] that decide it.
 
-use milena::ConsumerRecord;
+use std::collections::BTreeMap;
+use std::str::FromStr;
 
-use super::target_topics::TopicSettings;
+use milena::{Admin, ConsumerRecord, ErrorKind};
+
+use crate::client::retry_while_topic_unknown;
 
 /// The default of max.message.bytes.
 const DEFAULT_BATCH_SIZE_MAX: usize = (1 << 20) + 12;
@@ -12,6 +15,36 @@ const BATCH_OVERHEAD: usize = 128;
 const RECORD_OVERHEAD: usize = 40;
 /// Covers the time until a batch arrives, and the difference between the clocks.
 const CLOCK_MARGIN_MS: i64 = 60_000;
+pub(super) const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+
+/// The values of a topic's settings, by their names.
+pub(super) struct TopicSettings(BTreeMap<String, String>);
+
+impl TopicSettings {
+    /// Returns `None` if the user may not read them. The copy works without this permission.
+    pub(super) async fn read(admin: &Admin, topic: &str) -> anyhow::Result<Option<Self>> {
+        retry_while_topic_unknown(async || match admin.describe_topic_configs(topic).await {
+            Err(error) if error.kind() == ErrorKind::NotAuthorized => Ok(None),
+            settings => {
+                let values = settings?.into_iter().filter_map(|setting| Some((setting.name, setting.value?)));
+                Ok(Some(Self(values.collect())))
+            }
+        })
+        .await
+    }
+
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Option<T> {
+        self.0.get(name)?.parse().ok()
+    }
+
+    pub(super) fn is_compacted(&self) -> bool {
+        self.0.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    pub(super) fn has_log_append_time(&self) -> bool {
+        self.0.get(TIMESTAMP_TYPE).is_some_and(|kind| kind == "LogAppendTime")
+    }
+}
 
 pub(super) enum TargetLimits {
     /// From the topic's settings. The times are in milliseconds.

@@ -1,15 +1,13 @@
 //! Creates and checks the topics in the target.
 
 use std::collections::BTreeMap;
-use std::str::FromStr;
 
 use anyhow::{Context as _, ensure};
 use milena::admin::{NewTopic, TopicDescription};
 use milena::metadata::Uuid;
 use milena::{Admin, ErrorKind};
 
-use super::target_limits::TargetLimits;
-use crate::client::retry_while_topic_unknown;
+use super::target_limits::{TIMESTAMP_TYPE, TargetLimits, TopicSettings};
 use crate::say;
 
 /// The settings that describe a topic's data. Others, such as min.insync.replicas, depend on the cluster.
@@ -25,36 +23,6 @@ const COPIED_SETTINGS: [&str; 8] = [
 ];
 /// These are copied also if they have Kafka's default, because the default of the target may keep less.
 const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
-const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-
-/// The values of a topic's settings, by their names.
-pub(super) struct TopicSettings(BTreeMap<String, String>);
-
-impl TopicSettings {
-    /// Returns `None` if the user may not read them. The copy works without this permission.
-    pub(super) async fn read(admin: &Admin, topic: &str) -> anyhow::Result<Option<Self>> {
-        retry_while_topic_unknown(async || match admin.describe_topic_configs(topic).await {
-            Err(error) if error.kind() == ErrorKind::NotAuthorized => Ok(None),
-            settings => {
-                let values = settings?.into_iter().filter_map(|setting| Some((setting.name, setting.value?)));
-                Ok(Some(Self(values.collect())))
-            }
-        })
-        .await
-    }
-
-    pub(super) fn number<T: FromStr>(&self, name: &str) -> Option<T> {
-        self.0.get(name)?.parse().ok()
-    }
-
-    pub(super) fn is_compacted(&self) -> bool {
-        self.0.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
-    }
-
-    pub(super) fn has_log_append_time(&self) -> bool {
-        self.0.get(TIMESTAMP_TYPE).is_some_and(|kind| kind == "LogAppendTime")
-    }
-}
 
 /// Creates the missing topics. Returns the limits of each topic in the target.
 pub(super) async fn prepare(

@@ -16,8 +16,8 @@ use super::checkpoint::MirrorCheckpoint;
 use super::resume::MirroredPartitions;
 use super::target_limits::{TargetLimits, count_fitting, payload_size};
 use super::{Side, now_millis};
-use crate::args::Property;
 use crate::client;
+use crate::settings::Property;
 
 const BATCH_SIZE: usize = 512 << 10;
 /// The maximum number of partitions with a batch in flight.

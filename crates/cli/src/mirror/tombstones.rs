@@ -10,7 +10,7 @@ use milena::{ConsumerRecord, TopicPartition};
 
 use super::range_reader::RangeReader;
 use super::resume::MirroredPartitions;
-use super::target_topics::TopicSettings;
+use super::target_limits::TopicSettings;
 use super::{Side, now_millis};
 use crate::offsets::list_offsets;
 use crate::output::count;

@@ -9,10 +9,10 @@ use milena::{Admin, TransactionalProducer};
 use super::End;
 use super::pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, LineLimits, Pipeline};
 use super::totals::records;
-use crate::args::Property;
 use crate::client::{self, Scope};
 use crate::cluster::Cluster;
 use crate::output::count;
+use crate::settings::Property;
 
 const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
