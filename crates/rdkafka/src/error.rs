@@ -5,8 +5,8 @@ use std::fmt;
 
 use milena::ErrorKind;
 
-pub use crate::types::RDKafkaErrorCode;
-use crate::types::{RDKafkaConfRes, RDKafkaRespErr};
+pub use crate::enums::RDKafkaErrorCode;
+use crate::enums::{RDKafkaConfRes, RDKafkaRespErr};
 
 /// The result type of this crate.
 pub type KafkaResult<T> = Result<T, KafkaError>;

@@ -26,10 +26,11 @@ pub mod older;
 pub mod producer;
 pub mod statistics;
 pub mod topic_partition_list;
-pub mod types;
 pub mod util;
 
 mod background;
+mod context;
+mod enums;
 mod notifier;
 
 pub use client::ClientContext;
@@ -38,6 +39,12 @@ pub use message::{Message, Timestamp};
 pub use statistics::Statistics;
 pub use topic_partition_list::{Offset, TopicPartitionList};
 pub use util::IntoOpaque;
+
+/// The types that rdkafka takes from `rdkafka-sys`.
+pub mod types {
+    pub use crate::client::NativeClient as RDKafka;
+    pub use crate::enums::*;
+}
 
 /// Conversions of `rdkafka-sys`.
 pub mod helpers {

@@ -4,7 +4,7 @@ use milena::ErrorCode;
 use milena_protocol::messages::MetadataResponse;
 use milena_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition};
 
-use crate::types::RDKafkaRespErr;
+use crate::enums::RDKafkaRespErr;
 
 fn error_of(code: ErrorCode) -> Option<RDKafkaRespErr> {
     (!code.is_ok()).then(|| RDKafkaRespErr::of(code.0))

@@ -17,12 +17,11 @@ use milena_protocol::messages::{ApiVersionsRequest, MetadataRequest, MetadataRes
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::ClientContext;
 use crate::background::LazyRuntime;
+use crate::context::{ClientContext, DefaultProducerContext};
+use crate::enums::{RDKafkaApiKey, RDKafkaRespErr};
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode, code_of};
 use crate::notifier::block_on;
-use crate::producer::DefaultProducerContext;
-use crate::types::{RDKafkaApiKey, RDKafkaRespErr};
 
 static BROKERS: LazyRuntime = LazyRuntime::new("milena-mock");
 

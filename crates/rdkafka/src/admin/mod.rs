@@ -19,8 +19,8 @@ pub use topics::{NewPartitions, NewTopic, PartitionAssignment, TopicReplication}
 
 use crate::client::{Client, DefaultClientContext, EventQueue, lookups};
 use crate::config::{FromClientConfig, FromClientConfigAndContext};
+use crate::enums::{RDKafkaRespErr, RDKafkaType};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
-use crate::types::{RDKafkaRespErr, RDKafkaType};
 use crate::util::Timeout;
 use crate::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 

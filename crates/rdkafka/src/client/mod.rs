@@ -14,7 +14,6 @@ mod snapshot;
 mod tokens;
 mod traffic;
 
-use std::error::Error;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -27,7 +26,6 @@ use milena::consumer::GroupControl;
 use milena::metadata::RefreshReason;
 use milena_core::client::ClientHandle;
 use parking_lot::Mutex;
-pub use tokens::OAuthToken;
 use tokens::TokenRequests;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -36,55 +34,12 @@ use tracing as logger;
 use traffic::{TrafficTotals, debug_contexts};
 
 use crate::config::{NativeClientConfig, RDKafkaLogLevel};
+pub use crate::context::{ClientContext, DefaultClientContext, OAuthToken};
+use crate::enums::RDKafkaType;
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
 use crate::mocking::{MockBrokers, MockCluster};
 use crate::notifier::block_on;
-use crate::types::RDKafkaType;
 use crate::{ClientConfig, Statistics, background};
-
-/// The callbacks that all clients have.
-pub trait ClientContext: Send + Sync {
-    /// Whether the client gets its tokens from [`generate_oauth_token`](Self::generate_oauth_token).
-    const ENABLE_REFRESH_OAUTH_TOKEN: bool = false;
-
-    /// Receives a line of the client's log. By default, logs it with the target `librdkafka`.
-    fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        match level {
-            RDKafkaLogLevel::Debug => logger::debug!(target: "librdkafka", "{facility}: {text}"),
-            RDKafkaLogLevel::Info | RDKafkaLogLevel::Notice => {
-                logger::info!(target: "librdkafka", "{facility}: {text}");
-            }
-            RDKafkaLogLevel::Warning => logger::warn!(target: "librdkafka", "{facility}: {text}"),
-            _ => logger::error!(target: "librdkafka", "{facility}: {text}"),
-        }
-    }
-
-    /// Receives the statistics every statistics.interval.ms. By default, logs them.
-    fn stats(&self, statistics: Statistics) {
-        logger::info!(target: "rdkafka::client", "{statistics:?}");
-    }
-
-    /// Receives the statistics as JSON. By default, passes them to [`stats`](Self::stats).
-    fn stats_raw(&self, json: &[u8]) {
-        serde_json::from_slice(json).into_iter().for_each(|statistics| self.stats(statistics));
-    }
-
-    /// Receives an error that belongs to no call. By default, logs it.
-    fn error(&self, error: KafkaError, reason: &str) {
-        logger::error!(target: "rdkafka::client", "{error}: {reason}");
-    }
-
-    /// Returns a new token. It gets the value of sasl.oauthbearer.config, and may block.
-    fn generate_oauth_token(&self, _config: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
-        Err("the context does not implement `generate_oauth_token`".into())
-    }
-}
-
-/// A context that only logs.
-#[derive(Clone, Debug, Default)]
-pub struct DefaultClientContext;
-
-impl ClientContext for DefaultClientContext {}
 
 /// A client without its context.
 pub struct NativeClient {

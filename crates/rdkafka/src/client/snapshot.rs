@@ -4,9 +4,9 @@ use milena::metadata::{MetadataView, MetadataWatch, Node};
 use milena::metrics::Metrics;
 
 use super::NativeClient;
+use crate::enums::RDKafkaType;
 use crate::statistics::{Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition};
 use crate::topic_partition_list::NO_OFFSET;
-use crate::types::RDKafkaType;
 use crate::util::current_time_millis;
 
 impl NativeClient {

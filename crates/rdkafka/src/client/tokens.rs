@@ -12,18 +12,8 @@ use milena::security::{Token, TokenProvider};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::ClientContext;
+use crate::context::ClientContext;
 use crate::notifier::Notifier;
-
-/// A token for OAUTHBEARER.
-pub struct OAuthToken {
-    /// The token.
-    pub token: String,
-    /// The user. Brokers take it from the token instead.
-    pub principal_name: String,
-    /// When the token expires, in milliseconds since the Unix epoch.
-    pub lifetime_ms: i64,
-}
 
 pub(crate) struct TokenRequests {
     /// sasl.oauthbearer.config.

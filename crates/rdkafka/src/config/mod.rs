@@ -15,22 +15,9 @@ use std::fmt;
 
 pub use properties::NativeClientConfig;
 
-use crate::client::ClientContext;
+use crate::context::ClientContext;
+pub use crate::context::RDKafkaLogLevel;
 use crate::error::KafkaResult;
-
-/// The levels of syslog.
-#[derive(Clone, Copy, Debug)]
-#[allow(missing_docs, reason = "RFC 5424 defines them")]
-pub enum RDKafkaLogLevel {
-    Emerg,
-    Alert,
-    Critical,
-    Error,
-    Warning,
-    Notice,
-    Info,
-    Debug,
-}
 
 /// The properties of a client. They are checked when the client is created.
 #[derive(Clone)]

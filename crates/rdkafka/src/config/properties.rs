@@ -14,8 +14,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use super::printable;
+use crate::enums::RDKafkaConfRes::{RD_KAFKA_CONF_INVALID, RD_KAFKA_CONF_UNKNOWN};
 use crate::error::{KafkaError, KafkaResult};
-use crate::types::RDKafkaConfRes::{RD_KAFKA_CONF_INVALID, RD_KAFKA_CONF_UNKNOWN};
 use crate::util::UNLIMITED;
 
 static PROPERTIES: LazyLock<BTreeMap<&str, Property>> = LazyLock::new(|| {

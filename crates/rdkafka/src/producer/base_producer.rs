@@ -24,11 +24,11 @@ use super::{
 };
 use crate::client::Client;
 use crate::config::{FromClientConfig, FromClientConfigAndContext};
+use crate::enums::RDKafkaType;
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
 pub use crate::message::DeliveryResult;
 use crate::message::ToBytes;
 use crate::notifier::{Notifier, block_on};
-use crate::types::RDKafkaType;
 use crate::util::Timeout;
 use crate::{ClientConfig, IntoOpaque};
 

@@ -21,6 +21,7 @@ pub use future_producer::{DeliveryFuture, FutureProducer, FutureRecord};
 
 use crate::client::Client;
 use crate::consumer::ConsumerGroupMetadata;
+pub use crate::context::DefaultProducerContext;
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use crate::util::Timeout;
 use crate::{ClientContext, IntoOpaque, TopicPartitionList};
@@ -59,12 +60,6 @@ impl Partitioner for NoCustomPartitioner {
         PARTITION_UA
     }
 }
-
-/// A context that ignores the results of records.
-#[derive(Clone)]
-pub struct DefaultProducerContext;
-
-impl ClientContext for DefaultProducerContext {}
 
 impl ProducerContext for DefaultProducerContext {
     type DeliveryOpaque = ();

@@ -6,8 +6,6 @@ mod error_code;
 
 pub use error_code::{RDKafkaErrorCode, RDKafkaRespErr};
 
-pub use crate::client::NativeClient as RDKafka;
-
 /// Whether a property was accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RDKafkaConfRes {

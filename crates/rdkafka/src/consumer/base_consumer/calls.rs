@@ -10,9 +10,9 @@ use milena::{TopicPartition, engines};
 use milena_core::consumer::RecordOrigin;
 use milena_core::producer::{ConsumedOffset, TransactionOffsets};
 
-use super::member::ConsumerCore;
 use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext};
 use crate::client::Client;
+use crate::consumer::member::ConsumerCore;
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use crate::groups::GroupList;
 use crate::message::BorrowedMessage;
