@@ -13,6 +13,7 @@
 mod app;
 mod cluster;
 mod config;
+pub mod control;
 mod faults;
 mod groups;
 mod http;

@@ -1,10 +1,9 @@
-//! The control socket: its location and its messages.
+//! The control socket: its location and its requests. `milena_ui::control` has its responses.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::args::ClusterCommand;
@@ -39,33 +38,6 @@ impl ControlRequest {
         let for_ms = serde_json::from_value(fields.remove("for_ms").unwrap_or_default())?;
         Ok(Self::Execute { command: serde_json::from_value(fields.into())?, for_ms })
     }
-}
-
-/// The response to a command.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Answer {
-    pub(super) ok: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) error: Option<String>,
-    /// A hint for the user after a successful command.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) note: Option<String>,
-    /// The result of `status`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) brokers: Vec<Broker>,
-}
-
-/// The state of a broker.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Broker {
-    pub(super) broker: i32,
-    pub(super) address: String,
-    pub(super) state: String,
-    pub(super) controller: bool,
-    pub(super) leads: usize,
-    #[serde(default)]
-    pub(super) failed_disk: bool,
-    pub(super) faults: Vec<String>,
 }
 
 /// The location of a cluster's control socket. It is in the data directory if the path is short enough. Otherwise it is in a new temporary

@@ -4,10 +4,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use milena_broker::{EmbeddedCluster, FaultGuard, FsyncPolicy, Intercept, InterceptAction};
+use milena_ui::control::{ClusterReport, ControlResponse, ReportedBroker, ReportedClient, ReportedPartition};
 use parking_lot::Mutex;
-use serde_json::{Value, json};
 
-use super::control::{Answer, Broker};
 use super::journal::{FaultJournal, now_ms};
 use crate::args::{ActionArg, ClusterCommand as Command, intercepted_api};
 
@@ -35,7 +34,7 @@ impl Executor {
         self: &Arc<Self>,
         command: Command,
         for_ms: Option<u64>,
-    ) -> Result<Answer, String> {
+    ) -> Result<ControlResponse, String> {
         if for_ms.is_some() && !command.is_fault() {
             return Err("only a fault can have a duration: leave --for (for_ms) out".to_owned());
         }
@@ -53,7 +52,11 @@ impl Executor {
         } else {
             self.journal.lock().end_by(&command);
         }
-        Ok(Answer { note: is_unseen.then(|| NO_FSYNC.to_owned()), brokers, ..Answer::default() })
+        Ok(ControlResponse {
+            note: is_unseen.then(|| NO_FSYNC.to_owned()),
+            brokers,
+            ..ControlResponse::default()
+        })
     }
 
     async fn end_later(self: Arc<Self>, id: u64, delay: Duration) {
@@ -72,39 +75,37 @@ impl Executor {
     }
 
     /// Returns a value that changes with the faults, and with the leaders and ISRs of `topic`. `None` if the cluster has ended.
-    pub(super) fn fingerprint(&self, topic: &str) -> Option<(u64, Vec<Value>)> {
+    pub(super) fn fingerprint(&self, topic: &str) -> Option<(u64, Vec<ReportedPartition>)> {
         let partitions = partitions(&*self.cluster.upgrade()?, topic);
         Some((self.journal.lock().version(), partitions))
     }
 
     /// Returns a line of `watch`. `None` if the cluster has ended.
-    pub(super) fn report(&self, topic: &str) -> Option<Value> {
+    pub(super) fn report(&self, topic: &str) -> Option<ClusterReport<Command>> {
         let cluster = self.cluster.upgrade()?;
         let millis = |time: Duration| time.as_secs_f64() * 1e3;
-        let clients = cluster.clients().into_iter().map(|client| {
-            json!({
-                "client_id": client.client_id,
-                "library": client.library,
-                "records": client.records,
-                "silence_ms": client.partition_silence.map(millis),
-                "total_silence_ms": client.total_silence.map(millis),
-            })
+        let clients = cluster.clients().into_iter().map(|client| ReportedClient {
+            client_id: client.client_id,
+            library: client.library,
+            records: client.records,
+            silence_ms: client.partition_silence.map(millis),
+            total_silence_ms: client.total_silence.map(millis),
         });
-        let faults = json!(self.journal.lock().latest());
-        Some(json!({
-            "at": now_ms(),
-            "brokers": status(&cluster),
-            "faults": faults,
-            "partitions": partitions(&cluster, topic),
-            "clients": clients.collect::<Value>(),
-        }))
+        let faults = self.journal.lock().latest();
+        Some(ClusterReport {
+            at: now_ms(),
+            brokers: status(&cluster),
+            faults,
+            partitions: partitions(&cluster, topic),
+            clients: clients.collect(),
+        })
     }
 }
 
-fn partitions(cluster: &EmbeddedCluster, topic: &str) -> Vec<Value> {
+fn partitions(cluster: &EmbeddedCluster, topic: &str) -> Vec<ReportedPartition> {
     let partition = |partition| {
         let isr = cluster.isr(topic, partition);
-        (!isr.is_empty()).then(|| json!({ "leader": cluster.leader(topic, partition), "isr": isr }))
+        (!isr.is_empty()).then(|| ReportedPartition { leader: cluster.leader(topic, partition), isr })
     };
     (0..MAX_WATCHED_PARTITIONS).map_while(partition).collect()
 }
@@ -161,8 +162,8 @@ async fn apply(cluster: &EmbeddedCluster, command: Command) -> Result<Option<Fau
     done.map_err(|error| error.to_string())
 }
 
-fn status(cluster: &EmbeddedCluster) -> Vec<Broker> {
-    let brokers = cluster.status().into_iter().map(|broker| Broker {
+fn status(cluster: &EmbeddedCluster) -> Vec<ReportedBroker> {
+    let brokers = cluster.status().into_iter().map(|broker| ReportedBroker {
         broker: broker.id,
         address: broker.bootstrap,
         state: broker.state.to_string(),

@@ -1,23 +1,16 @@
 //! [`FaultJournal`]: the active faults of a cluster, and the latest ones that have ended.
 
 use milena_broker::FaultGuard;
-use serde::Serialize;
+use milena_ui::control::ReportedFault;
 
 use crate::args::ClusterCommand as Command;
 
 /// The number of faults that `watch` reports.
 const REPORTED_FAULTS: usize = 100;
 
-/// A fault. Times are milliseconds since 1970.
-#[derive(Debug, Serialize)]
-pub(super) struct JournalEntry {
-    id: u64,
-    #[serde(flatten)]
-    command: Command,
-    began_at: i64,
-    ended_at: Option<i64>,
-    for_ms: Option<u64>,
-    #[serde(skip)]
+#[derive(Debug)]
+struct JournalEntry {
+    fault: ReportedFault<Command>,
     guard: Option<FaultGuard>,
 }
 
@@ -38,41 +31,35 @@ impl FaultJournal {
     ) -> u64 {
         self.end_by(&command);
         if self.entries.len() >= REPORTED_FAULTS
-            && let Some(oldest) = self.entries.iter().position(|entry| entry.ended_at.is_some())
+            && let Some(oldest) = self.entries.iter().position(|entry| entry.fault.ended_at.is_some())
         {
             self.entries.remove(oldest);
         }
         self.version += 1;
-        self.entries.push(JournalEntry {
-            id: self.version,
-            command,
-            began_at,
-            ended_at: None,
-            for_ms,
-            guard,
-        });
+        let fault = ReportedFault { id: self.version, command, began_at, ended_at: None, for_ms };
+        self.entries.push(JournalEntry { fault, guard });
         self.version
     }
 
     /// Ends the faults that `command` ends.
     pub(super) fn end_by(&mut self, command: &Command) {
-        self.end_where(|entry| is_ended_by(&entry.command, command));
+        self.end_where(|entry| is_ended_by(&entry.fault.command, command));
     }
 
     /// Ends a fault whose time is over. If that needs a command, returns the command instead.
     pub(super) fn expire(&mut self, id: u64) -> Option<Command> {
-        match self.entries.iter().find(|entry| entry.id == id)?.command {
+        match self.entries.iter().find(|entry| entry.fault.id == id)?.fault.command {
             Command::Kill { broker } | Command::Stop { broker } => Some(Command::Restart { broker }),
             Command::Pause { broker } => Some(Command::Resume { broker }),
             _ => {
-                self.end_where(|entry| entry.id == id);
+                self.end_where(|entry| entry.fault.id == id);
                 None
             }
         }
     }
 
     pub(super) fn is_active(&self, id: u64) -> bool {
-        self.entries.iter().any(|entry| entry.id == id && entry.ended_at.is_none())
+        self.entries.iter().any(|entry| entry.fault.id == id && entry.fault.ended_at.is_none())
     }
 
     /// Grows with each change.
@@ -80,14 +67,17 @@ impl FaultJournal {
         self.version
     }
 
-    pub(super) fn latest(&self) -> &[JournalEntry] {
-        &self.entries[self.entries.len().saturating_sub(REPORTED_FAULTS)..]
+    pub(super) fn latest(&self) -> Vec<ReportedFault<Command>> {
+        let older = self.entries.len().saturating_sub(REPORTED_FAULTS);
+        self.entries.iter().skip(older).map(|entry| entry.fault.clone()).collect()
     }
 
     fn end_where(&mut self, has_ended: impl Fn(&JournalEntry) -> bool) {
-        for entry in self.entries.iter_mut().filter(|entry| entry.ended_at.is_none() && has_ended(entry)) {
+        for entry in
+            self.entries.iter_mut().filter(|entry| entry.fault.ended_at.is_none() && has_ended(entry))
+        {
             drop(entry.guard.take());
-            entry.ended_at = Some(now_ms());
+            entry.fault.ended_at = Some(now_ms());
             self.version += 1;
         }
     }

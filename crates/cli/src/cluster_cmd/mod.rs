@@ -13,12 +13,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use milena_broker::{DataDirState, EmbeddedCluster};
+use milena_ui::control::{ControlResponse, ReportedBroker};
 use serde_json::{Value, json};
 
 pub(crate) use control::{SocketFiles, short_dir};
 pub(crate) use server::ControlServer;
 
-use self::control::{Answer, Broker};
 use crate::args::{ClusterArgs, ClusterCommand, Global};
 use crate::output::{Align, Sink, table};
 use crate::{Outcome, os, say};
@@ -58,7 +58,7 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
 }
 
 /// Sends a command and waits for the response. Blocks: a clean shutdown of a broker may take long.
-fn ask(dir: &Path, command: &Value) -> anyhow::Result<Answer> {
+fn ask(dir: &Path, command: &Value) -> anyhow::Result<ControlResponse> {
     let Some(socket) = wait_for_cluster(dir)? else {
         if EmbeddedCluster::broker_count_in(dir).is_some() {
             return Err(anyhow!(
@@ -122,7 +122,7 @@ fn no_cluster(dir: &Path) -> anyhow::Error {
     anyhow!("no cluster runs on {}: start one with `milena broker {options}`", dir.display())
 }
 
-fn brokers(brokers: &[Broker]) -> String {
+fn brokers(brokers: &[ReportedBroker]) -> String {
     let columns = [
         ("BROKER", Align::Right),
         ("ADDRESS", Align::Left),
@@ -145,6 +145,6 @@ fn brokers(brokers: &[Broker]) -> String {
     table(columns, rows)
 }
 
-fn lines(brokers: &[Broker]) -> String {
+fn lines(brokers: &[ReportedBroker]) -> String {
     brokers.iter().map(|broker| format!("{}\n", json!(broker))).collect()
 }

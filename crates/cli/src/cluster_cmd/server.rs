@@ -60,12 +60,13 @@ mod unix {
     use std::sync::Arc;
     use std::time::{Duration, Instant};
 
+    use milena_ui::control::ControlResponse;
     use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
     use tokio::net::unix::OwnedWriteHalf;
     use tokio::net::{UnixListener, UnixStream};
     use tokio::task::JoinSet;
 
-    use crate::cluster_cmd::control::{Answer, ControlRequest};
+    use crate::cluster_cmd::control::ControlRequest;
     use crate::cluster_cmd::executor::Executor;
 
     /// The maximum length of a command. All commands are much shorter.
@@ -111,8 +112,9 @@ mod unix {
                 Ok(ControlRequest::Execute { command, for_ms }) => executor.execute(command, for_ms).await,
                 Err(error) => Err(format!("not a command: {error}")),
             };
-            let answer = answer.unwrap_or_else(|error| Answer { error: Some(error), ..Answer::default() });
-            let answer = serde_json::to_string(&Answer { ok: answer.error.is_none(), ..answer })?;
+            let answer = answer
+                .unwrap_or_else(|error| ControlResponse { error: Some(error), ..ControlResponse::default() });
+            let answer = serde_json::to_string(&ControlResponse { ok: answer.error.is_none(), ..answer })?;
             write.write_all(format!("{answer}\n").as_bytes()).await?;
         }
     }
@@ -123,7 +125,7 @@ mod unix {
             let fingerprint = executor.fingerprint(topic);
             if fingerprint != reported || Instant::now() >= due_at {
                 let Some(report) = executor.report(topic) else { return Ok(()) };
-                write.write_all(format!("{report}\n").as_bytes()).await?;
+                write.write_all(format!("{}\n", serde_json::json!(report)).as_bytes()).await?;
                 (reported, due_at) = (fingerprint, Instant::now() + REPORT_INTERVAL);
             }
             tokio::time::sleep(CHECK_INTERVAL).await;

@@ -77,15 +77,10 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
 /// Adds what the metadata lacks: faults, failed disks, silent brokers, and min.insync.replicas of the topics with missing replicas.
 async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
     for state in broker_states(&app.config).await.unwrap_or_default() {
-        let words = state["faults"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .chain([&state["state"]])
-            .filter_map(Value::as_str);
-        let faults: Vec<_> = words.filter(|word| *word != "running").map(str::to_owned).collect();
+        let mut faults = state.faults;
+        faults.extend(Some(state.state).filter(|word| word != "running"));
         snapshot.health.has_faults |= !faults.is_empty();
-        if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state["broker"] == broker.id) {
+        if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state.broker == broker.id) {
             broker.faults = faults;
         }
     }

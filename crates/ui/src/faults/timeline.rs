@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::control::{ClusterReport, ReportedFault};
 use super::probe::Waits;
+use crate::control::{ClusterReport, ReportedFault};
 
 /// The faults that leave a leader unable to work, although the controller has not replaced it yet.
 const SILENCING: [&str; 3] = ["kill", "pause", "black-hole"];
@@ -86,8 +86,9 @@ impl Timeline {
             let effects =
                 self.effects.entry(fault.id).or_insert_with(|| self.bands.iter().map(new_effect).collect());
             for (effect, partition) in effects.iter_mut().zip(partitions) {
-                let has_moved =
-                    effect.role == "leader" && partition.leader.is_some() && partition.leader != fault.broker;
+                let has_moved = effect.role == "leader"
+                    && partition.leader.is_some()
+                    && partition.leader != fault.command.broker;
                 if has_moved && fault.ended_at.is_none() {
                     effect.moved_at.get_or_insert(*at);
                 }
@@ -99,8 +100,8 @@ impl Timeline {
         let ClusterReport { at, faults, partitions, .. } = &self.report;
         let silencing = faults
             .iter()
-            .filter(|fault| fault.ended_at.is_none() && SILENCING.contains(&fault.command.as_str()));
-        let silent: Vec<i32> = silencing.filter_map(|fault| fault.broker).collect();
+            .filter(|fault| fault.ended_at.is_none() && SILENCING.contains(&fault.command.name.as_str()));
+        let silent: Vec<i32> = silencing.filter_map(|fault| fault.command.broker).collect();
         self.bands.resize_with(partitions.len(), VecDeque::new);
         for (band, partition) in self.bands.iter_mut().zip(partitions) {
             let leader = partition.leader.filter(|leader| !silent.contains(leader));
@@ -149,7 +150,7 @@ impl Timeline {
 
 /// Reads the band, because a clean shutdown is reported only after its leaders have moved.
 fn role_in(band: &VecDeque<BandSegment>, fault: &ReportedFault) -> &'static str {
-    match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.broker) {
+    match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.command.broker) {
         (Some(segment), Some(broker)) if segment.leader == Some(broker) => "leader",
         (Some(segment), Some(broker)) if segment.isr.contains(&broker) => "follower",
         _ => "none",

@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::control::{ClusterReport, ControlConnection};
+use super::control::ControlConnection;
 use super::probe::{PROBE_TOPIC, ProbeProducer, Waits};
 use super::timeline::Timeline;
 use crate::app::{App, AppState, now_ms};
+use crate::control::ClusterReport;
 use crate::http::ApiResult;
 
 const CHANNEL: &str = "faults";
