@@ -7,7 +7,7 @@
 //! |---|---|
 //! | topics and partitions | [`NewTopic`], [`TopicDescription`], [`OffsetSpec`], [`PartitionReassignment`] |
 //! | settings | [`ConfigResource`], [`ConfigAlteration`] |
-//! | groups | [`GroupListing`], [`GroupDescription`], [`GroupProgress`] |
+//! | groups | [`GroupListing`], [`GroupDescription`], [`GroupLag`], [`OffsetResetPlan`] |
 //! | transactions | [`TransactionListing`], [`ProducerDescription`] |
 //! | brokers and controllers | [`ClusterDescription`], [`LogDirDescription`], [`QuorumInfo`] |
 //! | rights, quotas and users | [`AclBinding`], [`QuotaEntity`], [`ScramAlteration`], [`DelegationToken`] |
@@ -17,10 +17,12 @@ pub(crate) mod client;
 mod cluster;
 mod configs;
 mod delegation_tokens;
+mod group_lag;
 mod group_progress;
 mod groups;
 mod item_call;
 mod log_dirs;
+mod offset_reset;
 mod offsets;
 mod options;
 mod quorum;
@@ -37,12 +39,14 @@ mod users;
 pub use cluster::{BrokerDescription, ClusterDescription, FeatureMetadata, FeatureUpdate};
 pub use configs::{ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym};
 pub use delegation_tokens::{DelegationToken, NewDelegationToken};
+pub use group_lag::{GroupLag, LagReport, PartitionLag};
 pub use group_progress::{GroupProgress, PartitionProgress};
 pub use groups::{GroupDescription, GroupListing, GroupState, GroupType, MemberDescription};
 pub use log_dirs::{LogDirDescription, ReplicaInfo, TopicPartitionReplica};
 pub use milena_security::acl::{
     AclBinding, AclFilter, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
+pub use offset_reset::{OffsetChange, OffsetResetPlan, ResetTarget};
 pub use offsets::OffsetSpec;
 pub use options::{
     AlterOptions, CreateTopicsOptions, DescribeClusterOptions, DescribeConfigsOptions,

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
+use milena::admin::ResetTarget;
 
 use super::Properties;
 
@@ -116,15 +117,6 @@ pub(crate) struct ResetOptions {
     shift_by: Option<i64>,
 }
 
-/// The new offset, before it is limited to the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResetTarget {
-    Offset(i64),
-    /// Milliseconds since 1970.
-    Time(i64),
-    Shift(i64),
-}
-
 #[derive(Debug, Args)]
 #[command(mut_group("GroupNames", |group| group.required(true)))]
 pub(crate) struct DeleteGroupsArgs {
@@ -156,7 +148,7 @@ impl ResetOptions {
         let time =
             self.to_datetime.or(self.by_duration.map(|millis| Timestamp::now().as_millisecond() - millis));
         let offset = self.to_offset.unwrap_or(if self.to_latest { i64::MAX } else { 0 });
-        time.map(ResetTarget::Time)
+        time.map(ResetTarget::Timestamp)
             .or(self.shift_by.map(ResetTarget::Shift))
             .unwrap_or(ResetTarget::Offset(offset))
     }

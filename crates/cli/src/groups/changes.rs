@@ -3,52 +3,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
-use milena::admin::OffsetSpec;
-use milena::{Admin, ErrorCode, TopicPartition};
+use milena::admin::{OffsetChange, OffsetResetPlan};
+use milena::{Admin, ErrorCode};
 use serde_json::json;
 
 use super::report;
 use super::view::number;
-use crate::args::groups::{DeleteGroupsArgs, ResetArgs, ResetTarget, TopicSelector};
-use crate::offsets::{Offsets, list_offsets, log_ranges, select_partitions};
+use crate::args::groups::{DeleteGroupsArgs, ResetArgs, TopicSelector};
+use crate::offsets::select_partitions;
 use crate::output::Align::{Left, Right};
 use crate::output::{partition_list, print, print_lines, table};
 use crate::{Outcome, say};
-
-struct OffsetChange {
-    partition: TopicPartition,
-    old: Option<i64>,
-    new: i64,
-}
-
-struct ResetPlan {
-    is_share_group: bool,
-    changes: Vec<OffsetChange>,
-}
 
 pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Outcome> {
     let mut plans = Vec::new();
     // Plan for all groups first, so that a mistake in the command changes nothing.
     for group in args.names.unique() {
-        plans.push((
-            group,
-            plan(admin, group, args).await.with_context(|| format!("cannot reset group {group}"))?,
-        ));
+        plans.push(plan(admin, group, args).await.with_context(|| format!("cannot reset group {group}"))?);
     }
     let mut errors = Vec::new();
-    for (group, ResetPlan { is_share_group, mut changes }) in plans {
+    for mut plan in plans {
         if !args.dry_run {
-            let offsets = changes.iter().map(|change| (change.partition.clone(), change.new));
-            let request = match is_share_group {
-                true => admin.alter_share_group_offsets(group, offsets),
-                false => admin.alter_group_offsets(group, offsets),
-            };
-            let results = request.await?.into_iter().zip(changes);
-            changes = results
+            let results = plan.apply(admin).await?.into_iter().zip(plan.changes);
+            plan.changes = results
                 .filter_map(|((_, result), change)| succeeded(result, &mut errors).then_some(change))
                 .collect();
         }
-        print_changes(group, &changes, args.json)?;
+        print_changes(&plan.group_id, &plan.changes, args.json)?;
     }
     if args.dry_run {
         say("dry run: no offset was changed");
@@ -58,20 +39,20 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
     Ok(report(&errors))
 }
 
-async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<ResetPlan> {
-    let (is_share_group, committed) = match admin.describe_group_progress([group]).await?.one() {
+async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<OffsetResetPlan> {
+    let committed = match admin.describe_group_progress([group]).await?.one() {
         Ok(found) => {
             if !found.description.members.is_empty() {
                 ensure!(args.dry_run, "it has members: stop them first");
                 say(&format!("group {group} has members: stop them before the reset"));
             }
             ensure!(found.description.is_share_group() || !args.share, "it is not a share group");
-            (found.description.is_share_group(), found.offsets?)
+            found.offsets?
         }
         Err(error) if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) => return Err(error.into()),
         Err(_) => {
             ensure!(args.create, "it does not exist: check its name, or add --create");
-            (args.share, BTreeMap::new())
+            BTreeMap::new()
         }
     };
     let mut selectors = args.topics.clone();
@@ -83,36 +64,21 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Re
         );
     }
     let partitions = select_partitions(admin, &selectors).await?;
-    let target = args.to.target();
-    let at_time = match target {
-        ResetTarget::Time(millis) => {
-            list_offsets(admin, &partitions, OffsetSpec::AtTimestamp(millis)).await?
+    let mut plan = admin.plan_offset_reset(group, partitions.clone(), args.to.target()).await?;
+    plan.is_share_group |= args.share;
+    for partition in partitions {
+        if plan.changes.binary_search_by_key(&&partition, |change| &change.partition).is_err() {
+            say(&format!("skipped {partition}: it has no committed offset to shift"));
         }
-        _ => Offsets::new(),
-    };
-    let ranges = log_ranges(admin, &partitions).await?;
-    let mut changes = Vec::new();
-    for (partition, log) in partitions.into_iter().zip(ranges) {
-        let old = committed.get(&partition).map(|committed| committed.offset);
-        let new = match (target, old) {
-            (ResetTarget::Offset(offset), _) => offset,
-            (ResetTarget::Time(_), _) => at_time.get(&partition).copied().unwrap_or(log.end),
-            (ResetTarget::Shift(shift), Some(old)) => old.saturating_add(shift),
-            (ResetTarget::Shift(_), None) => {
-                say(&format!("skipped {partition}: it has no committed offset to shift"));
-                continue;
-            }
-        };
-        changes.push(OffsetChange { partition, old, new: new.clamp(log.start, log.end) });
     }
-    ensure!(!changes.is_empty(), "it has committed no offsets in these partitions");
-    Ok(ResetPlan { is_share_group, changes })
+    ensure!(!plan.changes.is_empty(), "it has committed no offsets in these partitions");
+    Ok(plan)
 }
 
 fn print_changes(group: &str, changes: &[OffsetChange], is_json: bool) -> anyhow::Result<Outcome> {
     let changes = changes
         .iter()
-        .map(|OffsetChange { partition, old, new }| (&*partition.topic, partition.partition, *old, *new));
+        .map(|OffsetChange { partition, old, new, .. }| (&*partition.topic, partition.partition, *old, *new));
     if is_json {
         return print_lines(changes.map(|(topic, id, old, new)| json!({ "group": group, "topic": topic, "partition": id, "old": old, "new": new })));
     }

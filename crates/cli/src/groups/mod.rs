@@ -1,13 +1,6 @@
 //! `milena groups`. Kafka: `ConsumerGroupCommand`.
-//!
-//! | file | content |
-//! |---|---|
-//! | `lag.rs` | collects the members, offsets and lag of groups |
-//! | `view.rs` | prints them for `list` and `describe` |
-//! | `changes.rs` | `reset` and `delete` |
 
 mod changes;
-mod lag;
 mod view;
 
 use std::collections::BTreeSet;

@@ -1,15 +1,14 @@
 //! `milena groups list` and `describe`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use milena::Admin;
-use milena::admin::GroupDescription;
+use milena::admin::{GroupDescription, GroupLag, GroupListing, PartitionLag};
+use milena::{Admin, ErrorCode};
 use serde_json::{Value, json};
 
-use super::lag::{GroupLag, GroupsSnapshot};
 use super::report;
 use crate::args::Global;
 use crate::args::groups::ViewArgs;
@@ -26,6 +25,56 @@ pub(super) enum Detail {
     /// One line per group.
     Summary,
     Partitions,
+}
+
+/// The groups at one time.
+#[derive(Default)]
+struct GroupsSnapshot {
+    groups: Vec<GroupLag>,
+    /// Groups that cannot be described, such as streams groups.
+    only_listed: Vec<GroupListing>,
+    /// The errors of single brokers, groups and partitions.
+    errors: Vec<String>,
+}
+
+impl GroupsSnapshot {
+    /// Collects these groups, or all if `names` is empty.
+    async fn collect(admin: &Admin, names: &BTreeSet<&str>) -> milena::Result<Self> {
+        let mut snapshot = Self::default();
+        let mut listed = BTreeMap::new();
+        if names.is_empty() {
+            for (_, groups) in admin.list_groups().await? {
+                match groups {
+                    Ok(groups) => {
+                        listed.extend(groups.into_iter().map(|group| (group.group_id.clone(), group)))
+                    }
+                    Err(error) => snapshot.errors.push(error.to_string()),
+                }
+            }
+        }
+        let ids = names.iter().copied().chain(listed.keys().map(String::as_str));
+        let report = admin.describe_group_lag(ids).await?;
+        for (id, group) in report.groups {
+            match group {
+                Ok(group) => {
+                    snapshot.errors.extend(group.offsets_error.iter().map(ToString::to_string));
+                    snapshot.groups.push(group);
+                }
+                Err(error) => {
+                    if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) {
+                        snapshot.errors.push(error.to_string());
+                    } else if !names.is_empty() {
+                        snapshot.errors.push(format!(
+                            "there is no consumer or share group {id}; list the groups with `milena groups list`"
+                        ));
+                    }
+                    snapshot.only_listed.extend(listed.remove(&id));
+                }
+            }
+        }
+        snapshot.errors.extend(report.end_errors.iter().map(ToString::to_string));
+        Ok(snapshot)
+    }
 }
 
 /// Shows these groups, or all if `names` is empty.
@@ -141,7 +190,7 @@ fn description(group: &GroupLag) -> String {
         ("MEMBER", Left),
     ];
     let rows = group.partitions.iter().map(|(partition, lag)| {
-        let owner = match group.owners(lag) {
+        let owner = match owners(group, lag) {
             several if several.len() > 1 => format!("{} members", several.len()),
             one => one.concat(),
         };
@@ -189,14 +238,18 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
                 "committed": lag.committed,
                 "end": lag.end,
                 "lag": lag.lag(),
-                "member": group.owners(lag).first(),
-                "members": group.owners(lag),
+                "member": owners(group, lag).first(),
+                "members": owners(group, lag),
             })
         });
         object["members"] = members.collect();
         object["partitions"] = partitions.collect();
     }
     object
+}
+
+fn owners<'a>(group: &'a GroupLag, partition: &PartitionLag) -> Vec<&'a str> {
+    partition.owners.iter().map(|index| &*group.description.members[*index].member_id).collect()
 }
 
 /// Formats a name. Other clients choose the names, so they must not send control characters to the terminal.

@@ -1,16 +1,16 @@
 //! Moves the offsets of a group, like `milena groups reset`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use milena::TopicPartition;
-use milena::admin::{OffsetSpec, PartitionProgress};
+use milena::admin::{OffsetChange, ResetTarget};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::app::{App, AppState};
+use crate::app::AppState;
 use crate::http::{ApiError, ApiResult, check_confirmation};
 use crate::topics::find_topic;
 
@@ -58,62 +58,34 @@ pub(crate) async fn move_offsets(
             format!("group {group} has members: stop its consumers first"),
         ));
     }
-    let committed = select_partitions(&app, &described.offsets?, &request).await?;
-    if committed.is_empty() {
-        return Err(ApiError::not_found(&format!("committed offset of group {group} for these partitions")));
-    }
-    let list = |spec| app.admin.list_offsets(committed.keys().map(|id| (id.clone(), spec)));
-    let (starts, ends) = (list(OffsetSpec::Earliest).await?.all()?, list(OffsetSpec::Latest).await?.all()?);
-    let wanted = match request.to {
-        MoveTarget::Earliest => starts.clone(),
-        MoveTarget::Latest => ends.clone(),
-        MoveTarget::Time(at) => list(OffsetSpec::AtTimestamp(at)).await?.all()?,
-        MoveTarget::Offset(offset) => vec![Some(offset); committed.len()],
-        MoveTarget::Shift(by) => {
-            committed.values().map(|old| old.map(|old| old.saturating_add(by))).collect()
-        }
-    };
-    let mut moved: Vec<(TopicPartition, i64)> = Vec::new();
-    for (((id, wanted), start), end) in committed.keys().zip(wanted).zip(starts).zip(ends) {
-        let (start, end) = start
-            .zip(end)
-            .ok_or_else(|| ApiError::unavailable(format!("the leader of {id} has returned no offsets")))?;
-        moved.push((id.clone(), wanted.unwrap_or(end).max(start).min(end)));
-    }
-    if !params.dry_run {
-        let request = match described.description.is_share_group() {
-            true => app.admin.alter_share_group_offsets(&group, moved.clone()),
-            false => app.admin.alter_group_offsets(&group, moved.clone()),
-        };
-        request.await?.all()?;
-        app.groups.refresh().await;
-    }
-    let rows = moved.iter().zip(committed.values()).map(
-        |((id, new), old)| json!({ "topic": id.topic, "partition": id.partition, "old": old, "new": new }),
-    );
-    Ok(Json(json!({ "dry_run": params.dry_run, "rows": rows.collect::<Value>() })))
-}
-
-/// Returns the partitions to move, with their committed offsets. Only a shift needs a committed offset.
-async fn select_partitions(
-    app: &App,
-    committed: &BTreeMap<TopicPartition, PartitionProgress>,
-    request: &OffsetMove,
-) -> ApiResult<BTreeMap<TopicPartition, Option<i64>>> {
+    let committed = described.offsets?;
     let topics: BTreeSet<&str> = match &request.topic {
         Some(topic) => [topic.as_str()].into(),
         None => committed.keys().map(|id| &*id.topic).collect(),
     };
-    let mut selected = BTreeMap::new();
+    let mut partitions = Vec::new();
     for topic in topics {
-        for info in &find_topic(app, topic).await?.partitions[..] {
-            let id = TopicPartition::new(topic, info.partition);
-            let old = committed.get(&id).map(|old| old.offset);
-            let can_move = old.is_some() || !matches!(request.to, MoveTarget::Shift(_));
-            if can_move && request.partition.is_none_or(|partition| id.partition == partition) {
-                selected.insert(id, old);
-            }
-        }
+        let found = find_topic(&app, topic).await?;
+        partitions.extend(found.partitions.iter().map(|info| TopicPartition::new(topic, info.partition)));
     }
-    Ok(selected)
+    partitions.retain(|id| request.partition.is_none_or(|partition| id.partition == partition));
+    let target = match request.to {
+        MoveTarget::Earliest => ResetTarget::Earliest,
+        MoveTarget::Latest => ResetTarget::Latest,
+        MoveTarget::Time(at) => ResetTarget::Timestamp(at),
+        MoveTarget::Offset(offset) => ResetTarget::Offset(offset),
+        MoveTarget::Shift(by) => ResetTarget::Shift(by),
+    };
+    let plan = app.admin.plan_offset_reset(&group, partitions, target).await?;
+    if plan.changes.is_empty() {
+        return Err(ApiError::not_found(&format!("committed offset of group {group} for these partitions")));
+    }
+    if !params.dry_run {
+        plan.apply(&app.admin).await?.all()?;
+        app.groups.refresh().await;
+    }
+    let rows = plan.changes.iter().map(|OffsetChange { partition: id, old, new, .. }| {
+        json!({ "topic": id.topic, "partition": id.partition, "old": old, "new": new })
+    });
+    Ok(Json(json!({ "dry_run": params.dry_run, "rows": rows.collect::<Value>() })))
 }

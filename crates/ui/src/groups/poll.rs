@@ -5,18 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::TopicPartition;
-use milena::admin::{GroupDescription, GroupState, GroupType, OffsetSpec};
+use milena::admin::{GroupLag, GroupState, GroupType, PartitionLag};
 use tokio::time::{Instant, timeout_at};
 
-use super::snapshot::{
-    CHANNEL, FirstUnread, GroupLag, GroupParams, GroupsSnapshot, MAX_GROUPS, PartitionLag,
-};
+use super::snapshot::{CHANNEL, FirstUnread, GroupParams, GroupsSnapshot, MAX_GROUPS, WatchedGroup};
 use crate::app::{App, POLL_TIMEOUT, now_ms};
-use crate::cluster::ClusterSnapshot;
 use crate::http::Paging;
 use crate::records::{SHORT_POLL_MS, first_record};
-use crate::topics::{known_offsets, led_partitions};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The lag in seconds costs one Fetch for each group. With more lagging groups, they take turns.
@@ -87,47 +82,26 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     if names.is_empty() {
         return outcome;
     }
-    let groups = app.admin.describe_group_progress(&names).timeout(POLL_TIMEOUT).await?;
-    let mut partitions: BTreeSet<TopicPartition> = groups
-        .iter()
-        .flat_map(|(_, group)| group)
-        .flat_map(|group| {
-            group.offsets.iter().flat_map(BTreeMap::keys).chain(assigned_partitions(&group.description))
-        })
-        .cloned()
-        .collect();
-    let cluster = app.cluster.latest();
-    partitions.extend(partitions_of_topics(&cluster, &partitions));
-    let mut ends = known_offsets(&app.admin, &Vec::from_iter(partitions), OffsetSpec::Latest).await;
+    let report = app.admin.describe_group_lag(&names).timeout(POLL_TIMEOUT).await?;
     // A partition without a leader keeps its last end. Otherwise its lag would seem to be gone.
-    for old in snapshot.groups.values().flat_map(|group| &group.partitions) {
-        if let Some(end) = old.end {
-            ends.entry(old.id.clone()).or_insert(end);
-        }
-    }
-    for (name, group) in groups {
-        let (description, offsets) = match group.and_then(|group| Ok((group.description, group.offsets?))) {
-            Ok(both) => both,
-            Err(error) => {
+    let old_partitions = snapshot.groups.values().flat_map(|group| &group.partitions);
+    let old_ends: BTreeMap<_, _> =
+        old_partitions.filter_map(|(id, old)| Some((id.clone(), old.end?))).collect();
+    for (name, group) in report.groups {
+        let (description, mut partitions) = match group {
+            Err(error) | Ok(GroupLag { offsets_error: Some(error), .. }) => {
                 outcome = outcome.and(Err(error));
                 continue;
             }
+            Ok(group) => (group.description, Vec::from_iter(group.partitions)),
         };
-        let mut ids: BTreeSet<_> = offsets.keys().chain(assigned_partitions(&description)).cloned().collect();
-        // A group that has stopped early has neither a commit nor an assignment in some partitions. Their records are unread, too.
-        let others = partitions_of_topics(&cluster, &ids);
-        ids.extend(others.into_iter().filter(|id| ends.get(id).is_some_and(|end| *end > 0)));
-        let lags = ids.into_iter().map(|id| PartitionLag {
-            end: ends.get(&id).copied(),
-            committed: offsets.get(&id).map(|committed| committed.offset),
-            share_lag: offsets.get(&id).and_then(|committed| committed.share_lag),
-            id,
-        });
+        for (id, partition) in &mut partitions {
+            partition.end = partition.end.or_else(|| old_ends.get(id).copied());
+        }
+        partitions.sort_by_key(|(_, partition)| Reverse(partition.lag()));
         let (history, first_unread) =
             snapshot.groups.remove(&name).map(|old| (old.history, old.first_unread)).unwrap_or_default();
-        let mut group =
-            GroupLag { description, partitions: lags.collect(), updated_at: now_ms(), history, first_unread };
-        group.partitions.sort_by_key(|partition| Reverse(partition.lag()));
+        let mut group = WatchedGroup { description, partitions, updated_at: now_ms(), history, first_unread };
         if let Some(lag) = group.lag(None) {
             group.history.push(group.updated_at, lag as f64);
         }
@@ -136,20 +110,8 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     outcome
 }
 
-fn assigned_partitions(group: &GroupDescription) -> impl Iterator<Item = &TopicPartition> {
-    group.members.iter().flat_map(|member| &member.assignment)
-}
-
-/// Returns the partitions with a leader of all topics in `ids`.
-fn partitions_of_topics(cluster: &ClusterSnapshot, ids: &BTreeSet<TopicPartition>) -> Vec<TopicPartition> {
-    let topics: BTreeSet<&str> = ids.iter().map(|id| &*id.topic).collect();
-    led_partitions(
-        topics.into_iter().filter_map(|name| cluster.topic(name)).flat_map(|topic| &topic.partitions),
-    )
-}
-
 async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
-    let is_known = |group: &GroupLag| {
+    let is_known = |group: &WatchedGroup| {
         group.knows_first_unread()
             && group.first_unread.as_ref().is_some_and(|unread| unread.timestamp.is_some())
     };
@@ -164,7 +126,7 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
     };
     let deadline = Instant::now() + POLL_TIMEOUT;
     for group in due {
-        let Some(PartitionLag { id, committed: Some(committed), end: Some(end), .. }) =
+        let Some((id, PartitionLag { committed: Some(committed), end: Some(end), .. })) =
             group.partitions.first().cloned()
         else {
             continue;
@@ -184,10 +146,10 @@ fn largest_lags(snapshot: &GroupsSnapshot) -> BTreeMap<Arc<str>, i64> {
     let mut largest = BTreeMap::<Arc<str>, i64>::new();
     for group in snapshot.groups.values() {
         let mut sums = BTreeMap::<&str, i64>::new();
-        for partition in &group.partitions {
-            let sum = sums.entry(&partition.id.topic).or_default();
+        for (id, partition) in &group.partitions {
+            let sum = sums.entry(&id.topic).or_default();
             *sum += partition.lag().unwrap_or(0);
-            let of_topic = largest.entry(Arc::clone(&partition.id.topic)).or_default();
+            let of_topic = largest.entry(Arc::clone(&id.topic)).or_default();
             *of_topic = (*sum).max(*of_topic);
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use milena::TopicPartition;
-use milena::admin::GroupDescription;
+use milena::admin::{GroupDescription, PartitionLag};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ const MAX_ROWS: usize = 50;
 
 #[derive(Default, Clone)]
 pub(crate) struct GroupsSnapshot {
-    pub(super) groups: BTreeMap<String, GroupLag>,
+    pub(super) groups: BTreeMap<String, WatchedGroup>,
     /// The groups beyond [`MAX_GROUPS`].
     pub(super) omitted: Arc<[String]>,
     /// The number of streams groups (KIP-1071). Their lag is not read.
@@ -35,23 +35,13 @@ pub(crate) struct GroupsSnapshot {
 }
 
 #[derive(Clone)]
-pub(super) struct GroupLag {
+pub(super) struct WatchedGroup {
     pub(super) description: GroupDescription,
     /// The largest lag first.
-    pub(super) partitions: Vec<PartitionLag>,
+    pub(super) partitions: Vec<(TopicPartition, PartitionLag)>,
     pub(super) updated_at: i64,
     pub(super) history: History,
     pub(super) first_unread: Option<FirstUnread>,
-}
-
-#[derive(Clone)]
-pub(super) struct PartitionLag {
-    pub(super) id: TopicPartition,
-    /// `None` for a partition without a commit.
-    pub(super) committed: Option<i64>,
-    pub(super) end: Option<i64>,
-    /// The lag according to the broker, in a share group.
-    pub(super) share_lag: Option<i64>,
 }
 
 /// The record at the committed offset of the partition with the largest lag.
@@ -63,27 +53,19 @@ pub(super) struct FirstUnread {
     pub(super) read_at: i64,
 }
 
-impl PartitionLag {
-    pub(super) fn lag(&self) -> Option<i64> {
-        self.share_lag.or_else(|| Some(self.end?.saturating_sub(self.committed?).max(0)))
-    }
-}
-
-impl GroupLag {
+impl WatchedGroup {
     /// Returns the sum of the known lags, on one topic or on all.
     pub(super) fn lag(&self, topic: Option<&str>) -> Option<i64> {
-        let partitions = self
-            .partitions
-            .iter()
-            .filter(|partition| topic.is_none_or(|topic| *partition.id.topic == *topic));
-        partitions.filter_map(PartitionLag::lag).reduce(i64::saturating_add)
+        let partitions =
+            self.partitions.iter().filter(|(id, _)| topic.is_none_or(|topic| *id.topic == *topic));
+        partitions.filter_map(|(_, partition)| partition.lag()).reduce(i64::saturating_add)
     }
 
     /// Whether `first_unread` is still the first unread record.
     pub(super) fn knows_first_unread(&self) -> bool {
         let both = self.first_unread.as_ref().zip(self.partitions.first());
-        both.is_some_and(|(unread, slowest)| {
-            unread.position.0 == slowest.id && Some(unread.position.1) == slowest.committed
+        both.is_some_and(|(unread, (id, slowest))| {
+            unread.position.0 == *id && Some(unread.position.1) == slowest.committed
         })
     }
 
@@ -91,7 +73,7 @@ impl GroupLag {
     fn uncommitted(&self) -> usize {
         self.partitions
             .iter()
-            .filter(|partition| partition.committed.is_none() && partition.end > Some(0))
+            .filter(|(_, partition)| partition.committed.is_none() && partition.end > Some(0))
             .count()
     }
 
@@ -105,7 +87,7 @@ impl GroupLag {
     }
 
     fn topics(&self) -> BTreeSet<&str> {
-        self.partitions.iter().map(|partition| &*partition.id.topic).collect()
+        self.partitions.iter().map(|(id, _)| &*id.topic).collect()
     }
 
     pub(super) fn row(&self, topic: Option<&str>) -> Value {
@@ -125,17 +107,15 @@ impl GroupLag {
 
     pub(super) fn detail(&self, paging: &Paging) -> Value {
         let members = &self.description.members;
-        let partitions = paging.select(&self.partitions, MAX_ROWS).iter().map(|partition| {
-            let owners: Vec<_> =
-                members.iter().filter(|member| member.assignment.contains(&partition.id)).collect();
-            let owner = owners.first();
+        let partitions = paging.select(&self.partitions, MAX_ROWS).iter().map(|(id, partition)| {
+            let owner = partition.owners.first().map(|index| &members[*index]);
             json!({
-                "topic": partition.id.topic,
-                "partition": partition.id.partition,
+                "topic": id.topic,
+                "partition": id.partition,
                 "committed": partition.committed,
                 "end": partition.end,
                 "lag": partition.lag(),
-                "members": owners.len(),
+                "members": partition.owners.len(),
                 "client_id": owner.map(|member| &member.client_id),
                 "host": owner.map(|member| &member.host),
             })

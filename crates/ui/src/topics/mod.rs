@@ -8,7 +8,7 @@ mod lookup;
 mod routes;
 mod stats;
 
-pub(crate) use lookup::{find_topic, known_offsets, led_partitions};
+pub(crate) use lookup::{find_topic, known_offsets};
 pub(crate) use routes::{
     MAX_TOPIC_ROWS, add_partitions, create, delete, get, list, partition_rows, partitions,
 };
