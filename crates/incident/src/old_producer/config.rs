@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use milena_protocol::HostPort;
 
-use super::ConfigError;
-
 const KNOWN: &str = "metadata.broker.list, request.required.acks, request.timeout.ms, message.send.max.retries, \
                      retry.backoff.ms, topic.metadata.refresh.interval.ms, client.id";
 
@@ -117,6 +115,36 @@ fn parse_broker_list(list: &str) -> Result<Vec<BrokerAddress>, ConfigError> {
     let brokers = list.split(',').map(str::trim).filter(|broker| !broker.is_empty()).map(str::parse);
     let brokers: Vec<BrokerAddress> = brokers.collect::<Result<_, _>>()?;
     if brokers.is_empty() { Err(ConfigError::NoBrokers) } else { Ok(brokers) }
+}
+
+/// A setting is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// The setting does not exist.
+    #[error("unknown setting `{key}` of the old producer: use one of {known}")]
+    Unknown {
+        /// The name of the setting.
+        key: String,
+        /// The existing settings.
+        known: &'static str,
+    },
+    /// The value is not valid for this setting.
+    #[error("invalid value `{key}={value}`: use {expected}")]
+    Invalid {
+        /// The setting.
+        key: String,
+        /// The value.
+        value: String,
+        /// The valid values.
+        expected: &'static str,
+    },
+    /// A broker address has no host or no port.
+    #[error("invalid broker address `{0}`: use host:port")]
+    Address(String),
+    /// `metadata.broker.list` is empty.
+    #[error("`metadata.broker.list` is empty: set at least one broker as host:port")]
+    NoBrokers,
 }
 
 #[cfg(test)]

@@ -7,36 +7,6 @@ use milena_protocol::{DecodeError, EncodeError, ErrorCode};
 
 use super::BrokerAddress;
 
-/// A setting is invalid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum ConfigError {
-    /// The setting does not exist.
-    #[error("unknown setting `{key}` of the old producer: use one of {known}")]
-    Unknown {
-        /// The name of the setting.
-        key: String,
-        /// The existing settings.
-        known: &'static str,
-    },
-    /// The value is not valid for this setting.
-    #[error("invalid value `{key}={value}`: use {expected}")]
-    Invalid {
-        /// The setting.
-        key: String,
-        /// The value.
-        value: String,
-        /// The valid values.
-        expected: &'static str,
-    },
-    /// A broker address has no host or no port.
-    #[error("invalid broker address `{0}`: use host:port")]
-    Address(String),
-    /// `metadata.broker.list` is empty.
-    #[error("`metadata.broker.list` is empty: set at least one broker as host:port")]
-    NoBrokers,
-}
-
 /// A request to a broker failed.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
