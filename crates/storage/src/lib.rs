@@ -55,9 +55,7 @@ pub use log::{
     SegmentsToRead, TimestampAndOffset, TransactionCheck, ValidatedRecords, VerificationGuard,
 };
 pub use log_dir_failure::LogDirFailureChannel;
-pub use log_manager::{
-    DELETE_SUFFIX, LOCK_FILE, LogHandle, LogManager, LogManagerOptions, NewLog, STRAY_SUFFIX,
-};
+pub use log_manager::{LOCK_FILE, LogHandle, LogManager, LogManagerOptions, NewLog};
 pub use producer_state::{BatchMetadata, NUM_BATCHES_TO_RETAIN, ProducerStateEntry, ProducerStateManager};
-pub use topic_partition::{TopicPartition, is_valid_topic_name};
+pub use topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX, TopicPartition, is_valid_topic_name};
 pub use transaction_index::AbortedTxn;

@@ -21,17 +21,12 @@ use crate::error::{ErrorKind, IoContext, Result, StorageError};
 use crate::fs::{FileLock, OpenMode, SharedFileSystem, write_file_atomically};
 use crate::log::{CheckpointedOffsets, Cleanable, Log, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS};
 use crate::log_dir_failure::LogDirFailureChannel;
+use crate::topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX};
 
 pub use self::changes::NewLog;
 
 /// The lock file that prevents two brokers from using the same directory.
 pub const LOCK_FILE: &str = ".lock";
-
-/// Suffix of the directory of a log that is being deleted.
-pub const DELETE_SUFFIX: &str = "-delete";
-
-/// Suffix of the directory of a log with an unknown topic (Kafka: `UnifiedLog.StrayDirSuffix`). It is never deleted automatically.
-pub const STRAY_SUFFIX: &str = "-stray";
 
 /// A log, as the manager returns it. Changes need the lock, reads do not.
 #[derive(Debug)]

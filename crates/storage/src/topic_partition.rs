@@ -1,5 +1,11 @@
 use std::fmt;
 
+/// Suffix of the directory of a log that is being deleted.
+pub const DELETE_SUFFIX: &str = "-delete";
+
+/// Suffix of the directory of a log with an unknown topic (Kafka: `UnifiedLog.StrayDirSuffix`). It is never deleted automatically.
+pub const STRAY_SUFFIX: &str = "-stray";
+
 /// A partition of a topic. Its log has the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicPartition {

@@ -26,11 +26,11 @@ use super::Log;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
-use crate::log_manager::{DELETE_SUFFIX, STRAY_SUFFIX};
 use crate::producer_state::SNAPSHOT_SUFFIX;
 use crate::segment::{
     INDEXES, LOG_SUFFIX, LogSegment, end_of_batches, parse_segment_file, remove_files, segment_file,
 };
+use crate::topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX};
 
 /// Maximum length of a file name in bytes.
 const MAX_NAME_BYTES: usize = 255;
