@@ -1,9 +1,11 @@
 //! [`ApiKey`]: the types of requests, and their versions.
 
 use crate::DecodeError;
-use crate::message::VersionRange;
+use crate::version_range::VersionRange;
 
-pub use crate::messages::generated::api_key::ApiKey;
+mod generated;
+
+pub use generated::ApiKey;
 
 /// The properties of an API in Kafka's schemas.
 pub(crate) struct ApiFacts {

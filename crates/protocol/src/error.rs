@@ -1,6 +1,6 @@
 //! The errors for messages: [`DecodeError`] for invalid received data, [`EncodeError`] for invalid messages of the caller.
 
-use crate::message::VersionRange;
+use crate::version_range::VersionRange;
 
 /// The received bytes violate the protocol. A retry does not help.
 ///

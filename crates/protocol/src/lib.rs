@@ -41,6 +41,7 @@ pub mod messages;
 pub mod records;
 mod response;
 pub mod uuid;
+mod version_range;
 pub mod wire;
 
 pub use api_key::ApiKey;

@@ -191,7 +191,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     }
     files.insert(format!("{GENERATED}/mod.rs"), table::module(&messages));
     files.insert(format!("{GENERATED}/responses.rs"), table::responses(&messages));
-    files.insert(format!("{GENERATED}/api_key.rs"), table::api_key(&apis));
+    files.insert("crates/protocol/src/api_key/generated.rs".to_owned(), table::api_key(&apis));
     files.insert(format!("{GENERATED_TESTS}/mod.rs"), emit::fill::module(&messages)?);
     let files = format(root, &work, &files)?;
     if args.check { check(root, &files) } else { write(root, &files) }

@@ -46,7 +46,7 @@ impl Api {
     }
 }
 
-/// `api_key.rs`.
+/// `api_key/generated.rs`.
 pub(super) fn api_key(apis: &[Api]) -> String {
     let mut variants = String::new();
     let mut from = String::new();
@@ -105,7 +105,7 @@ pub(super) fn module(messages: &[Message]) -> String {
         }
     }
     format!(
-        "{NOTICE}pub(crate) mod api_key;\nmod responses;\n{modules}\n{names}\n\
+        "{NOTICE}mod responses;\n{modules}\n{names}\n\
         /// Calls the macro `$callback` with a list of `(module Type)`, one for each message.\n\
         #[doc(hidden)]\n#[macro_export]\nmacro_rules! for_each_message {{ ($callback:ident) => {{ $callback! {{ {all} }} }}; }}\n\n\
         /// Calls the macro `$callback` with a list of `(ApiKey Type)`, one for each request.\n\

@@ -107,7 +107,7 @@ fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
 
 /// Whether the file is generated. The size limit does not apply to generated files.
 fn is_generated(name: &str, text: &str) -> bool {
-    name.contains("/generated/") || text.lines().take(5).any(|line| line.contains("@generated"))
+    name.contains("/generated") || text.lines().take(5).any(|line| line.contains("@generated"))
 }
 
 fn is_test_file(name: &str) -> bool {

@@ -4,13 +4,7 @@ use bytes::{Buf, Bytes};
 
 use super::builder::write_header;
 use super::header::checksum;
-use super::{
-    BATCH_HEADER_LEN, BatchHeader, Compression, ControlType, Records, RecordsError, TimestampType,
-    compression,
-};
-
-/// Maximum decompressed size of a control batch. Brokers do not compress them.
-const CONTROL_LIMIT: usize = 1 << 20;
+use super::{BATCH_HEADER_LEN, BatchHeader, Compression, Records, RecordsError, TimestampType, compression};
 
 /// One complete batch: its parsed header and its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,20 +98,6 @@ impl RecordBatch {
     /// Whether this is a control batch. Consumers do not return control records.
     pub fn is_control(&self) -> bool {
         self.header.attributes.is_control()
-    }
-
-    /// The type of the first control record. `None` for a data batch and for an empty control batch.
-    ///
-    /// # Errors
-    /// [`RecordsError`] if the record or its key is invalid.
-    pub fn control_type(&self) -> Result<Option<ControlType>, RecordsError> {
-        if !self.is_control() {
-            return Ok(None);
-        }
-        let Some(record) = self.records(CONTROL_LIMIT)?.next().transpose()? else {
-            return Ok(None);
-        };
-        ControlType::from_key(record.key.as_deref().unwrap_or_default()).map(Some)
     }
 
     /// The first 16 bytes with another base offset and leader epoch. A leader changes only these bytes when it stores a batch. The CRC does

@@ -1,4 +1,5 @@
 use super::header::checksum;
+use super::record::{Header, length_of, nullable_size, push_headers};
 use super::{
     Attributes, BATCH_HEADER_LEN, BatchHeader, Compression, Headers, LOG_OVERHEAD, MAGIC,
     NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, Record,
@@ -11,27 +12,6 @@ const MAX_BATCH: usize = i32::MAX as usize;
 /// Space for the fields before the key, and the length of the value: length 5, attributes 1, timestamp delta 10, offset delta 5, key length
 /// 5, value length 5.
 const FIXED: usize = 32;
-
-/// A header to be added to a record. The order of the headers and duplicate keys are kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Header<'a> {
-    /// The key. It can be empty.
-    pub key: &'a str,
-    /// The value. It can be null.
-    pub value: Option<&'a [u8]>,
-}
-
-impl<'a> Header<'a> {
-    /// A header with this value.
-    pub fn new<T: AsRef<[u8]> + ?Sized>(key: &'a str, value: &'a T) -> Self {
-        Self { key, value: Some(value.as_ref()) }
-    }
-
-    /// A header without a value.
-    pub const fn null(key: &'a str) -> Self {
-        Self { key, value: None }
-    }
-}
 
 /// An open batch. Its buffer has 61 bytes of space for the header, and then the encoded records.
 ///
@@ -442,16 +422,6 @@ fn header_size(header: &Header<'_>) -> usize {
     varint::size(header.key.len() as i64) + header.key.len() + nullable_size(header.value)
 }
 
-/// Encodes headers, without their count.
-pub(super) fn push_headers(buffer: &mut Vec<u8>, headers: &[Header<'_>]) {
-    for header in headers {
-        varint::push(buffer, header.key.len() as i64);
-        buffer.extend_from_slice(header.key.as_bytes());
-        varint::push(buffer, length_of(header.value));
-        buffer.extend_from_slice(header.value.unwrap_or_default());
-    }
-}
-
 /// Appends the bytes that `write` puts at the start of an array of `N` zeros. `write` returns their number.
 ///
 /// The bytes are written directly to the buffer. An array on the stack would be slower: the CPU would have to wait for the single stores
@@ -462,16 +432,6 @@ fn write_short<const N: usize>(buffer: &mut Vec<u8>, write: impl FnOnce(&mut [u8
     buffer.extend_from_slice(&[0; N]);
     let written = buffer.last_chunk_mut().map_or(0, write);
     buffer.truncate(start + written);
-}
-
-#[inline]
-pub(super) fn nullable_size(bytes: Option<&[u8]>) -> usize {
-    varint::size(length_of(bytes)) + bytes.map_or(0, <[u8]>::len)
-}
-
-#[inline]
-fn length_of(bytes: Option<&[u8]>) -> i64 {
-    bytes.map_or(-1, |bytes| bytes.len() as i64)
 }
 
 fn open_gap(buffer: &mut Vec<u8>) {

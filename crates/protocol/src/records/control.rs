@@ -1,5 +1,8 @@
 use super::{BatchBuilder, RecordBatch, RecordsError, Seal};
 
+/// Maximum decompressed size of a control batch. Brokers do not compress them.
+const CONTROL_LIMIT: usize = 1 << 20;
+
 /// The type of a control record. It is the second field of its key (`ControlRecordType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ControlType {
@@ -63,6 +66,22 @@ impl ControlType {
     pub fn to_key(self) -> [u8; 4] {
         let [high, low] = self.id().to_be_bytes();
         [0, 0, high, low]
+    }
+}
+
+impl RecordBatch {
+    /// The type of the first control record. `None` for a data batch and for an empty control batch.
+    ///
+    /// # Errors
+    /// [`RecordsError`] if the record or its key is invalid.
+    pub fn control_type(&self) -> Result<Option<ControlType>, RecordsError> {
+        if !self.is_control() {
+            return Ok(None);
+        }
+        let Some(record) = self.records(CONTROL_LIMIT)?.next().transpose()? else {
+            return Ok(None);
+        };
+        ControlType::from_key(record.key.as_deref().unwrap_or_default()).map(Some)
     }
 }
 

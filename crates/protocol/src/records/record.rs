@@ -5,9 +5,8 @@ use std::str::Utf8Error;
 
 use bytes::Bytes;
 
-use super::builder::{nullable_size, push_headers};
 use super::varint::{self, Cursor, Span};
-use super::{BatchHeader, Header, RecordsError, TimestampType};
+use super::{BatchHeader, RecordsError, TimestampType};
 
 /// A decoded record. Key, value and headers are slices of the batch, and keep it in memory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -336,4 +335,46 @@ impl fmt::Debug for HeaderKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.to_string_lossy(), f)
     }
+}
+
+/// A header to be added to a record. The order of the headers and duplicate keys are kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Header<'a> {
+    /// The key. It can be empty.
+    pub key: &'a str,
+    /// The value. It can be null.
+    pub value: Option<&'a [u8]>,
+}
+
+impl<'a> Header<'a> {
+    /// A header with this value.
+    pub fn new<T: AsRef<[u8]> + ?Sized>(key: &'a str, value: &'a T) -> Self {
+        Self { key, value: Some(value.as_ref()) }
+    }
+
+    /// A header without a value.
+    pub const fn null(key: &'a str) -> Self {
+        Self { key, value: None }
+    }
+}
+
+/// Encodes headers, without their count.
+#[inline]
+pub(super) fn push_headers(buffer: &mut Vec<u8>, headers: &[Header<'_>]) {
+    for header in headers {
+        varint::push(buffer, header.key.len() as i64);
+        buffer.extend_from_slice(header.key.as_bytes());
+        varint::push(buffer, length_of(header.value));
+        buffer.extend_from_slice(header.value.unwrap_or_default());
+    }
+}
+
+#[inline]
+pub(super) fn nullable_size(bytes: Option<&[u8]>) -> usize {
+    varint::size(length_of(bytes)) + bytes.map_or(0, <[u8]>::len)
+}
+
+#[inline]
+pub(super) fn length_of(bytes: Option<&[u8]>) -> i64 {
+    bytes.map_or(-1, |bytes| bytes.len() as i64)
 }

@@ -40,7 +40,6 @@ pub mod alter_share_group_offsets_response;
 pub mod alter_user_scram_credentials_request;
 /// `AlterUserScramCredentialsResponse`, versions 0.
 pub mod alter_user_scram_credentials_response;
-pub(crate) mod api_key;
 /// `ApiVersionsRequest`, versions 0-5.
 pub mod api_versions_request;
 /// `ApiVersionsResponse`, versions 0-5.
