@@ -9,10 +9,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::chance::Chance;
 use crate::history::Disturbance;
-use crate::host::{Ending, Host};
 use crate::network::MachineId;
 use crate::note;
-use crate::sim::Sim;
+use crate::sim::{Ending, Host, Sim};
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

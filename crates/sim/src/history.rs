@@ -1,14 +1,18 @@
 //! [`History`]: the recorded events of a run. The checkers use nothing else.
 
+mod groups;
+mod share_groups;
+mod transactions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
-use crate::groups::GroupHistory;
-use crate::share_groups::ShareHistory;
-use crate::transactions::TransactionHistory;
+pub use groups::{CommitAnswer, GroupHistory, SentCommit, Tenure};
+pub use share_groups::{QueuedRecord, ShareHistory};
+pub use transactions::{OutputRecord, TransactionAttempt, TransactionHistory};
 
 /// A record that an application has sent.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,9 +8,9 @@
 //!
 //! 1. [`run()`] runs a seed: it creates a [`plan`], applies [`faults`] according to the [`scenario`], heals all of them, and waits until
 //!    the cluster has recovered.
-//! 2. [`network`] connects machines, [`host`] is a machine with a broker, and `client` has the producers and consumers.
-//!    [`groups`] has the members of a consumer group, and [`transactions`] those that copy the topic exactly once.
-//!    [`share_groups`] has the workers that read it as a queue.
+//! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `client` has the producers and consumers.
+//!    `groups` has the members of a consumer group, and `transactions` those that copy the topic exactly once.
+//!    `share_worker` has the workers that read it as a queue.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. [`trace`] is a readable log of the run.
@@ -24,19 +24,18 @@ pub mod checkers;
 mod client;
 pub mod defect;
 pub mod faults;
-pub mod groups;
+mod groups;
 pub mod history;
-pub mod host;
 mod monitor;
 pub mod network;
 pub mod plan;
 mod recreation;
 mod run;
 pub mod scenario;
-pub mod share_groups;
+mod share_worker;
 pub mod sim;
 mod tap;
 pub mod trace;
-pub mod transactions;
+mod transactions;
 
 pub use run::{Options, Report, count_panics, run};

@@ -7,11 +7,9 @@ use milena_protocol::Uuid;
 use tokio::time::sleep;
 
 use crate::history::{Leader, Watermark};
-use crate::host::{Ending, Host};
 use crate::note;
-use crate::plan::TOPIC;
-use crate::sim::{Phase, Sim};
-use crate::transactions::OUTPUT;
+use crate::plan::{OUTPUT, TOPIC};
+use crate::sim::{Ending, Host, Phase, Sim};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum time until a machine restarts after losing power during a write.

@@ -1,5 +1,9 @@
 //! [`Plan`]: the cluster, the clients and the times of a run, determined by the seed.
 
+mod groups;
+mod share_groups;
+mod transactions;
+
 use std::ops::Range;
 use std::time::Duration;
 
@@ -10,10 +14,11 @@ use milena_storage::{FsyncPolicy, LogConfig};
 
 use crate::chance::Chance;
 use crate::defect::Defect;
-use crate::groups::GroupPlan;
 use crate::network::CLIENT_PORT;
-use crate::share_groups::SharePlan;
-use crate::transactions::TransactionPlan;
+
+pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
+pub use share_groups::{DELIVERY_LIMIT, SharePlan};
+pub use transactions::{OUTPUT, TransactionPlan};
 
 /// The topic of all clients.
 pub const TOPIC: &str = "orders";

@@ -19,16 +19,14 @@ use crate::client::{start_consumer, start_producer};
 use crate::defect::Defect;
 use crate::groups::member_machine;
 use crate::history::{FinalLog, Held, History, Logged, RecordId};
-use crate::host::Host;
 use crate::monitor::watch_brokers;
 use crate::network::Network;
-use crate::plan::{Plan, TOPIC};
+use crate::plan::{OUTPUT, Plan, TOPIC};
 use crate::scenario::Scenario;
-use crate::share_groups::worker;
-use crate::sim::{Phase, Sim, Surroundings};
+use crate::sim::{Host, Phase, Sim, Surroundings};
 use crate::trace::{Trace, TraceMode};
-use crate::transactions::{OUTPUT, output, processor};
-use crate::{checkers, note};
+use crate::transactions::{output, processor};
+use crate::{checkers, note, share_worker};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
@@ -155,7 +153,7 @@ impl ScenarioRun {
             return;
         }
         if let Some(share) = &sim.plan.share {
-            share.configure_group(&sim).await;
+            share_worker::configure_group(share, &sim).await;
         }
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
@@ -178,7 +176,13 @@ impl ScenarioRun {
         }
         for (id, config) in sim.plan.member_ids().zip(sim.plan.share.iter().flat_map(|share| &share.machines))
         {
-            self.others.spawn(worker::run(Arc::clone(&sim), id, config.clone(), self.chance.fork(), until));
+            self.others.spawn(share_worker::run(
+                Arc::clone(&sim),
+                id,
+                config.clone(),
+                self.chance.fork(),
+                until,
+            ));
         }
         if let Some(transactions) = &sim.plan.transactions {
             sim.history()

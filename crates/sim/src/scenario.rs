@@ -10,10 +10,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::chance::Chance;
 use crate::faults::{self, Fault};
 use crate::groups::coordinator_faults;
-use crate::host::Ending;
 use crate::network::MachineId;
 use crate::plan::TOPIC;
-use crate::sim::Sim;
+use crate::sim::{Ending, Sim};
 use crate::transactions::broker_faults;
 use crate::{note, recreation};
 

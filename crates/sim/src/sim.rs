@@ -1,4 +1,6 @@
-//! [`Sim`]: the shared state of a run.
+//! [`Sim`]: the shared state of a run, with a [`Host`] for each broker.
+
+mod host;
 
 use std::io;
 use std::sync::Arc;
@@ -10,9 +12,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::Instant;
 
+pub use self::host::{Ending, Host};
 use crate::chance::Chance;
 use crate::history::History;
-use crate::host::Host;
 use crate::network::{MachineId, Network};
 use crate::plan::Plan;
 use crate::trace::Trace;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::leader_logs;
-use crate::history::History;
-use crate::transactions::TransactionHistory;
+use crate::history::{History, TransactionHistory};
 
 pub(super) fn check(history: &History) -> Vec<String> {
     let TransactionHistory { attempts, read, logged, hanging, errors, .. } = &history.transactions;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::leader_logs;
-use crate::groups::{CommitAnswer, GroupHistory, SentCommit, Tenure};
-use crate::history::History;
+use crate::history::{CommitAnswer, GroupHistory, History, SentCommit, Tenure};
 
 /// How long after the last fault a member may still learn that it has lost its partitions.
 const RECOVERY: Duration = Duration::from_secs(20);

@@ -1,8 +1,8 @@
 //! Checks the share group: each record is accepted, rejected or exhausted, and a confirmed one is never delivered again.
 
 use super::leader_logs;
-use crate::history::History;
-use crate::share_groups::{DELIVERY_LIMIT, ShareHistory};
+use crate::history::{History, ShareHistory};
+use crate::plan::DELIVERY_LIMIT;
 
 /// How many of its last deliveries an exhausted record may have had in responses that no client has received.
 const UNSEEN_DELIVERIES_MAX: i16 = 3;

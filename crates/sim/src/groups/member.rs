@@ -15,11 +15,11 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{CommitStyle, MemberMachinePlan, Tenure};
 use crate::chance::Chance;
 use crate::client::{now, records_of};
+use crate::history::Tenure;
 use crate::note;
-use crate::plan::{TOPIC, ms, secs};
+use crate::plan::{CommitStyle, MemberMachinePlan, TOPIC, ms, secs};
 use crate::sim::{Phase, Sim};
 
 pub(super) struct Member {

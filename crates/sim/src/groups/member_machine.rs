@@ -7,14 +7,13 @@ use milena_core::consumer::ConsumerEngine;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::MemberMachinePlan;
 use super::member::Member;
 use crate::chance::Chance;
 use crate::client::{now, run_client, wall_clock};
 use crate::faults::blocked;
 use crate::network::MachineId;
 use crate::note;
-use crate::plan::{ms, secs};
+use crate::plan::{MemberMachinePlan, ms, secs};
 use crate::sim::Sim;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

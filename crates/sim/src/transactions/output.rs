@@ -9,10 +9,10 @@ use milena_core::consumer::{ConsumerConfig, ConsumerEngine, StartAt};
 use milena_protocol::records::{RecordBatch, RecordBatches};
 use tokio::task::JoinSet;
 
-use super::{OUTPUT, OutputRecord};
 use crate::client::{now, parse_records, run_client, wall_clock};
+use crate::history::OutputRecord;
 use crate::note;
-use crate::plan::TOPIC;
+use crate::plan::{OUTPUT, TOPIC};
 use crate::sim::Sim;
 
 /// The key of a commit marker: version 0, type 1.

@@ -12,12 +12,11 @@ use milena_protocol::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{OUTPUT, OutputRecord, TransactionAttempt};
 use crate::chance::Chance;
 use crate::client::{now, records_of, run_client, wall_clock};
-use crate::groups::MemberMachinePlan;
+use crate::history::{OutputRecord, TransactionAttempt};
 use crate::note;
-use crate::plan::{TOPIC, ms, secs};
+use crate::plan::{MemberMachinePlan, OUTPUT, TOPIC, ms, secs};
 use crate::sim::{Phase, Sim, client_clock_ms};
 
 /// The errors of a producer that was replaced, or whose transaction has timed out.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use milena_protocol::messages::ShareFetchResponse;
 
-use crate::plan::TOPIC;
-use crate::share_groups::{DELIVERY_LIMIT, ShareHistory};
+use crate::history::ShareHistory;
+use crate::plan::{DELIVERY_LIMIT, TOPIC};
 use crate::sim::Sim;
 
 pub(super) struct AskedShareFetch {

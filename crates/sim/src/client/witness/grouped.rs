@@ -11,7 +11,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message};
 
 use super::decode;
-use crate::groups::{CommitAnswer, GroupHistory, SentCommit};
+use crate::history::{CommitAnswer, GroupHistory, SentCommit};
 
 /// A request to the coordinator without a response.
 pub(super) enum PendingGroupRequest {

@@ -1,26 +1,17 @@
 //! [`SharePlan`]: the parameters of the share group, determined by the seed.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use milena_broker::BrokerConfig;
-use milena_core::admin::{AdminEngine, RetryPolicy, Target};
 use milena_core::consumer::ConsumerConfig;
 use milena_core::consumer::share::{AcknowledgementMode, AcquireMode, ShareConfig};
-use milena_core::metadata::MetadataTopics;
-use milena_protocol::messages::IncrementalAlterConfigsRequest;
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
 use crate::chance::Chance;
-use crate::client::{now, run_client};
 use crate::plan::{Plan, ms, secs};
-use crate::sim::Sim;
 
 /// group.share.delivery.count.limit.
 pub const DELIVERY_LIMIT: i16 = 10;
 const GROUP: &str = "mailers";
-/// The type of a group in requests for settings.
-const GROUP_RESOURCE: i8 = 32;
 
 /// The parameters of the share group.
 #[derive(Debug, Clone)]
@@ -52,35 +43,6 @@ impl SharePlan {
                 panic!("{error}");
             }
         }
-    }
-
-    /// Lets the group start at the first record, so that it must get all of them.
-    pub(crate) async fn configure_group(&self, sim: &Arc<Sim>) {
-        let (engine, admin) =
-            AdminEngine::new(&self.machines[0].consumer.client, MetadataTopics::Wanted, 0, now(sim));
-        let driver = tokio::spawn(run_client(
-            Arc::clone(sim),
-            sim.plan.member_ids().start,
-            engine,
-            admin.client().clone(),
-        ));
-        let reset = AlterableConfig {
-            name: "share.auto.offset.reset".to_owned(),
-            config_operation: 0,
-            value: Some("earliest".to_owned()),
-        };
-        let group = AlterConfigsResource {
-            resource_type: GROUP_RESOURCE,
-            resource_name: GROUP.to_owned(),
-            configs: vec![reset],
-        };
-        let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false };
-        if let Err(error) =
-            admin.submit(Target::Controller, request, now(sim) + secs(30), RetryPolicy::lost()).await
-        {
-            sim.history().broken.push(format!("cannot configure the share group: {error}"));
-        }
-        driver.abort();
     }
 }
 

@@ -22,7 +22,7 @@ pub struct OutputRecord {
 }
 
 impl OutputRecord {
-    pub(super) fn parse(value: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let mut parts = std::str::from_utf8(value).ok()?.split(' ');
         Some(Self {
             attempt: parts.next()?.parse().ok()?,

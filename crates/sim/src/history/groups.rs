@@ -71,7 +71,7 @@ pub struct GroupHistory {
 
 impl GroupHistory {
     /// The tenures of a machine that have not ended.
-    pub(super) fn open_tenures(&mut self, client: u32) -> impl Iterator<Item = &mut Tenure> {
+    pub(crate) fn open_tenures(&mut self, client: u32) -> impl Iterator<Item = &mut Tenure> {
         self.tenures.iter_mut().filter(move |tenure| tenure.client == client && tenure.until.is_none())
     }
 }

@@ -1,14 +1,18 @@
-//! The application of a member of the share group, and the faults of its machine.
+//! A share group: the application of a member, and the faults of its machine. The leaders and both coordinators fail too.
 
 use std::future::{pending, poll_fn};
 use std::sync::Arc;
 
+use milena_core::admin::{AdminEngine, RetryPolicy, Target};
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Reject, Release, Renew};
 use milena_core::consumer::share::{
     AcknowledgementMode, LockedRecord, ShareConfig, ShareEngine, ShareHandle,
 };
 use milena_core::error::Error;
+use milena_core::metadata::MetadataTopics;
+use milena_protocol::messages::IncrementalAlterConfigsRequest;
+use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,11 +21,13 @@ use crate::client::{now, run_client};
 use crate::groups::member_machine::cut_off;
 use crate::history::RecordId;
 use crate::note;
-use crate::plan::{TOPIC, ms, secs};
+use crate::plan::{SharePlan, TOPIC, ms, secs};
 use crate::sim::{Phase, Sim};
 
 /// All workers always release the record at this offset, until the leader gives it up.
 const POISONED_OFFSET: i64 = 7;
+/// The type of a group in requests for settings.
+const GROUP_RESOURCE: i8 = 32;
 
 /// Runs one worker after the other on a machine. The one that runs at `until` stays.
 pub(crate) async fn run(sim: Arc<Sim>, client: u32, config: ShareConfig, mut chance: Chance, until: Instant) {
@@ -155,4 +161,33 @@ impl Worker<'_> {
         note!(self.sim.trace, "c{}: {event}", self.client);
         self.sim.history().share.coverage.insert(event);
     }
+}
+
+/// Lets the group start at the first record, so that it must get all of them.
+pub(crate) async fn configure_group(share: &SharePlan, sim: &Arc<Sim>) {
+    let (engine, admin) =
+        AdminEngine::new(&share.machines[0].consumer.client, MetadataTopics::Wanted, 0, now(sim));
+    let driver = tokio::spawn(run_client(
+        Arc::clone(sim),
+        sim.plan.member_ids().start,
+        engine,
+        admin.client().clone(),
+    ));
+    let reset = AlterableConfig {
+        name: "share.auto.offset.reset".to_owned(),
+        config_operation: 0,
+        value: Some("earliest".to_owned()),
+    };
+    let group = AlterConfigsResource {
+        resource_type: GROUP_RESOURCE,
+        resource_name: share.machines[0].group_id.clone(),
+        configs: vec![reset],
+    };
+    let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false };
+    if let Err(error) =
+        admin.submit(Target::Controller, request, now(sim) + secs(30), RetryPolicy::lost()).await
+    {
+        sim.history().broken.push(format!("cannot configure the share group: {error}"));
+    }
+    driver.abort();
 }
