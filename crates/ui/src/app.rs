@@ -1,4 +1,17 @@
 //! [`App`]: the state that all requests and background tasks share.
+//!
+//! Each field has its module here. The requests of the pages are outside, and share data only through it.
+
+pub(crate) mod cluster;
+pub(crate) mod groups;
+mod health;
+pub(crate) mod incident;
+pub(crate) mod live;
+pub(crate) mod place;
+pub(crate) mod polled;
+pub(crate) mod record_access;
+pub(crate) mod topic_stats;
+pub(crate) mod usage;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -6,14 +19,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use axum::extract::State;
 use milena::Admin;
 
-use crate::cluster::{ClusterSnapshot, Usage};
+use self::cluster::ClusterSnapshot;
+use self::groups::GroupsSnapshot;
+use self::incident::Incident;
+use self::live::Live;
+use self::polled::Polled;
+use self::record_access::RecordAccess;
+use self::topic_stats::TopicStatsCache;
+use self::usage::Usage;
 use crate::config::ClusterConfig;
-use crate::groups::GroupsSnapshot;
-use crate::incident::Incident;
-use crate::live::Live;
-use crate::polled::Polled;
-use crate::records::RecordAccess;
-use crate::topics::TopicStatsCache;
 
 /// The timeout of a request that is repeated anyway. A dead broker delays the figures of the others for this long.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -7,50 +7,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 
 use crate::app::AppState;
 use crate::http::{ApiError, ApiResult};
-
-/// Plays the incident at a speed from 1 to 10, and reports its progress. It may block. Returns the plot as SVG, or an error text.
-pub type IncidentPlayer = fn(u32, &dyn Fn(&IncidentProgress)) -> Result<String, String>;
-
-/// A play up to now. Times are milliseconds since its start.
-#[derive(Debug, Clone, Default, Serialize)]
-pub struct IncidentProgress {
-    /// The length of the whole play.
-    pub duration_ms: f64,
-    /// When the host died.
-    pub fault_at: Option<f64>,
-    /// When its partitions had other leaders.
-    pub moved_at: Option<f64>,
-    /// Times with the longest wait of the producer of Kafka 0.8.
-    pub old_waits: Vec<(f64, f64)>,
-    /// Times with the longest wait of Milena's producer.
-    pub new_waits: Vec<(f64, f64)>,
-    /// The lines that the command prints.
-    pub events: Vec<String>,
-    /// At the end: the result in a sentence.
-    pub verdict: Option<String>,
-    /// At the end: the cells of the command's table.
-    pub rows: Vec<Vec<String>>,
-}
-
-pub(crate) struct Incident {
-    player: IncidentPlayer,
-    /// One play at a time.
-    turn: Arc<Semaphore>,
-    plot: Mutex<Option<String>>,
-}
-
-impl Incident {
-    pub(crate) fn new(player: IncidentPlayer) -> Self {
-        Self { player, turn: Arc::new(Semaphore::new(1)), plot: Mutex::default() }
-    }
-}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `server` | the routes and the connections |
 //! | `http` | access checks, errors, streamed responses, the files of the page (in `assets/`) |
-//! | `app`, `live`, `polled` | the state that all tabs share, its events, and values that a task refreshes |
+//! | `app` | the state that all tabs share, its events, and values that a task refreshes |
+//! | `control` | the messages of an embedded cluster's control socket |
 //! | `cluster`, `topics`, `records`, `settings`, `groups`, `faults`, `incident` | the data of the pages with these names |
 #![forbid(unsafe_code)]
 
@@ -18,14 +19,12 @@ mod faults;
 mod groups;
 mod http;
 mod incident;
-mod live;
 mod os;
-mod polled;
 mod records;
 mod server;
 mod settings;
 mod topics;
 
+pub use app::incident::{IncidentPlayer, IncidentProgress};
 pub use config::{AccessConfig, ClusterConfig, ControlSocket};
-pub use incident::{IncidentPlayer, IncidentProgress};
 pub use server::{RunningUi, UiServer};

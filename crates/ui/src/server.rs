@@ -15,15 +15,16 @@ use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinSet;
 
-use crate::app::App;
+use crate::app::incident::{Incident, IncidentPlayer};
+use crate::app::live::Live;
+use crate::app::polled::Polled;
+use crate::app::record_access::RecordAccess;
+use crate::app::topic_stats::TopicStatsCache;
+use crate::app::usage::poll_usage;
+use crate::app::{App, live};
 use crate::config::{AccessConfig, ClusterConfig};
 use crate::http::{Access, guard, serve_asset};
-use crate::incident::{Incident, IncidentPlayer};
-use crate::live::Live;
-use crate::polled::Polled;
-use crate::records::RecordAccess;
-use crate::topics::TopicStatsCache;
-use crate::{cluster, faults, groups, incident, live, records, settings, topics};
+use crate::{cluster, faults, groups, incident, records, settings, topics};
 
 const DEFAULT_PORTS: Range<u16> = 8092..8192;
 /// Further connections wait in the kernel, so that embedded brokers keep their file descriptors.
@@ -102,7 +103,7 @@ impl UiServer {
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(cluster::poll_metadata(Arc::clone(&app)));
-        tasks.spawn(cluster::poll_usage(Arc::clone(&app)));
+        tasks.spawn(poll_usage(Arc::clone(&app)));
         tasks.spawn(groups::poll(Arc::clone(&app)));
         tasks.spawn(faults::watch(Arc::clone(&app)));
         let router = Router::new()

@@ -1,13 +1,9 @@
-//! Consumer groups and their lag.
-//!
-//! - `snapshot`: [`GroupsSnapshot`], and the requests that read it.
-//! - `poll`: the task that creates the snapshots.
-//! - `offsets`: moves the offsets of a group.
+//! Consumer groups and their lag: the task that polls them, and the requests that show and move them.
 
 mod offsets;
 mod poll;
-mod snapshot;
+mod routes;
 
 pub(crate) use offsets::move_offsets;
 pub(crate) use poll::poll;
-pub(crate) use snapshot::{GroupsSnapshot, get, list};
+pub(crate) use routes::{get, list};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use milena::admin::{GroupLag, GroupState, GroupType, PartitionLag};
 use tokio::time::{Instant, timeout_at};
 
-use super::snapshot::{CHANNEL, FirstUnread, GroupParams, GroupsSnapshot, MAX_GROUPS, WatchedGroup};
+use crate::app::groups::{CHANNEL, FirstUnread, GroupParams, GroupsSnapshot, MAX_GROUPS, WatchedGroup};
 use crate::app::{App, POLL_TIMEOUT, now_ms};
 use crate::http::Paging;
 use crate::records::{SHORT_POLL_MS, first_record};

@@ -1,4 +1,4 @@
-//! [`RecordAccess`]: the limits and caches that all requests for records share.
+//! [`Selection`]: the records that a request asks for, and how to reach their partitions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,53 +7,32 @@ use std::time::Duration;
 use milena::admin::OffsetSpec;
 use milena::consumer::StartAt;
 use milena::metadata::PartitionInfo;
-use milena::{Consumer, Producer, TopicPartition};
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use milena::{Consumer, ConsumerRecord, TopicPartition};
 
-use super::histogram::HistogramCache;
-use super::place::{Place, SavedPlaces};
+use super::search::Search;
+use crate::app::place::Place;
 use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};
 
 /// fetch.max.wait.ms of a consumer that seeks. Its next fetch waits for the one in flight.
 pub(crate) const SHORT_POLL_MS: u32 = 10;
-/// Each reader holds a few MiB (ui_06).
-const MAX_READERS: usize = 4;
-const MAX_WAITING_READERS: usize = 32;
-const MAX_FOLLOWERS: usize = 10;
 /// The time that leaders get for an answer, while a broker is known to be silent.
 const SILENT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const MAX_PROGRESS_PARTITIONS: usize = 200;
+/// About the bytes of a record without key, value and headers.
+const RECORD_OVERHEAD: usize = 8;
 
-pub(crate) struct RecordAccess {
-    readers: Arc<Semaphore>,
-    waiting_readers: Semaphore,
-    followers: Arc<Semaphore>,
-    pub(super) places: SavedPlaces,
-    pub(super) histograms: Mutex<HistogramCache>,
-    /// `None` before the first record, and after a record has failed.
-    pub(super) producer: parking_lot::Mutex<Option<Producer>>,
-}
-
-impl RecordAccess {
-    pub(crate) fn new() -> Self {
-        Self {
-            readers: Arc::new(Semaphore::new(MAX_READERS)),
-            waiting_readers: Semaphore::new(MAX_WAITING_READERS),
-            followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
-            places: SavedPlaces::default(),
-            histograms: Mutex::default(),
-            producer: parking_lot::Mutex::default(),
-        }
-    }
-
-    pub(super) async fn admit_reader(&self) -> ApiResult<OwnedSemaphorePermit> {
-        let _waiting = self.waiting_readers.try_acquire().map_err(|_| ApiError::busy("reads"))?;
-        Arc::clone(&self.readers).acquire_owned().await.map_err(|_| ApiError::busy("reads"))
-    }
-
-    pub(super) fn admit_follower(&self) -> ApiResult<OwnedSemaphorePermit> {
-        Arc::clone(&self.followers).try_acquire_owned().map_err(|_| ApiError::busy("followed topics"))
-    }
+/// The records that a request asks for.
+pub(super) struct Selection {
+    pub(super) topic: Arc<str>,
+    pub(super) partitions: Vec<TopicPartition>,
+    /// They have no leader, or it does not answer.
+    pub(super) unavailable: Vec<TopicPartition>,
+    /// Whether the request names no partition.
+    pub(super) is_whole_topic: bool,
+    pub(super) is_committed_only: bool,
+    pub(super) search: Search,
+    pub(super) columns: String,
 }
 
 /// Returns the partitions whose leaders answer, and the others. One silent broker must not hide a topic, or keep a reader waiting.
@@ -116,4 +95,14 @@ pub(super) fn read_from(
     // Otherwise a partition with the same start as before would keep its position and its pause.
     consumer.assign([])?;
     Ok(consumer.assign(starts)?)
+}
+
+pub(super) fn size_of_record(record: &ConsumerRecord) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let headers: usize = record
+        .headers
+        .iter()
+        .map(|header| header.key.as_bytes().len() + length(header.value.as_deref()))
+        .sum();
+    RECORD_OVERHEAD + length(record.key.as_deref()) + length(record.value.as_deref()) + headers
 }

@@ -10,14 +10,12 @@ use milena::consumer::StartAt;
 use serde_json::json;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::access::{offsets_at, read_from};
+use super::access::{MAX_PROGRESS_PARTITIONS, Selection, offsets_at, read_from, size_of_record};
 use super::json::row_line;
-use super::merge::ReadDirection;
-use super::place::Place;
-use super::scan::{MAX_PROGRESS_PARTITIONS, Selection, size_of_record};
 use crate::app::App;
+use crate::app::place::{Place, ReadDirection};
+use crate::app::topic_stats::known_offsets;
 use crate::http::{ApiError, ApiResult, BodySender};
-use crate::topics::known_offsets;
 
 const LONG_POLL_MS: u32 = 500;
 /// The limits below are for this interval.

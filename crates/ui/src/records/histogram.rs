@@ -1,6 +1,6 @@
 //! The number of records over time, from ListOffsets alone.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Json;
@@ -8,11 +8,10 @@ use axum::extract::{Path, Query, State};
 use milena::TopicPartition;
 use milena::admin::OffsetSpec;
 use milena::consumer::StartAt;
-use milena::metadata::Uuid;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::access::{SHORT_POLL_MS, offsets_at, split_by_availability};
+use crate::app::record_access::{HistogramParams, KeptHistogram};
 use crate::app::{App, AppState, POLL_TIMEOUT, now_ms};
 use crate::http::{ApiError, ApiResult};
 use crate::topics::find_topic;
@@ -22,25 +21,6 @@ const MAX_BUCKETS: i64 = 48;
 const MAX_PARTITIONS: usize = 64;
 const KEPT_MS: i64 = 5 * 60_000;
 const MAX_KEPT: usize = 100;
-
-#[derive(Deserialize, Default, Clone, Copy, PartialEq)]
-#[serde(default)]
-pub(crate) struct HistogramParams {
-    from: Option<i64>,
-    to: Option<i64>,
-    buckets: Option<i64>,
-    force: bool,
-}
-
-/// The latest histograms, oldest first.
-pub(super) type HistogramCache = VecDeque<KeptHistogram>;
-
-pub(super) struct KeptHistogram {
-    /// With the number of available partitions.
-    key: (Arc<str>, Uuid, usize, HistogramParams),
-    expires_at: i64,
-    json: Value,
-}
 
 pub(crate) async fn histogram(
     State(app): AppState,

@@ -6,16 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+use crate::app::place::ReadDirection;
+
 const GROWTH: i64 = 8;
 /// The aim for the bytes of all blocks that are read at the same time.
 pub(super) const ROUND_BYTES: usize = 4 << 20;
 const MAX_BLOCKS: usize = 128;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ReadDirection {
-    Backward,
-    Forward,
-}
 
 /// A record that matches.
 pub(super) struct FoundRow {

@@ -7,17 +7,20 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State};
 use axum::response::Response;
 use milena::consumer::StartAt;
-use milena::{Consumer, ConsumerRecord, ConsumerRecords, TopicPartition};
+use milena::{Consumer, ConsumerRecords, TopicPartition};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
-use super::access::{SHORT_POLL_MS, offsets_at, offsets_of_place, read_from, split_by_availability};
+use super::access::{
+    MAX_PROGRESS_PARTITIONS, SHORT_POLL_MS, Selection, offsets_at, offsets_of_place, read_from,
+    size_of_record, split_by_availability,
+};
 use super::follow::follow;
 use super::json::row_line;
-use super::merge::{Block, FoundRow, Merge, ROUND_BYTES, ReadDirection};
-use super::place::Place;
+use super::merge::{Block, FoundRow, Merge, ROUND_BYTES};
 use super::search::Search;
+use crate::app::place::{Place, ReadDirection};
 use crate::app::{App, AppState, millis};
 use crate::http::{ApiError, ApiResult, BodySender, stream};
 use crate::topics::find_topic;
@@ -32,9 +35,6 @@ const SEARCH_BYTES: usize = 256 << 20;
 const MAX_HELD_BYTES: usize = 4 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_NAMED_PARTITIONS: usize = 5;
-pub(super) const MAX_PROGRESS_PARTITIONS: usize = 200;
-/// About the bytes of a record without key, value and headers.
-const RECORD_OVERHEAD: usize = 8;
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
@@ -47,19 +47,6 @@ pub(crate) struct ListParams {
     q: String,
     cols: String,
     limit: Option<usize>,
-}
-
-/// The records that a request asks for.
-pub(super) struct Selection {
-    pub(super) topic: Arc<str>,
-    pub(super) partitions: Vec<TopicPartition>,
-    /// They have no leader, or it does not answer.
-    pub(super) unavailable: Vec<TopicPartition>,
-    /// Whether the request names no partition.
-    pub(super) is_whole_topic: bool,
-    pub(super) is_committed_only: bool,
-    pub(super) search: Search,
-    pub(super) columns: String,
 }
 
 pub(crate) async fn list(
@@ -290,14 +277,4 @@ impl Scan {
             "next": if self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS { self.place() } else { None },
         })
     }
-}
-
-pub(super) fn size_of_record(record: &ConsumerRecord) -> usize {
-    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
-    let headers: usize = record
-        .headers
-        .iter()
-        .map(|header| header.key.as_bytes().len() + length(header.value.as_deref()))
-        .sum();
-    RECORD_OVERHEAD + length(record.key.as_deref()) + length(record.value.as_deref()) + headers
 }

@@ -1,11 +1,8 @@
-//! Finds a topic, and offsets of partitions.
+//! Finds a topic.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena::admin::OffsetSpec;
-use milena::metadata::{PartitionInfo, TopicInfo};
-use milena::{Admin, TopicPartition};
+use milena::metadata::TopicInfo;
 
 use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};
@@ -29,26 +26,4 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
 async fn may_exist(app: &App, name: &str) -> bool {
     let request = app.admin.describe_topics([name.to_owned()]).timeout(POLL_TIMEOUT);
     request.await.ok().is_none_or(|described| described.all().is_ok())
-}
-
-/// Returns the partitions with a leader. A request for another one would wait for its timeout.
-pub(crate) fn led_partitions<'a>(
-    partitions: impl IntoIterator<Item = &'a PartitionInfo>,
-) -> Vec<TopicPartition> {
-    let led = partitions.into_iter().filter(|partition| partition.leader.is_some());
-    led.map(|partition| TopicPartition::new(Arc::clone(&partition.topic), partition.partition)).collect()
-}
-
-/// Returns the offsets of the partitions whose leaders answer.
-pub(crate) async fn known_offsets(
-    admin: &Admin,
-    partitions: &[TopicPartition],
-    spec: OffsetSpec,
-) -> BTreeMap<TopicPartition, i64> {
-    if partitions.is_empty() {
-        return BTreeMap::new();
-    }
-    let request = admin.list_offsets(partitions.iter().map(|partition| (partition.clone(), spec)));
-    let found = request.timeout(POLL_TIMEOUT).await.into_iter().flatten();
-    found.filter_map(|(partition, offset)| Some((partition, offset.ok()??))).collect()
 }

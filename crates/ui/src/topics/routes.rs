@@ -12,12 +12,12 @@ use milena::metadata::{PartitionInfo, TopicInfo};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::lookup::{find_topic, known_offsets, led_partitions};
+use super::lookup::find_topic;
+use crate::app::cluster::{TopicHealth, severity};
+use crate::app::topic_stats::{MAX_TOPIC_ROWS, known_offsets, led_partitions};
 use crate::app::{App, AppState};
-use crate::cluster::{TopicHealth, severity};
 use crate::http::{ApiResult, Paging, check_confirmation};
 
-pub(crate) const MAX_TOPIC_ROWS: usize = 50;
 const MAX_PARTITION_ROWS: usize = 50;
 /// The polls that a change waits for, until the metadata shows it.
 const MAX_POLLS_AFTER_CHANGE: usize = 10;

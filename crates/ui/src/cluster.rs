@@ -11,11 +11,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::snapshot::{ClusterOutage, ClusterSnapshot, severity};
+use crate::app::cluster::{ClusterOutage, ClusterSnapshot, severity};
+use crate::app::topic_stats::MAX_TOPIC_ROWS;
 use crate::app::{App, AppState, now_ms};
 use crate::faults::broker_states;
 use crate::http::{ApiError, ApiResult, Paging};
-use crate::topics::{MAX_TOPIC_ROWS, partition_rows};
+use crate::topics::partition_rows;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const LARGE_INTERVAL: Duration = Duration::from_secs(30);

@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::json;
 
-use super::snapshot::ClusterSnapshot;
+use super::cluster::ClusterSnapshot;
+use super::topic_stats::MAX_TOPIC_ROWS;
 use crate::app::{App, POLL_TIMEOUT, now_ms};
-use crate::topics::MAX_TOPIC_ROWS;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// For a large cluster with working disks. Each response lists all replicas of its broker.
@@ -28,13 +28,13 @@ pub(crate) struct Usage {
 #[derive(Default)]
 pub(crate) struct Disks {
     read_at: i64,
-    pub(super) log_dirs: BTreeMap<i32, Vec<LogDirRow>>,
+    pub(crate) log_dirs: BTreeMap<i32, Vec<LogDirRow>>,
     /// The bytes of the largest replica of each partition, by topic.
     sizes: BTreeMap<Arc<str>, Vec<Option<i64>>>,
 }
 
 #[derive(Serialize)]
-pub(super) struct LogDirRow {
+pub(crate) struct LogDirRow {
     path: String,
     error: Option<String>,
     size: i64,
@@ -53,7 +53,7 @@ impl Disks {
     }
 
     /// Returns the brokers with a failed log directory, and whether each has a working one. Returns none if the figures are old.
-    pub(super) fn failures(&self, now: i64) -> Vec<(i32, bool)> {
+    pub(crate) fn failures(&self, now: i64) -> Vec<(i32, bool)> {
         let is_recent = now - self.read_at < 2 * DISKS_INTERVAL_MS;
         let failed =
             self.log_dirs.iter().filter(|(_, dirs)| is_recent && dirs.iter().any(|dir| dir.error.is_some()));

@@ -25,7 +25,7 @@ pub(crate) struct ClusterSnapshot {
     pub(crate) topics: Vec<TopicHealth>,
     pub(crate) brokers: BTreeMap<i32, BrokerRow>,
     pub(crate) outage: Option<ClusterOutage>,
-    pub(super) health: Health,
+    pub(crate) health: Health,
     /// Times with a text, newest first.
     changes: VecDeque<(i64, String)>,
 }
@@ -33,31 +33,31 @@ pub(crate) struct ClusterSnapshot {
 /// No broker answers.
 #[derive(Clone, Serialize)]
 pub(crate) struct ClusterOutage {
-    pub(super) since: i64,
-    pub(super) next_try_at: i64,
+    pub(crate) since: i64,
+    pub(crate) next_try_at: i64,
     /// The failure of each address.
-    pub(super) attempts: BTreeMap<String, String>,
+    pub(crate) attempts: BTreeMap<String, String>,
 }
 
 #[derive(Default, Clone, Serialize)]
 pub(crate) struct BrokerRow {
-    pub(super) id: i32,
+    pub(crate) id: i32,
     address: Option<String>,
     rack: Option<Arc<str>>,
     controller: bool,
-    pub(super) away_since: Option<i64>,
+    pub(crate) away_since: Option<i64>,
     leads: usize,
     replicas: usize,
     in_sync: usize,
     /// The faults of an embedded cluster, `no answer` and `disk offline`.
-    pub(super) faults: Vec<String>,
+    pub(crate) faults: Vec<String>,
 }
 
 #[derive(Clone)]
 pub(crate) struct TopicHealth {
     pub(crate) info: Arc<TopicInfo>,
     leaderless: usize,
-    pub(super) under_replicated: usize,
+    pub(crate) under_replicated: usize,
 }
 
 /// Returns 2 without a leader, 1 with a replica that is not in sync, and otherwise 0.
@@ -104,7 +104,7 @@ impl ClusterSnapshot {
     }
 
     /// Returns the snapshot that follows this one.
-    pub(super) fn next(&self, metadata: Arc<Cluster>, now: i64) -> Self {
+    pub(crate) fn next(&self, metadata: Arc<Cluster>, now: i64) -> Self {
         let mut topics: Vec<_> = metadata.topics().map(TopicHealth::of).collect();
         topics.sort_by_cached_key(|topic| {
             (topic.leaderless == 0, topic.under_replicated == 0, Arc::clone(&topic.info.name))
@@ -227,7 +227,7 @@ impl ClusterSnapshot {
         texts.collect()
     }
 
-    pub(super) fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let shown = || self.topics.iter().filter(|topic| !topic.info.is_internal || topic.has_problems());
         json!({
             "id": self.metadata.as_ref().and_then(|metadata| metadata.cluster_id()),

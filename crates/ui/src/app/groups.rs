@@ -1,68 +1,65 @@
-//! [`GroupsSnapshot`]: the groups of the last poll, and the requests that read them.
+//! [`GroupsSnapshot`]: the groups of the last poll.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use axum::Json;
-use axum::extract::{Path, Query, State};
 use milena::TopicPartition;
 use milena::admin::{GroupDescription, PartitionLag};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::app::AppState;
-use crate::http::{ApiError, ApiResult, Paging};
-use crate::topics::History;
+use super::topic_stats::History;
+use crate::http::Paging;
 
-pub(super) const CHANNEL: &str = "groups";
-pub(super) const MAX_GROUPS: usize = 500;
+pub(crate) const CHANNEL: &str = "groups";
+pub(crate) const MAX_GROUPS: usize = 500;
 const MAX_ROWS: usize = 50;
 
 #[derive(Default, Clone)]
 pub(crate) struct GroupsSnapshot {
-    pub(super) groups: BTreeMap<String, WatchedGroup>,
+    pub(crate) groups: BTreeMap<String, WatchedGroup>,
     /// The groups beyond [`MAX_GROUPS`].
-    pub(super) omitted: Arc<[String]>,
+    pub(crate) omitted: Arc<[String]>,
     /// The number of streams groups (KIP-1071). Their lag is not read.
-    pub(super) streams_groups: usize,
+    pub(crate) streams_groups: usize,
     /// The brokers that are in the metadata, but have not answered ListGroups.
     pub(crate) silent_brokers: Vec<i32>,
     /// Why some groups are missing or old.
-    pub(super) error: Option<String>,
+    pub(crate) error: Option<String>,
     /// For each topic, the lag of its slowest group.
     pub(crate) largest_lags: BTreeMap<Arc<str>, i64>,
 }
 
 #[derive(Clone)]
-pub(super) struct WatchedGroup {
-    pub(super) description: GroupDescription,
+pub(crate) struct WatchedGroup {
+    pub(crate) description: GroupDescription,
     /// The largest lag first.
-    pub(super) partitions: Vec<(TopicPartition, PartitionLag)>,
-    pub(super) updated_at: i64,
-    pub(super) history: History,
-    pub(super) first_unread: Option<FirstUnread>,
+    pub(crate) partitions: Vec<(TopicPartition, PartitionLag)>,
+    pub(crate) updated_at: i64,
+    pub(crate) history: History,
+    pub(crate) first_unread: Option<FirstUnread>,
 }
 
 /// The record at the committed offset of the partition with the largest lag.
 #[derive(Clone)]
-pub(super) struct FirstUnread {
-    pub(super) position: (TopicPartition, i64),
+pub(crate) struct FirstUnread {
+    pub(crate) position: (TopicPartition, i64),
     /// `None` if the record cannot be read.
-    pub(super) timestamp: Option<i64>,
-    pub(super) read_at: i64,
+    pub(crate) timestamp: Option<i64>,
+    pub(crate) read_at: i64,
 }
 
 impl WatchedGroup {
     /// Returns the sum of the known lags, on one topic or on all.
-    pub(super) fn lag(&self, topic: Option<&str>) -> Option<i64> {
+    pub(crate) fn lag(&self, topic: Option<&str>) -> Option<i64> {
         let partitions =
             self.partitions.iter().filter(|(id, _)| topic.is_none_or(|topic| *id.topic == *topic));
         partitions.filter_map(|(_, partition)| partition.lag()).reduce(i64::saturating_add)
     }
 
     /// Whether `first_unread` is still the first unread record.
-    pub(super) fn knows_first_unread(&self) -> bool {
+    pub(crate) fn knows_first_unread(&self) -> bool {
         let both = self.first_unread.as_ref().zip(self.partitions.first());
         both.is_some_and(|(unread, (id, slowest))| {
             unread.position.0 == *id && Some(unread.position.1) == slowest.committed
@@ -90,7 +87,7 @@ impl WatchedGroup {
         self.partitions.iter().map(|(id, _)| &*id.topic).collect()
     }
 
-    pub(super) fn row(&self, topic: Option<&str>) -> Value {
+    pub(crate) fn row(&self, topic: Option<&str>) -> Value {
         json!({
             "name": self.description.group_id,
             "type": self.description.group_type.as_str(),
@@ -105,7 +102,7 @@ impl WatchedGroup {
         })
     }
 
-    pub(super) fn detail(&self, paging: &Paging) -> Value {
+    pub(crate) fn detail(&self, paging: &Paging) -> Value {
         let members = &self.description.members;
         let partitions = paging.select(&self.partitions, MAX_ROWS).iter().map(|(id, partition)| {
             let owner = partition.owners.first().map(|index| &members[*index]);
@@ -142,7 +139,7 @@ pub(crate) struct GroupParams {
 
 impl GroupsSnapshot {
     /// Returns the group with the filter's name first, then those that fall behind, then by lag.
-    pub(super) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
+    pub(crate) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
         let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
         let is_named = |name: &str| name.to_lowercase().contains(&filter);
         let mut groups: Vec<_> = self.groups.values().collect();
@@ -171,40 +168,4 @@ impl GroupsSnapshot {
         list["incomplete"] = json!(self.error);
         list
     }
-}
-
-pub(crate) async fn list(
-    State(app): AppState,
-    Query(params): Query<GroupParams>,
-    Query(paging): Query<Paging>,
-) -> Json<Value> {
-    Json(app.groups.current().await.to_json(&params, &paging))
-}
-
-pub(crate) async fn get(
-    State(app): AppState,
-    Path(name): Path<String>,
-    Query(paging): Query<Paging>,
-) -> ApiResult {
-    let mut snapshot = app.groups.current().await;
-    if snapshot.omitted.contains(&name) {
-        return Err(ApiError::unavailable(format!(
-            "only {MAX_GROUPS} groups are watched. While its page is open, group {name} joins them within 10 s"
-        )));
-    }
-    let is_incomplete = snapshot
-        .groups
-        .get(&name)
-        .is_none_or(|group| group.first_unread.is_none() && group.lag(None) > Some(0));
-    // A tab asks again after each poll, so its requests must not start one.
-    if is_incomplete && !app.live.is_wanted(CHANNEL) {
-        snapshot = app.groups.refresh().await;
-    }
-    Ok(Json(
-        snapshot
-            .groups
-            .get(&name)
-            .ok_or_else(|| ApiError::not_found(&format!("group {name}")))?
-            .detail(&paging),
-    ))
 }

@@ -3,29 +3,29 @@
 use serde_json::{Value, json};
 
 #[derive(Default, Clone)]
-pub(super) struct Health {
-    pub(super) brokers: usize,
-    pub(super) away: Vec<i32>,
+pub(crate) struct Health {
+    pub(crate) brokers: usize,
+    pub(crate) away: Vec<i32>,
     /// Brokers that are in the cluster, but do not answer this command.
-    pub(super) silent: Vec<i32>,
+    pub(crate) silent: Vec<i32>,
     /// Brokers with a log directory that is offline.
-    pub(super) failed_disks: Vec<i32>,
+    pub(crate) failed_disks: Vec<i32>,
     /// Partitions whose leader has no log directory left. The metadata of a single broker still names it as the leader.
-    pub(super) diskless: usize,
-    pub(super) partitions: usize,
-    pub(super) leaderless: usize,
+    pub(crate) diskless: usize,
+    pub(crate) partitions: usize,
+    pub(crate) leaderless: usize,
     /// Partitions with a leader, and with a replica that is not in sync.
-    pub(super) under_replicated: usize,
+    pub(crate) under_replicated: usize,
     /// Those of them with only the leader in sync.
-    pub(super) last_replica: usize,
+    pub(crate) last_replica: usize,
     /// Those of them below min.insync.replicas. `None` if that setting is unknown for some.
-    pub(super) below_min_isr: Option<usize>,
+    pub(crate) below_min_isr: Option<usize>,
     /// Whether an embedded cluster has an active fault. The metadata does not show all of them.
-    pub(super) has_faults: bool,
+    pub(crate) has_faults: bool,
 }
 
 impl Health {
-    pub(super) fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let alert = match &self.away[..] {
             [] if self.silent.len() == 1 => format!("Broker {} does not answer.", self.silent[0]),
             [] if !self.silent.is_empty() => format!("{} brokers do not answer.", self.silent.len()),
@@ -91,7 +91,7 @@ impl Health {
 }
 
 /// Returns `1 leader` or `1,200 leaders`.
-pub(super) fn counted(count: usize, noun: &str) -> String {
+pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" })
 }
 

@@ -5,14 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use milena::consumer::StartAt;
 use parking_lot::Mutex;
 
-use super::merge::ReadDirection;
 use crate::http::{ApiError, ApiResult};
 
 /// A longer place does not fit a URL. It stays in the server, and the URL has its name.
 const MAX_PLACE_BYTES: usize = 2000;
 const MAX_SAVED_BYTES: usize = 4 << 20;
 
-pub(super) enum Place {
+pub(crate) enum Place {
     /// The same start in all partitions.
     Common(StartAt),
     /// An offset or a time for each partition that has more records.
@@ -20,7 +19,7 @@ pub(super) enum Place {
 }
 
 impl Place {
-    pub(super) fn start_of(&self, partition: i32) -> Option<StartAt> {
+    pub(crate) fn start_of(&self, partition: i32) -> Option<StartAt> {
         match self {
             Self::Common(start) => Some(*start),
             Self::Starts(starts) => starts.get(&partition).copied(),
@@ -30,10 +29,10 @@ impl Place {
 
 /// The latest long places by name.
 #[derive(Default)]
-pub(super) struct SavedPlaces(Mutex<VecDeque<(String, String)>>);
+pub(crate) struct SavedPlaces(Mutex<VecDeque<(String, String)>>);
 
 impl SavedPlaces {
-    pub(super) fn parse(&self, text: &str) -> ApiResult<(ReadDirection, Place)> {
+    pub(crate) fn parse(&self, text: &str) -> ApiResult<(ReadDirection, Place)> {
         if text.contains(":saved-") {
             let saved = self.0.lock().iter().find(|(name, _)| name == text).map(|(_, place)| place.clone());
             return saved
@@ -45,7 +44,7 @@ impl SavedPlaces {
     }
 
     /// Returns the text that [`parse`](Self::parse) takes. `None` without offsets.
-    pub(super) fn format(
+    pub(crate) fn format(
         &self,
         direction: ReadDirection,
         starts: impl Iterator<Item = (i32, StartAt)>,
@@ -93,4 +92,10 @@ fn parse(text: &str) -> Option<(ReadDirection, Place)> {
         ("since", list) => (ReadDirection::Forward, offsets(list)?),
         _ => return None,
     })
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReadDirection {
+    Backward,
+    Forward,
 }

@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use milena::admin::{ConfigResource, OffsetSpec};
-use milena::metadata::TopicInfo;
+use milena::metadata::{PartitionInfo, TopicInfo};
 use milena::{Admin, TopicPartition};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::lookup::{known_offsets, led_partitions};
 use crate::app::{POLL_TIMEOUT, now_ms};
 
 /// A little less than the interval of the pages, so that each of their requests gets new figures.
@@ -18,6 +17,7 @@ const SAMPLE_INTERVAL_MS: i64 = 9_000;
 const SETTINGS_INTERVAL_MS: i64 = 60_000;
 const HISTORY_MS: i64 = 3_600_000;
 const SPARK_POINTS: usize = 40;
+pub(crate) const MAX_TOPIC_ROWS: usize = 50;
 const MAX_TOPICS: usize = 500;
 const KEPT_SETTINGS: [&str; 4] = ["cleanup.policy", "retention.ms", "retention.bytes", "min.insync.replicas"];
 
@@ -156,7 +156,7 @@ impl TopicStatsCache {
     }
 
     /// Adds the known figures of a topic to its row.
-    pub(super) fn describe(&self, topic: &str, row: &mut Value) {
+    pub(crate) fn describe(&self, topic: &str, row: &mut Value) {
         if let Some(stats) = self.topics.lock().get(topic) {
             row["records"] = stats.records.into();
             row["rate"] = stats.rate().into();
@@ -188,6 +188,28 @@ impl TopicStatsCache {
             known.remove(&oldest);
         }
     }
+}
+
+/// Returns the partitions with a leader. A request for another one would wait for its timeout.
+pub(crate) fn led_partitions<'a>(
+    partitions: impl IntoIterator<Item = &'a PartitionInfo>,
+) -> Vec<TopicPartition> {
+    let led = partitions.into_iter().filter(|partition| partition.leader.is_some());
+    led.map(|partition| TopicPartition::new(Arc::clone(&partition.topic), partition.partition)).collect()
+}
+
+/// Returns the offsets of the partitions whose leaders answer.
+pub(crate) async fn known_offsets(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> BTreeMap<TopicPartition, i64> {
+    if partitions.is_empty() {
+        return BTreeMap::new();
+    }
+    let request = admin.list_offsets(partitions.iter().map(|partition| (partition.clone(), spec)));
+    let found = request.timeout(POLL_TIMEOUT).await.into_iter().flatten();
+    found.filter_map(|(partition, offset)| Some((partition, offset.ok()??))).collect()
 }
 
 #[cfg(test)]

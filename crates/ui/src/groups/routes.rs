@@ -1,0 +1,45 @@
+//! The requests that read the groups.
+
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use serde_json::Value;
+
+use crate::app::AppState;
+use crate::app::groups::{CHANNEL, GroupParams, MAX_GROUPS};
+use crate::http::{ApiError, ApiResult, Paging};
+
+pub(crate) async fn list(
+    State(app): AppState,
+    Query(params): Query<GroupParams>,
+    Query(paging): Query<Paging>,
+) -> Json<Value> {
+    Json(app.groups.current().await.to_json(&params, &paging))
+}
+
+pub(crate) async fn get(
+    State(app): AppState,
+    Path(name): Path<String>,
+    Query(paging): Query<Paging>,
+) -> ApiResult {
+    let mut snapshot = app.groups.current().await;
+    if snapshot.omitted.contains(&name) {
+        return Err(ApiError::unavailable(format!(
+            "only {MAX_GROUPS} groups are watched. While its page is open, group {name} joins them within 10 s"
+        )));
+    }
+    let is_incomplete = snapshot
+        .groups
+        .get(&name)
+        .is_none_or(|group| group.first_unread.is_none() && group.lag(None) > Some(0));
+    // A tab asks again after each poll, so its requests must not start one.
+    if is_incomplete && !app.live.is_wanted(CHANNEL) {
+        snapshot = app.groups.refresh().await;
+    }
+    Ok(Json(
+        snapshot
+            .groups
+            .get(&name)
+            .ok_or_else(|| ApiError::not_found(&format!("group {name}")))?
+            .detail(&paging),
+    ))
+}
