@@ -147,7 +147,9 @@ async fn end_offsets(
                 available.push((partition, OffsetSpec::Latest));
             } else if wanted.contains(&partition) {
                 let text = format!("{partition} has no leader, so its lag is unknown");
-                errors.push(Error::new(ErrorKind::Unreachable, Fault::Peer, text));
+                errors.push(
+                    Error::new(ErrorKind::Unreachable, Fault::Peer, text).at(&partition).retriable(true),
+                );
             }
         }
     }
