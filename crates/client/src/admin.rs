@@ -20,7 +20,6 @@ mod delegation_tokens;
 mod group_lag;
 mod group_progress;
 mod groups;
-mod item_call;
 mod log_dirs;
 mod offset_reset;
 mod offsets;

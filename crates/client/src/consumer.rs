@@ -15,10 +15,10 @@ pub(crate) mod share;
 pub(crate) mod standalone;
 
 pub use group::{GroupControl, GroupStream, PartitionReader, Partitions, Pattern, RebalanceListener};
-pub use milena_core::admin::OffsetAndMetadata;
 pub use milena_core::consumer::group::{GroupMembershipOperation, GroupMetadata};
 pub use milena_core::consumer::share::{AcknowledgementMode, AcquireMode};
 pub use milena_core::consumer::{IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt};
+pub use milena_core::requests::OffsetAndMetadata;
 pub use records::ConsumerRecordsIter;
 pub use share::{AcknowledgementFailure, ShareControl};
 pub use standalone::{ConsumerControl, ConsumerStream};

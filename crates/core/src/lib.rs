@@ -25,6 +25,7 @@ pub mod metrics;
 pub mod network;
 pub mod producer;
 pub mod record;
+pub mod requests;
 pub mod signal;
 pub mod time;
 pub mod work;

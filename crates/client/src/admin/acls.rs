@@ -1,6 +1,6 @@
 //! The calls for ACLs.
 
-use milena_core::admin::{RetryPolicy, Target};
+use milena_core::admin::{RetryPolicy, Target, Versioned};
 use milena_protocol::messages::{
     AclCreation, AclDescription, CreateAclsRequest, DeleteAclsFilter, DeleteAclsMatchingAcl,
     DeleteAclsRequest, DescribeAclsRequest,
@@ -10,7 +10,6 @@ use milena_security::acl::{
 };
 
 use super::client::Admin;
-use super::request::Versioned;
 use super::{AdminRequest, PerItem};
 use crate::error::{Error, Result};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use milena_core::admin::{ItemError, Target};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_core::cluster::NodeId;
 use milena_protocol::messages::{
     ApiVersionsRequest, DescribeClusterRequest, FeatureUpdateKey, UnregisterBrokerRequest,
@@ -12,9 +12,8 @@ use milena_protocol::messages::{
 use milena_security::acl::AclOperation;
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute};
 use super::{AdminRequest, AlterOptions, Call, DescribeClusterOptions, PerItem, known};
-use crate::error::{Error, ErrorKind, Result, Subject};
+use crate::error::{Error, ErrorKind, Result};
 
 /// A cluster and its brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +123,7 @@ impl Admin {
         &self,
         updates: impl IntoIterator<Item = (T, FeatureUpdate)>,
     ) -> AdminRequest<PerItem<String, ()>, AlterOptions> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ItemRoute::to(Target::Controller, |name: String| Subject::Other(format!("feature {name}"))),
             updates.into_iter().map(|(name, update)| (name.into(), update)),
             |updates, options| {
@@ -153,10 +152,9 @@ impl Admin {
                         .into_iter()
                         .map(|one| (one.feature, ItemError::check(one.error_code, one.error_message))),
                 );
-                Ok(results.into_iter().collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use milena_core::admin::{ItemError, Target};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_core::cluster::NodeId;
 use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::{
@@ -12,9 +12,8 @@ use milena_protocol::messages::{
 use milena_security::Secret;
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, without_input};
 use super::{AdminRequest, AlterOptions, Call, DescribeConfigsOptions, PerItem};
-use crate::error::{Error, ErrorKind, Subject};
+use crate::error::{Error, ErrorKind};
 
 /// Kafka's `ConfigResource.Type`.
 const TOPIC: i8 = 2;
@@ -249,11 +248,11 @@ impl Admin {
         &self,
         resources: impl IntoIterator<Item = ConfigResource>,
     ) -> AdminRequest<PerItem<ConfigResource, Vec<ConfigEntry>>, DescribeConfigsOptions> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ConfigResource::route(),
-            without_input(resources),
+            resources,
             |resources, options| {
-                let resources = resources.into_iter().map(|(resource, ())| {
+                let resources = resources.into_iter().map(|resource| {
                     let (resource_type, resource_name) = resource.into_wire();
                     DescribeConfigsResource { resource_type, resource_name, configuration_keys: None }
                 });
@@ -270,10 +269,9 @@ impl Admin {
                         .map(|()| result.configs.into_iter().map(entry).collect());
                     Some((ConfigResource::from_wire(result.resource_type, result.resource_name)?, entries))
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Returns the settings of one topic, sorted by name.
@@ -299,7 +297,7 @@ impl Admin {
         &self,
         alterations: impl IntoIterator<Item = ConfigAlteration>,
     ) -> AdminRequest<PerItem<ConfigResource, ()>, AlterOptions> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ConfigResource::route(),
             alterations.into_iter().map(|one| (one.resource.clone(), one)),
             |alterations, options| IncrementalAlterConfigsRequest {
@@ -311,10 +309,9 @@ impl Admin {
                     let resource = ConfigResource::from_wire(result.resource_type, result.resource_name)?;
                     Some((resource, ItemError::check(result.error_code, result.error_message)))
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Returns the topics, brokers, loggers, subscriptions, and the groups that have settings, sorted. Needs Kafka 4.1.

@@ -3,24 +3,19 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use milena_core::admin::{
-    AdminApiHandler, AlterGroupOffsetsHandler, AnyDescribedGroup, DeleteGroupOffsetsHandler,
-    DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler, ListGroupsHandler,
-    OffsetAndMetadata, Target,
-};
+use milena_core::admin::calls::{self, AnyDescribedGroup, OffsetWrite, WRITTEN_PARTITIONS_MAX};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, check_unique};
 use milena_core::cluster::{NodeId, TopicPartition};
 use milena_core::consumer::group::decode_assignment;
-use milena_protocol::ErrorCode;
+use milena_core::requests::{OffsetAndMetadata, partitions_in};
 use milena_protocol::messages::{
     LeaveGroupRequest, ListedGroup, MemberIdentity, consumer_group_describe_response,
     describe_groups_response,
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, broker_subject, group_subject, partitions_in};
-use super::request::check_unique;
 use super::{AdminRequest, Call, PerItem, names};
-use crate::error::{Error, Result, Subject};
+use crate::error::{Error, Result};
 
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
@@ -166,7 +161,7 @@ impl Admin {
     /// ```
     pub fn list_groups(&self) -> AdminRequest<PerItem<NodeId, Vec<GroupListing>>> {
         AdminRequest::new(self, async move |call: Call| {
-            let listed = call.send_items(ListGroupsHandler, call.brokers().await?, broker_subject).await?;
+            let listed = call.send_items(calls::list_groups(call.brokers().await?)).await?;
             Ok(listed.map(|groups| groups.into_iter().map(listing).collect()))
         })
     }
@@ -186,8 +181,10 @@ impl Admin {
         group: &str,
         instance_ids: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, ()>> {
-        remove_members(group.to_owned(), names(instance_ids).into_iter().map(|id| (id, true)))
-            .into_request(self)
+        self.request_items(remove_members(
+            group.to_owned(),
+            names(instance_ids).into_iter().map(|id| (id, true)),
+        ))
     }
 
     /// Removes all members of a group. The items are instance ids of static members, and member ids of others. A running member joins again.
@@ -198,7 +195,7 @@ impl Admin {
             let ids: Vec<_> = members
                 .map(|member| member.instance_id.map_or((member.member_id, false), |id| (id, true)))
                 .collect();
-            remove_members(group, ids).send(&call).await
+            call.send_items(remove_members(group, ids)).await
         })
     }
 
@@ -209,10 +206,7 @@ impl Admin {
         &self,
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, ()>> {
-        let groups = names(groups);
-        AdminRequest::new(self, async move |call: Call| {
-            call.send_items(DeleteGroupsHandler, groups, group_subject).await
-        })
+        self.request_items(calls::delete_groups(names(groups)))
     }
 
     /// Returns all committed offsets of groups. A group that does not exist has none.
@@ -220,10 +214,7 @@ impl Admin {
         &self,
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, BTreeMap<TopicPartition, OffsetAndMetadata>>> {
-        let groups = names(groups);
-        AdminRequest::new(self, async move |call: Call| {
-            call.send_items(ListGroupOffsetsHandler, groups, group_subject).await
-        })
+        self.request_items(calls::list_group_offsets(names(groups)))
     }
 
     /// Commits offsets, as `i64` or [`OffsetAndMetadata`], for a group without members. Creates the group if it does not exist.
@@ -236,8 +227,9 @@ impl Admin {
     ) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let offsets: Vec<_> =
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
-        let handlers = AlterGroupOffsetsHandler::split(&offsets);
-        self.write_offsets(group, handlers, offsets.into_iter().map(|(partition, _)| partition).collect())
+        let writes =
+            offsets.chunks(WRITTEN_PARTITIONS_MAX).map(|chunk| calls::alter_group_offsets(group, chunk));
+        self.write_offsets(writes.collect(), offsets.into_iter().map(|(partition, _)| partition).collect())
     }
 
     /// Deletes committed offsets of a group. A partition of a topic that the group still reads has the error GROUP_SUBSCRIBED_TO_TOPIC.
@@ -247,22 +239,19 @@ impl Admin {
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let partitions: Vec<_> = partitions.into_iter().collect();
-        self.write_offsets(group, DeleteGroupOffsetsHandler::split(&partitions), partitions)
+        let writes =
+            partitions.chunks(WRITTEN_PARTITIONS_MAX).map(|chunk| calls::delete_group_offsets(group, chunk));
+        self.write_offsets(writes.collect(), partitions)
     }
 
-    fn write_offsets<H: AdminApiHandler<Key = String, Value = Vec<(TopicPartition, ErrorCode)>>>(
+    fn write_offsets(
         &self,
-        group: &str,
-        handlers: Vec<H>,
+        writes: Vec<OffsetWrite>,
         partitions: Vec<TopicPartition>,
     ) -> AdminRequest<PerItem<TopicPartition, ()>> {
-        let group = vec![group.to_owned()];
         AdminRequest::new(self, async move |call: Call| {
             check_unique(&partitions)?;
-            let sent: Vec<_> = handlers
-                .into_iter()
-                .map(|handler| call.send_items(handler, group.clone(), group_subject))
-                .collect();
+            let sent: Vec<_> = writes.into_iter().map(|write| call.send_items(write)).collect();
             let mut results = Vec::new();
             for response in sent {
                 for (partition, code) in response.await?.all()?.into_iter().flatten() {
@@ -276,18 +265,15 @@ impl Admin {
 }
 
 async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
-    Ok(call.send_items(DescribeGroupsHandler, groups, group_subject).await?.map(|group| match group {
+    Ok(call.send_items(calls::describe_groups(groups)).await?.map(|group| match group {
         AnyDescribedGroup::Classic(group) => classic_group(group),
         AnyDescribedGroup::Consumer(group) => consumer_group(group),
     }))
 }
 
 /// Each id comes with whether it is an instance id.
-fn remove_members(
-    group: String,
-    ids: impl IntoIterator<Item = (String, bool)>,
-) -> ItemCall<String, bool, (), LeaveGroupRequest> {
-    ItemCall::new(
+fn remove_members(group: String, ids: impl IntoIterator<Item = (String, bool)>) -> ItemCall<String, ()> {
+    ItemCall::with_inputs(
         ItemRoute::to(Target::group_coordinator(&group), |id| Subject::Other(format!("member `{id}`"))),
         ids,
         move |ids, _| {
@@ -305,14 +291,9 @@ fn remove_members(
         |_, response| {
             ItemError::check(response.error_code, None)?;
             let members = response.members.into_iter();
-            Ok(members
-                .map(|left| {
-                    (
-                        left.group_instance_id.unwrap_or(left.member_id),
-                        ItemError::check(left.error_code, None),
-                    )
-                })
-                .collect())
+            Ok(members.map(|left| {
+                (left.group_instance_id.unwrap_or(left.member_id), ItemError::check(left.error_code, None))
+            }))
         },
     )
 }

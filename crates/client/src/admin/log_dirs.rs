@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use milena_core::admin::{ItemError, Target, by_topic, only_item};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, only_item};
 use milena_core::cluster::{NodeId, TopicPartition};
+use milena_core::requests::{by_topic, of_topic};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest, DescribableLogDirTopic,
@@ -12,9 +13,7 @@ use milena_protocol::messages::{
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, of_topic, without_input};
 use super::{AdminRequest, PerItem, known};
-use crate::error::Subject;
 
 /// A log directory of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,13 +81,12 @@ impl Admin {
         &self,
         brokers: impl IntoIterator<Item = NodeId>,
     ) -> AdminRequest<PerItem<NodeId, Vec<LogDirDescription>>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::brokers(),
-            without_input(brokers),
+            brokers,
             |_, _| DescribeLogDirsRequest { topics: None },
             |broker, response| Ok(only_item(broker, log_dirs(response))),
-        )
-        .into_request(self)
+        ))
     }
 
     /// Returns the logs of replicas by the path of their directory: one, two during a move, or none if the broker has no such replica.
@@ -96,12 +94,12 @@ impl Admin {
         &self,
         replicas: impl IntoIterator<Item = TopicPartitionReplica>,
     ) -> AdminRequest<PerItem<TopicPartitionReplica, BTreeMap<String, ReplicaInfo>>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             TopicPartitionReplica::route(),
-            without_input(replicas),
+            replicas,
             |replicas, _| {
                 let topics = by_topic(
-                    replicas.iter().map(|(replica, ())| (&replica.partition, replica.partition.partition)),
+                    replicas.iter().map(|replica| (&replica.partition, replica.partition.partition)),
                 );
                 let topics = topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions });
                 DescribeLogDirsRequest { topics: Some(topics.collect()) }
@@ -114,10 +112,9 @@ impl Admin {
                     });
                     (replica.clone(), Ok(logs.collect()))
                 });
-                Ok(results.collect())
+                Ok(Vec::from_iter(results))
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Starts to move replicas to other directories of their brokers.
@@ -125,7 +122,7 @@ impl Admin {
         &self,
         paths: impl IntoIterator<Item = (TopicPartitionReplica, String)>,
     ) -> AdminRequest<PerItem<TopicPartitionReplica, ()>> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             TopicPartitionReplica::route(),
             paths,
             |paths, _| {
@@ -142,17 +139,15 @@ impl Admin {
                 AlterReplicaLogDirsRequest { dirs: dirs.collect() }
             },
             |replicas, response| {
+                let broker = replicas[0].broker;
                 let results = response.results.into_iter().flat_map(|topic| {
                     of_topic(topic.topic_name, topic.partitions, |one| {
                         (one.partition_index, ItemError::check(one.error_code, None))
                     })
                 });
-                Ok(results
-                    .map(|(at, result)| (TopicPartitionReplica::new(at, replicas[0].broker), result))
-                    .collect())
+                Ok(results.map(move |(at, result)| (TopicPartitionReplica::new(at, broker), result)))
             },
-        )
-        .into_request(self)
+        ))
     }
 }
 

@@ -1,13 +1,12 @@
 //! The calls for the logs of partitions.
 
-use milena_core::admin::{ItemError, ListOffsetsHandler, OffsetAndTimestamp, by_topic};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, calls};
 use milena_core::cluster::TopicPartition;
+use milena_core::requests::{OffsetAndTimestamp, by_topic, of_topic};
 use milena_protocol::messages::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, of_topic};
-use super::{AdminRequest, Call, ListOffsetsOptions, PerItem};
-use crate::error::Subject;
+use super::{AdminRequest, ListOffsetsOptions, PerItem};
 
 /// Selects an offset of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,18 +58,8 @@ impl Admin {
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
     ) -> AdminRequest<PerItem<TopicPartition, Option<OffsetAndTimestamp>>, ListOffsetsOptions> {
-        let (partitions, timestamps) = partitions
-            .into_iter()
-            .map(|(partition, spec)| (partition.clone(), (partition, spec.to_wire())))
-            .unzip();
-        AdminRequest::new(self, move |call: Call| {
-            let (timeout, is_read_committed) = (call.admin.0.request_timeout, call.options.is_read_committed);
-            call.send_items(
-                ListOffsetsHandler { timestamps, timeout, is_read_committed },
-                partitions,
-                Subject::Partition,
-            )
-        })
+        let timestamps = partitions.into_iter().map(|(partition, spec)| (partition, spec.to_wire()));
+        self.request_items(calls::list_offsets(timestamps.collect()))
     }
 
     /// Deletes the records before an offset, and returns the new log start offset. The offset -1 means the high watermark.
@@ -78,7 +67,7 @@ impl Admin {
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> AdminRequest<PerItem<TopicPartition, i64>> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ItemRoute::leaders(),
             offsets,
             |offsets, options| {
@@ -98,9 +87,8 @@ impl Admin {
                         )
                     })
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 }

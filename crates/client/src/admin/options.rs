@@ -5,20 +5,6 @@ use milena_core::consumer::IsolationLevel;
 
 use super::AdminRequest;
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct CallOptions {
-    /// The time that the broker has for one attempt.
-    pub(super) timeout_ms: i32,
-    pub(super) validate_only: bool,
-    pub(super) fails_on_quota_violation: bool,
-    pub(super) waits_for_leaders: bool,
-    pub(super) includes_documentation: bool,
-    pub(super) includes_fenced_brokers: bool,
-    pub(super) is_read_committed: bool,
-    pub(super) keeps_replication_factor: bool,
-    pub(super) broker: Option<NodeId>,
-}
-
 impl<T, O> AdminRequest<T, O> {
     /// Whether topics that exceed controller_mutation_rate are requested again after the broker's pause. This is the default.
     /// Otherwise they fail with THROTTLING_QUOTA_EXCEEDED.

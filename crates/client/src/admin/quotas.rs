@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use milena_core::admin::{ItemError, Target};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_protocol::messages::alter_client_quotas_request::{EntityData, EntryData};
 use milena_protocol::messages::{
     AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest, OpData,
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute};
 use super::{AdminRequest, AlterOptions, PerItem};
-use crate::error::{Error, Subject};
+use crate::error::Error;
 
 /// Kafka's `DescribeClientQuotasRequest.MATCH_TYPE_*`.
 const MATCH_EXACT: i8 = 0;
@@ -150,7 +149,7 @@ impl Admin {
         &self,
         alterations: impl IntoIterator<Item = QuotaAlteration>,
     ) -> AdminRequest<PerItem<QuotaEntity, ()>, AlterOptions> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ItemRoute::to(Target::Any, |entity: QuotaEntity| Subject::Other(entity.to_string())),
             alterations.into_iter().map(|one| (one.entity.clone(), one.into_entry())),
             |entries, options| AlterClientQuotasRequest {
@@ -162,9 +161,8 @@ impl Admin {
                     let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
                     (QuotaEntity(parts.collect()), ItemError::check(entry.error_code, entry.error_message))
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 }

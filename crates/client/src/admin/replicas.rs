@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::{ItemError, ItemResults, Target, by_topic};
+use milena_core::admin::{ItemCall, ItemError, ItemResults, ItemRoute, Subject, Target};
 use milena_core::cluster::{NodeId, TopicPartition};
+use milena_core::requests::{by_topic, of_topic};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::elect_leaders_request::TopicPartitions;
 use milena_protocol::messages::{
@@ -12,9 +13,8 @@ use milena_protocol::messages::{
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, of_topic, without_input};
 use super::{AdminRequest, Call, PerItem, ReassignmentOptions};
-use crate::error::{Error, Subject};
+use crate::error::Error;
 
 /// Which replica an election makes the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,11 +45,11 @@ impl Admin {
         election_type: ElectionType,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> AdminRequest<PerItem<TopicPartition, bool>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::to(Target::Controller, Subject::Partition),
-            without_input(partitions),
+            partitions,
             move |partitions, options| {
-                let topics = by_topic(partitions.iter().map(|(at, ())| (at, at.partition)))
+                let topics = by_topic(partitions.iter().map(|at| (at, at.partition)))
                     .map(|(topic, partitions)| TopicPartitions { topic, partitions });
                 ElectLeadersRequest {
                     election_type: election_type as i8,
@@ -58,8 +58,7 @@ impl Admin {
                 }
             },
             |_, response| ItemError::check(response.error_code, None).map(|()| elections(response)),
-        )
-        .into_request(self)
+        ))
     }
 
     /// Elects the leaders of all partitions that need it, and returns these partitions.
@@ -77,7 +76,7 @@ impl Admin {
             Error::check_response(response.error_code, None)?;
             let view = call.admin.0.handle.metadata().view();
             let results = elections(response).into_iter().map(|(at, result)| {
-                (at.clone(), result.map_err(|error| Subject::Partition(at).into_error(error, &view)))
+                (at.clone(), result.map_err(|error| Subject::Partition(at).error(error, &view.cluster)))
             });
             Ok(PerItem(results.collect()))
         })
@@ -90,7 +89,7 @@ impl Admin {
         &self,
         targets: impl IntoIterator<Item = (TopicPartition, Option<Vec<NodeId>>)>,
     ) -> AdminRequest<PerItem<TopicPartition, ()>, ReassignmentOptions> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ItemRoute::to(Target::Controller, Subject::Partition),
             targets,
             |targets, options| {
@@ -113,10 +112,9 @@ impl Admin {
                         (one.partition_index, ItemError::check(one.error_code, one.error_message))
                     })
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Returns the reassignments in progress.
@@ -142,12 +140,11 @@ impl Admin {
     }
 }
 
-fn elections(response: ElectLeadersResponse) -> ItemResults<TopicPartition, bool> {
-    let results = response.replica_election_results.into_iter().flat_map(|topic| {
+fn elections(response: ElectLeadersResponse) -> impl ItemResults<TopicPartition, bool> {
+    response.replica_election_results.into_iter().flat_map(|topic| {
         of_topic(topic.topic, topic.partition_result, |one| match one.error_code {
             ErrorCode::ELECTION_NOT_NEEDED => (one.partition_id, Ok(false)),
             code => (one.partition_id, ItemError::check(code, one.error_message).map(|()| true)),
         })
-    });
-    results.collect()
+    })
 }

@@ -1,21 +1,19 @@
 //! [`AdminRequest`]: a call that is sent when it is awaited.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub(super) use milena_core::admin::Versioned;
-use milena_core::admin::{AdminApiHandler, RetryPolicy, Target, metadata_request};
+use milena_core::admin::{CallOptions, ItemCall, RetryPolicy, Target, Versioned, in_order, metadata_request};
 use milena_core::cluster::NodeId;
 use milena_core::time::Instant;
 use milena_protocol::messages::MetadataResponse;
 use milena_protocol::{ErrorCode, Request};
 
 use super::client::Admin;
-use super::options::CallOptions;
-use crate::error::{Error, ErrorKind, Fault, Result, Subject};
+use crate::error::{Error, Result};
 
 /// The future of an [`AdminRequest`].
 pub type AdminFuture<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
@@ -94,24 +92,13 @@ impl Call {
     }
 
     /// Starts a call immediately, and returns the future of its results. Its items may belong to different brokers.
-    pub(super) fn send_items<H: AdminApiHandler<Key: fmt::Display>>(
+    pub(super) fn send_items<K: Clone + Ord + fmt::Display, V: 'static>(
         &self,
-        handler: H,
-        keys: Vec<H::Key>,
-        subject: fn(H::Key) -> Subject,
-    ) -> impl Future<Output = Result<PerItem<H::Key, H::Value>>> + Send + use<H> {
-        let handle = self.admin.0.handle.clone();
-        let pending = check_unique(&keys)
-            .map(|()| handle.submit_items(handler, keys.clone(), self.started_at, self.deadline));
-        async move {
-            let results = pending?.await?;
-            let view = handle.metadata().view();
-            let results = results.into_iter().map(|(key, result)| {
-                let result = result.map_err(|error| subject(key.clone()).into_error(error, &view));
-                (key, result)
-            });
-            Ok(PerItem::in_order(keys, results))
-        }
+        items: ItemCall<K, V>,
+    ) -> impl Future<Output = Result<PerItem<K, V>>> + use<K, V> {
+        let options = CallOptions { timeout_ms: self.timeout_ms(), ..self.options };
+        let results = self.admin.0.handle.submit_items(items, options, self.started_at, self.deadline);
+        async move { results.await.map(PerItem) }
     }
 
     /// The timeout for the broker in the request. It must not be longer than the client waits for the answer: otherwise the
@@ -123,6 +110,17 @@ impl Call {
 }
 
 impl Admin {
+    /// Returns the request that runs a call with items.
+    pub(super) fn request_items<K, V: 'static, O>(
+        &self,
+        items: ItemCall<K, V>,
+    ) -> AdminRequest<PerItem<K, V>, O>
+    where
+        K: Clone + Ord + fmt::Display + Send + Sync + 'static,
+    {
+        AdminRequest::new(self, move |call: Call| call.send_items(items))
+    }
+
     /// Sends a request as it is, and repeats it after a lost response. Only for `milena-rdkafka`.
     #[doc(hidden)]
     pub fn send_request<R: Request>(
@@ -131,17 +129,6 @@ impl Admin {
         request: Versioned<R>,
     ) -> AdminRequest<R::Response> {
         AdminRequest::new(self, move |call: Call| call.send(target, request, RetryPolicy::lost()))
-    }
-}
-
-/// Refuses a call that names an item twice.
-pub(super) fn check_unique<K: Ord + fmt::Display>(items: &[K]) -> Result<()> {
-    let mut seen = BTreeSet::new();
-    match items.iter().find(|item| !seen.insert(*item)) {
-        Some(item) => {
-            Err(Error::new(ErrorKind::Refused, Fault::Caller, format!("the call names `{item}` twice")))
-        }
-        None => Ok(()),
     }
 }
 
@@ -209,21 +196,7 @@ pub struct PerItem<K, T>(pub(super) Vec<(K, Result<T>)>);
 impl<K: Ord + fmt::Display, T> PerItem<K, T> {
     /// Sorts the results of a broker's answer into the order of the request.
     pub(super) fn in_order(asked: Vec<K>, answered: impl IntoIterator<Item = (K, Result<T>)>) -> Self {
-        let mut by_item: BTreeMap<K, VecDeque<Result<T>>> = BTreeMap::new();
-        for (item, outcome) in answered {
-            by_item.entry(item).or_default().push_back(outcome);
-        }
-        let mut outcome_of = |item: &K| {
-            by_item
-                .get_mut(item)
-                .and_then(VecDeque::pop_front)
-                .unwrap_or_else(|| Err(Error::incomplete(&item.to_string())))
-        };
-        let outcomes = asked.into_iter().map(|item| {
-            let outcome = outcome_of(&item);
-            (item, outcome)
-        });
-        Self(outcomes.collect())
+        Self(in_order(asked, answered))
     }
 }
 

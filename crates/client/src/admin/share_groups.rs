@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::{ItemError, Target, by_topic};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_core::cluster::TopicPartition;
+use milena_core::requests::{by_topic, of_topic, partitions_in};
 use milena_protocol::messages::share_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition as AlteredPartition,
@@ -13,11 +14,9 @@ use milena_protocol::messages::{
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
 use super::{
     AdminRequest, GroupDescription, GroupState, GroupType, MemberDescription, PerItem, known, names,
 };
-use crate::error::Subject;
 
 /// The progress of a share group in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,19 +36,14 @@ impl Admin {
         &self,
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, GroupDescription>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::group_coordinators(),
-            without_input(names(groups)),
-            |ids, _| ShareGroupDescribeRequest { group_ids: keys_of(ids), ..Default::default() },
+            names(groups),
+            |group_ids, _| ShareGroupDescribeRequest { group_ids, ..Default::default() },
             |_, response| {
-                Ok(response
-                    .groups
-                    .into_iter()
-                    .map(|group| (group.group_id.clone(), share_group(group)))
-                    .collect())
+                Ok(response.groups.into_iter().map(|group| (group.group_id.clone(), share_group(group))))
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Returns the start offsets of share groups.
@@ -57,24 +51,19 @@ impl Admin {
         &self,
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, BTreeMap<TopicPartition, SharePartitionOffset>>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::group_coordinators(),
-            without_input(names(groups)),
+            names(groups),
             |ids, _| {
                 let groups = ids
                     .into_iter()
-                    .map(|(group_id, ())| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None });
+                    .map(|group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None });
                 DescribeShareGroupOffsetsRequest { groups: groups.collect() }
             },
             |_, response| {
-                Ok(response
-                    .groups
-                    .into_iter()
-                    .map(|group| (group.group_id.clone(), offsets(group)))
-                    .collect())
+                Ok(response.groups.into_iter().map(|group| (group.group_id.clone(), offsets(group))))
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Sets start offsets of a share group without members.
@@ -84,7 +73,7 @@ impl Admin {
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
     ) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let group_id = group.to_owned();
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ItemRoute::to(Target::group_coordinator(group), Subject::Partition),
             offsets,
             move |offsets, _| {
@@ -103,10 +92,9 @@ impl Admin {
                         (one.partition_index, ItemError::check(one.error_code, one.error_message))
                     })
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Deletes the offsets that a share group without members has in these topics.
@@ -116,24 +104,21 @@ impl Admin {
         topics: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, ()>> {
         let group_id = group.to_owned();
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::to(Target::group_coordinator(group), Subject::Topic),
-            without_input(names(topics)),
+            names(topics),
             move |topics, _| {
-                let topics = topics
-                    .into_iter()
-                    .map(|(topic_name, ())| DeleteShareGroupOffsetsRequestTopic { topic_name });
+                let topics =
+                    topics.into_iter().map(|topic_name| DeleteShareGroupOffsetsRequestTopic { topic_name });
                 DeleteShareGroupOffsetsRequest { group_id: group_id.clone(), topics: topics.collect() }
             },
             |_, response| {
                 ItemError::check(response.error_code, response.error_message)?;
                 let topics = response.responses.into_iter();
                 Ok(topics
-                    .map(|topic| (topic.topic_name, ItemError::check(topic.error_code, topic.error_message)))
-                    .collect())
+                    .map(|topic| (topic.topic_name, ItemError::check(topic.error_code, topic.error_message))))
             },
-        )
-        .into_request(self)
+        ))
     }
 }
 

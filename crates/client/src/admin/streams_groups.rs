@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::ItemError;
+use milena_core::admin::{ItemCall, ItemError, ItemRoute};
 use milena_protocol::messages::StreamsGroupDescribeRequest;
 use milena_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, TaskIds, TopicInfo,
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
 use super::{AdminRequest, GroupState, PerItem, names};
 
 /// A group of Kafka Streams with group.protocol=streams.
@@ -84,19 +83,14 @@ impl Admin {
         &self,
         groups: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, StreamsGroupDescription>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::group_coordinators(),
-            without_input(names(groups)),
-            |ids, _| StreamsGroupDescribeRequest { group_ids: keys_of(ids), ..Default::default() },
+            names(groups),
+            |group_ids, _| StreamsGroupDescribeRequest { group_ids, ..Default::default() },
             |_, response| {
-                Ok(response
-                    .groups
-                    .into_iter()
-                    .map(|group| (group.group_id.clone(), streams_group(group)))
-                    .collect())
+                Ok(response.groups.into_iter().map(|group| (group.group_id.clone(), streams_group(group))))
             },
-        )
-        .into_request(self)
+        ))
     }
 }
 

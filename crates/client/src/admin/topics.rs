@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::{ItemError, Target, only_item};
+use milena_core::admin::{
+    ItemCall, ItemError, ItemRoute, Subject, Target, Versioned, check_unique, only_item,
+};
 use milena_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use milena_protocol::messages::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatePartitionsAssignment,
@@ -13,14 +15,12 @@ use milena_protocol::messages::{
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, keys_of, without_input};
-use super::request::check_unique;
 use super::topic::described_partition;
 use super::{
     AdminRequest, AlterOptions, Call, CreateTopicsOptions, CreatedTopic, NewPartitions, NewTopic, PerItem,
     TopicDescription, known, names,
 };
-use crate::error::{Error, ErrorKind, Result, Subject};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Before this version, DeleteTopics has the names in another field. All brokers since Kafka 2.8 have it.
 const DELETE_WITH_IDS: i16 = 6;
@@ -39,7 +39,7 @@ impl Admin {
         &self,
         topics: impl IntoIterator<Item = NewTopic>,
     ) -> AdminRequest<PerItem<String, CreatedTopic>, CreateTopicsOptions> {
-        let creation = ItemCall::new(
+        let creation = ItemCall::with_inputs(
             ItemRoute::to(Target::Controller, Subject::Topic),
             topics.into_iter().map(|topic| (topic.name.clone(), topic)),
             |topics, options| CreateTopicsRequest {
@@ -56,11 +56,11 @@ impl Admin {
                     };
                     (topic.name, ItemError::check(topic.error_code, topic.error_message).map(|()| created))
                 });
-                Ok(results.collect())
+                Ok(results)
             },
         );
         AdminRequest::new(self, async move |call: Call| {
-            let created = creation.send(&call).await?;
+            let created = call.send_items(creation).await?;
             if call.options.waits_for_leaders && !call.options.validate_only {
                 wait_for_leaders(&call, &created).await?;
             }
@@ -73,7 +73,7 @@ impl Admin {
         &self,
         topics: impl IntoIterator<Item = NewPartitions>,
     ) -> AdminRequest<PerItem<String, ()>, AlterOptions> {
-        ItemCall::new(
+        self.request_items(ItemCall::with_inputs(
             ItemRoute::to(Target::Controller, Subject::Topic),
             topics.into_iter().map(|new| (new.topic.clone(), new)),
             |topics, options| {
@@ -91,12 +91,9 @@ impl Admin {
             },
             |_, response| {
                 let topics = response.results.into_iter();
-                Ok(topics
-                    .map(|topic| (topic.name, ItemError::check(topic.error_code, topic.error_message)))
-                    .collect())
+                Ok(topics.map(|topic| (topic.name, ItemError::check(topic.error_code, topic.error_message))))
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Deletes topics with all their records.
@@ -104,24 +101,22 @@ impl Admin {
         &self,
         topics: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, ()>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::to(Target::Controller, Subject::Topic),
-            without_input(names(topics)),
-            |names, options| DeleteTopicsRequest {
-                topic_names: keys_of(names),
-                timeout_ms: options.timeout_ms,
-                ..Default::default()
+            names(topics),
+            |topic_names, options| {
+                let request =
+                    DeleteTopicsRequest { topic_names, timeout_ms: options.timeout_ms, ..Default::default() };
+                // The later form needs Kafka 2.8, and adds nothing for names.
+                Versioned::new(request).at_most(DELETE_WITH_IDS - 1)
             },
             |_, response| {
                 let results = response.responses.into_iter().map(|topic| {
                     (topic.name.unwrap_or_default(), ItemError::check(topic.error_code, topic.error_message))
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        // The later form needs Kafka 2.8, and adds nothing for names.
-        .at_most(DELETE_WITH_IDS - 1)
-        .into_request(self)
+        ))
     }
 
     /// Deletes topics by their ids. This never deletes a newer topic of the same name.
@@ -129,23 +124,22 @@ impl Admin {
         &self,
         ids: impl IntoIterator<Item = Uuid>,
     ) -> AdminRequest<PerItem<Uuid, ()>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::to(Target::Controller, id_subject),
-            without_input(ids),
+            ids,
             |ids, options| {
                 let topics =
-                    ids.into_iter().map(|(topic_id, ())| DeleteTopicState { name: None, topic_id }).collect();
-                DeleteTopicsRequest { topics, timeout_ms: options.timeout_ms, ..Default::default() }
+                    ids.into_iter().map(|topic_id| DeleteTopicState { name: None, topic_id }).collect();
+                let request =
+                    DeleteTopicsRequest { topics, timeout_ms: options.timeout_ms, ..Default::default() };
+                Versioned::new(request).at_least(DELETE_WITH_IDS)
             },
             |_, response| {
                 let topics = response.responses.into_iter();
                 Ok(topics
-                    .map(|topic| (topic.topic_id, ItemError::check(topic.error_code, topic.error_message)))
-                    .collect())
+                    .map(|topic| (topic.topic_id, ItemError::check(topic.error_code, topic.error_message))))
             },
-        )
-        .at_least(DELETE_WITH_IDS)
-        .into_request(self)
+        ))
     }
 
     /// Returns all topics of the cluster, by name.
@@ -181,28 +175,23 @@ impl Admin {
         &self,
         ids: impl IntoIterator<Item = Uuid>,
     ) -> AdminRequest<PerItem<Uuid, TopicDescription>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::to(Target::Any, id_subject),
-            without_input(ids),
+            ids,
             |ids, _| {
-                metadata_of(
-                    ids.into_iter().map(|(topic_id, ())| MetadataRequestTopic { name: None, topic_id }),
-                )
+                let topics = ids.into_iter().map(|topic_id| MetadataRequestTopic { name: None, topic_id });
+                Versioned::new(metadata_of(topics)).at_least(METADATA_BY_ID)
             },
             |_, response| {
                 let topics = response.topics.into_iter();
-                Ok(topics
-                    .map(|topic| {
-                        (
-                            topic.topic_id,
-                            ItemError::check(topic.error_code, None).map(|()| TopicDescription::from(topic)),
-                        )
-                    })
-                    .collect())
+                Ok(topics.map(|topic| {
+                    (
+                        topic.topic_id,
+                        ItemError::check(topic.error_code, None).map(|()| TopicDescription::from(topic)),
+                    )
+                }))
             },
-        )
-        .at_least(METADATA_BY_ID)
-        .into_request(self)
+        ))
     }
 }
 
@@ -236,7 +225,7 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
     );
     let checks = ItemCall::new(
         ItemRoute::brokers(),
-        without_input(brokers),
+        brokers,
         move |_, _| request.clone(),
         move |broker, response| {
             let is_pending = |topic: &MetadataResponseTopic| {
@@ -255,7 +244,7 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
             Err(ItemError::Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message })
         },
     );
-    let checked = checks.skip_unreachable_brokers().send(call).await?;
+    let checked = call.send_items(checks.skip_unreachable_brokers()).await?;
     // A broker that cannot be reached gives this client no old metadata. But one broker must have confirmed the leaders.
     let is_confirmed = checked.iter().any(|(_, result)| result.is_ok());
     let mut errors = checked.into_iter().filter_map(|(_, result)| result.err());

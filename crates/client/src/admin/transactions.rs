@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use milena_core::admin::{ItemError, Target, by_topic, only_item};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, only_item};
 use milena_core::cluster::{NodeId, TopicPartition};
+use milena_core::requests::{by_topic, of_topic, partitions_in};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_producers_request::TopicRequest;
 use milena_protocol::messages::{
@@ -12,9 +13,7 @@ use milena_protocol::messages::{
 };
 
 use super::client::Admin;
-use super::item_call::{ItemCall, ItemRoute, keys_of, of_topic, partitions_in, without_input};
 use super::{AdminRequest, Call, DescribeProducersOptions, PerItem, known, names};
-use crate::error::Subject;
 
 /// Selects transactions. The default selects all of them.
 #[derive(Clone, Debug, Default)]
@@ -108,7 +107,7 @@ impl Admin {
             let brokers = call.brokers().await?;
             let listing = ItemCall::new(
                 ItemRoute::brokers(),
-                without_input(brokers),
+                brokers,
                 move |_, _| filter.0.clone(),
                 |broker, response| {
                     ItemError::check(response.error_code, None)?;
@@ -124,7 +123,7 @@ impl Admin {
                     Ok(only_item(broker, Ok(listed.collect())))
                 },
             );
-            listing.send(&call).await
+            call.send_items(listing).await
         })
     }
 
@@ -133,10 +132,10 @@ impl Admin {
         &self,
         ids: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, TransactionDescription>> {
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::transaction_coordinators(),
-            without_input(names(ids)),
-            |ids, _| DescribeTransactionsRequest { transactional_ids: keys_of(ids) },
+            names(ids),
+            |transactional_ids, _| DescribeTransactionsRequest { transactional_ids },
             |_, response| {
                 let results = response.transaction_states.into_iter().map(|one| {
                     let partitions =
@@ -151,10 +150,9 @@ impl Admin {
                     };
                     (one.transactional_id, ItemError::check(one.error_code, None).map(|()| described))
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
     }
 
     /// Returns the producers that have written to partitions and have not expired.
@@ -162,17 +160,17 @@ impl Admin {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> AdminRequest<PerItem<TopicPartition, Vec<ProducerDescription>>, DescribeProducersOptions> {
-        let partitions: Vec<_> = without_input(partitions).collect();
+        let partitions: Vec<_> = partitions.into_iter().collect();
         AdminRequest::new(self, move |call: Call| {
             let route = call
                 .options
                 .broker
                 .map_or_else(ItemRoute::leaders, |id| ItemRoute::to(Target::Node(id), Subject::Partition));
-            ItemCall::new(
+            call.send_items(ItemCall::new(
                 route,
                 partitions,
                 |partitions, _| {
-                    let topics = by_topic(partitions.iter().map(|(at, ())| (at, at.partition)))
+                    let topics = by_topic(partitions.iter().map(|at| (at, at.partition)))
                         .map(|(name, partition_indexes)| TopicRequest { name, partition_indexes });
                     DescribeProducersRequest { topics: topics.collect() }
                 },
@@ -186,10 +184,9 @@ impl Admin {
                             )
                         })
                     });
-                    Ok(results.collect())
+                    Ok(results)
                 },
-            )
-            .send(&call)
+            ))
         })
     }
 
@@ -213,9 +210,9 @@ impl Admin {
             coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
             ..Default::default()
         };
-        ItemCall::new(
+        self.request_items(ItemCall::new(
             ItemRoute::leaders(),
-            [(partition, ())],
+            [partition],
             move |_, _| WriteTxnMarkersRequest { markers: vec![marker.clone()] },
             |_, response| {
                 let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
@@ -224,10 +221,9 @@ impl Admin {
                         (one.partition_index, ItemError::check(one.error_code, None))
                     })
                 });
-                Ok(results.collect())
+                Ok(results)
             },
-        )
-        .into_request(self)
+        ))
         .and_then(PerItem::one)
     }
 
@@ -236,11 +232,11 @@ impl Admin {
         &self,
         ids: impl IntoIterator<Item = T>,
     ) -> AdminRequest<PerItem<String, (i64, i16)>> {
-        ItemCall::new(
+        let items = ItemCall::new(
             ItemRoute::transaction_coordinators(),
-            without_input(names(ids)),
+            names(ids),
             |id, options| InitProducerIdRequest {
-                transactional_id: keys_of(id).pop(),
+                transactional_id: Some(id.concat()),
                 transaction_timeout_ms: options.timeout_ms.max(1),
                 ..Default::default()
             },
@@ -248,9 +244,8 @@ impl Admin {
                 ItemError::check(response.error_code, None)?;
                 Ok(only_item(id, Ok((response.producer_id, response.producer_epoch))))
             },
-        )
-        .one_item_per_request()
-        .into_request(self)
+        );
+        self.request_items(items.one_item_per_request())
     }
 
     /// Aborts the open transaction of a transactional id, even a prepared one (KIP-939), and fences its producer.

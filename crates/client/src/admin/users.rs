@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use bytes::Bytes;
+use milena_core::admin::check_unique;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ScramCredentialDeletion,
@@ -15,7 +16,7 @@ use milena_security::sasl::Mechanism;
 use milena_security::sasl::scram::{DEFAULT_ITERATIONS, MECHANISM_CODES, random_salt};
 
 use super::client::Admin;
-use super::request::{Call, check_unique};
+use super::request::Call;
 use super::{AdminRequest, PerItem, names};
 use crate::error::{Error, ErrorKind, Fault, Result};
 

@@ -1,16 +1,16 @@
 //! [`AdminApiDriver`]: runs an admin call whose items belong to different brokers.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::{DecodeError, ErrorCode};
+use milena_protocol::ErrorCode;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
-use super::lookups::{build_lookup, parse_lookup};
-use super::{AdminApiHandler, ItemError, ItemResults, RequestForm};
+use super::item_call::{AdminApiHandler, CallOptions, CallResults, ItemCodec, ParsedItems, same_for_all};
+use super::items::{ItemError, ItemId};
+use super::lookups::{FoundBroker, build_lookup, parse_lookup};
 use crate::backoff::ExponentialBackoff;
 use crate::client::{ClientCore, Completion, Slot, Target, UnsentRequest};
 use crate::cluster::NodeId;
@@ -35,34 +35,35 @@ const TRANSIENT_ERRORS: [ErrorCode; 4] = [
 const REPETITION: &str =
     "the request was repeated after a lost response: the first attempt may have made this change";
 
-/// An [`AdminApiDriver`] of any API.
-pub(super) trait AnyApiDriver: Debug + Send {
-    /// Sends the requests that are due. Returns the time of the next poll, or `None` if the call has ended.
-    fn poll(&mut self, client: &mut ClientCore, now: Instant) -> Option<Instant>;
-    /// Handles a completion, if the request belongs to this call.
-    fn handle_completion(&mut self, completion: &Completion, now: Instant);
-}
-
 /// Finds the broker of each item, sends one request per broker, and repeats only the items that have failed. Kafka: `AdminApiDriver`.
 #[derive(Debug)]
-pub(super) struct AdminApiDriver<H: AdminApiHandler> {
-    handler: H,
+pub(super) struct AdminApiDriver {
+    handler: AdminApiHandler,
+    limits: CallLimits,
     /// The batches that wait for their backoff, with its end.
-    unsent: Vec<(Instant, Batch<H::Key>)>,
+    unsent: Vec<(Instant, Batch)>,
     /// The batches that the client core has, with the time of their next check.
-    submitted: BTreeMap<RequestToken, (Instant, Batch<H::Key>)>,
-    results: ItemResults<H::Key, H::Value>,
-    backoff: ExponentialBackoff,
-    max_retries: u32,
-    started_at: Instant,
-    deadline: Instant,
-    slot: Slot<ItemResults<H::Key, H::Value>>,
+    submitted: BTreeMap<RequestToken, (Instant, Batch)>,
+    /// By [`ItemId`].
+    results: ParsedItems,
+    slot: Slot<CallResults>,
+}
+
+/// The options of a call, and how long and how often it is tried.
+#[derive(Debug)]
+pub(super) struct CallLimits {
+    pub(super) options: CallOptions,
+    pub(super) backoff: ExponentialBackoff,
+    pub(super) max_retries: u32,
+    pub(super) started_at: Instant,
+    pub(super) deadline: Instant,
 }
 
 /// The items of one request.
 #[derive(Debug)]
-struct Batch<K> {
-    keys: Vec<K>,
+struct Batch {
+    /// In the order of their keys.
+    ids: Vec<ItemId>,
     step: Step,
     failures: u32,
     last_error: Option<Arc<str>>,
@@ -87,6 +88,15 @@ enum Stage {
     Broker(NodeId),
 }
 
+/// Which of the two requests of a call or a lookup is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum RequestForm {
+    /// The request that is tried first.
+    Preferred,
+    /// An older API or version, for brokers or items that do not support the preferred one.
+    Fallback,
+}
+
 impl Step {
     fn first(target: &Target) -> Self {
         Self {
@@ -104,80 +114,118 @@ enum NextStep {
     Retry(Step, String),
 }
 
-impl<H: AdminApiHandler> AdminApiDriver<H> {
-    /// The keys must be sorted.
+impl AdminApiDriver {
+    /// `ids` are all items, in the order of their keys.
     pub(super) fn new(
-        handler: H,
-        keys: Vec<H::Key>,
-        backoff: ExponentialBackoff,
-        max_retries: u32,
-        now: Instant,
-        deadline: Instant,
-        slot: Slot<ItemResults<H::Key, H::Value>>,
+        handler: AdminApiHandler,
+        ids: &[ItemId],
+        limits: CallLimits,
+        slot: Slot<CallResults>,
     ) -> Self {
-        let mut by_step: BTreeMap<Step, Vec<H::Key>> = BTreeMap::new();
-        for key in keys {
-            by_step.entry(Step::first(&handler.target(&key))).or_default().push(key);
+        let mut unsent = Vec::new();
+        for stage in [Stage::Lookup, Stage::AnyBroker] {
+            let step = Step { stage, form: RequestForm::Preferred };
+            let begins_here = |id: &ItemId| Step::first(&handler.items[id.0].0) == step;
+            let batch = Batch {
+                ids: ids.iter().copied().filter(begins_here).collect(),
+                step,
+                failures: 0,
+                last_error: None,
+                is_change: false,
+                is_repeated: false,
+                source: None,
+            };
+            if !batch.ids.is_empty() {
+                unsent.push((limits.started_at, batch));
+            }
         }
-        let batch = |(step, keys)| {
-            (
-                now,
-                Batch {
-                    keys,
-                    step,
-                    failures: 0,
-                    last_error: None,
-                    is_change: false,
-                    is_repeated: false,
-                    source: None,
-                },
-            )
-        };
-        let unsent = by_step.into_iter().map(batch).collect();
-        Self {
-            handler,
-            unsent,
-            submitted: BTreeMap::new(),
-            results: Vec::new(),
-            backoff,
-            max_retries,
-            started_at: now,
-            deadline,
-            slot,
-        }
+        let results = same_for_all(ids, None);
+        Self { handler, limits, unsent, submitted: BTreeMap::new(), results, slot }
     }
 
-    fn targets(&self, batch: &Batch<H::Key>) -> Vec<Target> {
-        batch.keys.iter().map(|key| self.handler.target(key)).collect()
+    /// Sends the requests that are due. Returns the time of the next poll, or `None` if the call has ended.
+    pub(super) fn poll(&mut self, client: &mut ClientCore, now: Instant) -> Option<Instant> {
+        if self.slot.is_abandoned() {
+            self.submitted.keys().for_each(|token| client.cancel(*token));
+            return None;
+        }
+        self.skip_unreachable_brokers(client, now);
+        self.take_back_from_dead_brokers(client, now);
+        for (send_at, batch) in std::mem::take(&mut self.unsent) {
+            // At the deadline, the client core fails the request without sending it.
+            if now >= send_at.min(self.limits.deadline) {
+                self.submit(batch, client, now);
+            } else {
+                self.unsent.push((send_at, batch));
+            }
+        }
+        let next_at = self
+            .unsent
+            .iter()
+            .chain(self.submitted.values())
+            .map(|(at, _)| self.limits.deadline.min(*at))
+            .min();
+        if next_at.is_none() {
+            let cluster = client.metadata.cluster();
+            let results = self.results.drain(..).zip(&self.handler.items);
+            let results = results
+                .map(|(result, (_, subject))| Some(result?.map_err(|error| subject.error(error, cluster))));
+            self.slot.complete(Ok(results.collect()));
+        }
+        next_at
     }
 
-    fn submit(&mut self, mut batch: Batch<H::Key>, client: &mut ClientCore, now: Instant) {
+    /// Handles a completion, if the request belongs to this call.
+    pub(super) fn handle_completion(&mut self, completion: &Completion, now: Instant) {
+        if let Some((_, batch)) = self.submitted.get_mut(&completion.token)
+            && !matches!(batch.step.stage, Stage::Broker(_))
+        {
+            batch.source = completion.node.map(|node| node.id);
+        }
+        self.complete_batch(completion.token, completion.result.as_ref(), now);
+    }
+
+    fn target(&self, id: ItemId) -> &Target {
+        &self.handler.items[id.0].0
+    }
+
+    fn targets(&self, batch: &Batch) -> Vec<&Target> {
+        batch.ids.iter().map(|id| self.target(*id)).collect()
+    }
+
+    fn codec(&self, form: RequestForm) -> &ItemCodec {
+        let fallback = self.handler.fallback.as_ref().filter(|_| form == RequestForm::Fallback);
+        fallback.unwrap_or(&self.handler.preferred)
+    }
+
+    fn submit(&mut self, mut batch: Batch, client: &mut ClientCore, now: Instant) {
         let Step { stage, form } = batch.step;
-        self.handler.set_time_left(self.deadline.max(now) - now);
+        let time_left = self.limits.deadline.max(now) - now;
+        let mut options = self.limits.options;
+        options.timeout_ms = options.timeout_ms.min(time_left.as_millis().try_into().unwrap_or(i32::MAX));
         let (target, request) = match stage {
-            Stage::Lookup => (Target::Any, build_lookup(&self.targets(&batch), form)),
-            Stage::AnyBroker => (Target::Any, self.handler.build_request(&batch.keys, form)),
-            Stage::Broker(node) => (Target::Node(node), self.handler.build_request(&batch.keys, form)),
+            Stage::Lookup => (Target::Any, build_lookup(&self.targets(&batch))),
+            Stage::AnyBroker => (Target::Any, (self.codec(form).build)(&batch.ids, options)),
+            Stage::Broker(node) => (Target::Node(node), (self.codec(form).build)(&batch.ids, options)),
         };
         // The request is repeated, so that broker may lag behind.
         if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0) {
             client.network.distrust(source, now);
         }
-        let mut request = UnsentRequest::new(request, self.deadline);
+        let mut request = UnsentRequest::new(request, self.limits.deadline);
         request.hedge_after = request.may_repeat.then_some(CHECK_INTERVAL);
         batch.is_change = !request.may_repeat;
         let token = client.submit(target, request, now);
         let mut interval = CHECK_INTERVAL;
-        if self.handler.skips_unreachable_brokers() {
-            interval = interval.min((self.deadline.max(now) - now) / 2);
+        if self.handler.skips_unreachable_brokers {
+            interval = interval.min(time_left / 2);
         }
         self.submitted.insert(token, (now + interval, batch));
     }
 
     /// Fails the items of brokers that cannot be reached at their check, if the call can do without them (metadata_67).
     fn skip_unreachable_brokers(&mut self, client: &mut ClientCore, now: Instant) {
-        if !self.handler.skips_unreachable_brokers() || self.results.iter().all(|(_, result)| result.is_err())
-        {
+        if !self.handler.skips_unreachable_brokers || !self.results.iter().flatten().any(Result::is_ok) {
             return;
         }
         self.submitted.retain(|token, (check_at, batch)| {
@@ -188,7 +236,9 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             client.cancel(*token);
             let failure =
                 RequestFailure::Disconnected { node_address: format!("broker {node}").into(), reason };
-            self.results.extend(batch.keys.drain(..).map(|key| (key, Err(failure.clone().into()))));
+            for id in &batch.ids {
+                self.results[id.0] = Some(Err(failure.clone().into()));
+            }
             false
         });
     }
@@ -231,72 +281,70 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
         now: Instant,
     ) {
         let Some((_, batch)) = self.submitted.remove(&token) else { return };
-        let mut next: BTreeMap<NextStep, Vec<H::Key>> = BTreeMap::new();
-        let mut errors = Vec::new();
-        let form = batch.step.form;
-        if batch.step.stage == Stage::Lookup {
-            let parse = |response: &Response| {
-                Ok(batch
-                    .keys
-                    .iter()
-                    .cloned()
-                    .zip(parse_lookup(&self.targets(&batch), form, response)?)
-                    .collect())
-            };
-            for (key, node) in batch.parse(parse, result, &mut errors) {
-                let step = Step { stage: Stage::Broker(node), form: RequestForm::Preferred };
-                next.entry(NextStep::Send(step)).or_default().push(key);
-            }
-        } else {
-            let values = batch.parse(
-                |response| self.handler.parse_response(&batch.keys, form, response),
-                result,
-                &mut errors,
-            );
-            self.results.extend(values.into_iter().map(|(key, value)| (key, Ok(value))));
-        }
-        for (key, error) in errors {
-            if let ItemError::Request(RequestFailure::DeadlinePassed { cause, .. }) = &error {
-                self.time_out(key, batch.last_error.as_ref().unwrap_or(cause), now);
-            } else if let Some(step) = self.step_after(&batch, &key, &error) {
-                next.entry(step).or_default().push(key);
-            } else {
-                self.results.push((key, Err(batch.mention_repetition(error))));
+        let mut next: BTreeMap<NextStep, Vec<ItemId>> = BTreeMap::new();
+        let parse = |response| match batch.step.stage {
+            Stage::Lookup => parse_lookup(&self.targets(&batch), response),
+            _ => (self.codec(batch.step.form).parse)(&batch.ids, response),
+        };
+        let parsed = result
+            .map_err(Clone::clone)
+            .and_then(|response| parse(response).map_err(RequestFailure::Malformed));
+        let parsed = parsed.unwrap_or_else(|failure| same_for_all(&batch.ids, Some(&failure.into())));
+        for (&id, result) in batch.ids.iter().zip(parsed) {
+            match result {
+                // The response has left the item out.
+                None => {}
+                Some(Ok(value)) => match value.downcast_ref() {
+                    Some(FoundBroker(node)) => {
+                        let step = Step { stage: Stage::Broker(*node), form: RequestForm::Preferred };
+                        next.entry(NextStep::Send(step)).or_default().push(id);
+                    }
+                    None => self.results[id.0] = Some(Ok(value)),
+                },
+                Some(Err(ItemError::Request(RequestFailure::DeadlinePassed { cause, .. }))) => {
+                    self.time_out(id, batch.last_error.as_ref().unwrap_or(&cause), now);
+                }
+                Some(Err(error)) => match self.step_after(&batch, id, &error) {
+                    Some(step) => next.entry(step).or_default().push(id),
+                    None => self.results[id.0] = Some(Err(batch.mention_repetition(error))),
+                },
             }
         }
         let mut rng = SmallRng::seed_from_u64(token.number);
-        for (step, keys) in next {
+        for (step, ids) in next {
             match step {
                 NextStep::Send(step) => {
-                    let keys_max = match (step.stage, step.form) {
+                    let items_max = match (step.stage, step.form) {
                         (Stage::Lookup, RequestForm::Preferred) => usize::MAX,
                         (Stage::Lookup, RequestForm::Fallback) => 1,
-                        (_, RequestForm::Preferred) => self.handler.keys_max(),
-                        (_, RequestForm::Fallback) => H::FALLBACK_KEYS_MAX.unwrap_or(usize::MAX),
+                        (_, form) => self.codec(form).items_max,
                     };
-                    for keys in keys.chunks(keys_max) {
+                    for ids in ids.chunks(items_max) {
                         let last_error = batch.last_error.clone();
-                        self.unsent.push((now, Batch { keys: keys.to_vec(), step, last_error, ..batch }));
+                        self.unsent.push((now, Batch { ids: ids.to_vec(), step, last_error, ..batch }));
                     }
                 }
                 NextStep::Retry(step, error) => {
-                    let retry_at = now + self.backoff.after(batch.failures, &mut rng);
+                    let retry_at = now + self.limits.backoff.after(batch.failures, &mut rng);
                     let (failures, last_error) = (batch.failures + 1, Some(error.into()));
                     let is_repeated = batch.is_repeated || (batch.is_change && result.is_err());
                     self.unsent
-                        .push((retry_at, Batch { keys, step, failures, last_error, is_repeated, ..batch }));
+                        .push((retry_at, Batch { ids, step, failures, last_error, is_repeated, ..batch }));
                 }
             }
         }
     }
 
     /// Returns `None` if the error is the result of the item.
-    fn step_after(&self, batch: &Batch<H::Key>, key: &H::Key, error: &ItemError) -> Option<NextStep> {
-        let (target, is_lookup) = (self.handler.target(key), batch.step.stage == Stage::Lookup);
-        let has_fallback =
-            if is_lookup { matches!(target, Target::Coordinator(_)) } else { H::FALLBACK_KEYS_MAX.is_some() };
+    fn step_after(&self, batch: &Batch, id: ItemId, error: &ItemError) -> Option<NextStep> {
+        let (target, is_lookup) = (self.target(id), batch.step.stage == Stage::Lookup);
+        let has_fallback = if is_lookup {
+            matches!(target, Target::Coordinator(_))
+        } else {
+            self.handler.fallback.is_some()
+        };
         let needs_fallback = match error {
-            ItemError::Refused { code, .. } => H::FALLBACK_ERRORS.contains(code),
+            ItemError::Refused { code, .. } => self.handler.fallback_errors.contains(code),
             ItemError::Request(failure) => matches!(failure, RequestFailure::UnsupportedVersion { .. }),
         };
         if needs_fallback && batch.step.form == RequestForm::Preferred && has_fallback {
@@ -304,8 +352,8 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
         }
         let has_short_retry = batch.failures < SHORT_RETRIES;
         let is_retriable = match error {
-            ItemError::Refused { code, .. } => match (*code, &target) {
-                (ErrorCode::THROTTLING_QUOTA_EXCEEDED, _) => self.handler.retries_on_quota_violation(),
+            ItemError::Refused { code, .. } => match (*code, target) {
+                (ErrorCode::THROTTLING_QUOTA_EXCEEDED, _) => !self.limits.options.fails_on_quota_violation,
                 (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, _) if is_lookup => has_short_retry,
                 (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Target::Coordinator(_)) => false,
                 (code, Target::Leader { .. } | Target::Coordinator(_)) => code.is_retriable(),
@@ -316,52 +364,18 @@ impl<H: AdminApiHandler> AdminApiDriver<H> {
             }
             ItemError::Request(_) => false,
         };
-        (is_retriable && batch.failures < self.max_retries)
-            .then(|| NextStep::Retry(Step::first(&target), error.to_string()))
+        (is_retriable && batch.failures < self.limits.max_retries)
+            .then(|| NextStep::Retry(Step::first(target), error.to_string()))
     }
 
-    fn time_out(&mut self, key: H::Key, cause: &Arc<str>, now: Instant) {
-        let (target, cause) = (self.handler.target(&key).to_string().into(), Arc::clone(cause));
-        let failure = RequestFailure::DeadlinePassed { target, waited: now - self.started_at, cause };
-        self.results.push((key, Err(failure.into())));
-    }
-}
-
-impl<H: AdminApiHandler> AnyApiDriver for AdminApiDriver<H> {
-    fn poll(&mut self, client: &mut ClientCore, now: Instant) -> Option<Instant> {
-        if self.slot.is_abandoned() {
-            self.submitted.keys().for_each(|token| client.cancel(*token));
-            return None;
-        }
-        self.skip_unreachable_brokers(client, now);
-        self.take_back_from_dead_brokers(client, now);
-        for (send_at, batch) in std::mem::take(&mut self.unsent) {
-            // At the deadline, the client core fails the request without sending it.
-            if now >= send_at.min(self.deadline) {
-                self.submit(batch, client, now);
-            } else {
-                self.unsent.push((send_at, batch));
-            }
-        }
-        let next_at =
-            self.unsent.iter().chain(self.submitted.values()).map(|(at, _)| self.deadline.min(*at)).min();
-        if next_at.is_none() {
-            self.slot.complete(Ok(std::mem::take(&mut self.results)));
-        }
-        next_at
-    }
-
-    fn handle_completion(&mut self, completion: &Completion, now: Instant) {
-        if let Some((_, batch)) = self.submitted.get_mut(&completion.token)
-            && !matches!(batch.step.stage, Stage::Broker(_))
-        {
-            batch.source = completion.node.map(|node| node.id);
-        }
-        self.complete_batch(completion.token, completion.result.as_ref(), now);
+    fn time_out(&mut self, id: ItemId, cause: &Arc<str>, now: Instant) {
+        let (target, cause) = (self.target(id).to_string().into(), Arc::clone(cause));
+        let failure = RequestFailure::DeadlinePassed { target, waited: now - self.limits.started_at, cause };
+        self.results[id.0] = Some(Err(failure.into()));
     }
 }
 
-impl<K: Clone + Ord> Batch<K> {
+impl Batch {
     fn mention_repetition(&self, mut error: ItemError) -> ItemError {
         if self.is_repeated
             && let ItemError::Refused { code, message } = &mut error
@@ -369,26 +383,5 @@ impl<K: Clone + Ord> Batch<K> {
             *message = Some(format!("{} ({REPETITION})", message.as_deref().unwrap_or(code.message())));
         }
         error
-    }
-
-    /// Returns the values in a response, and adds the other items to `errors`. Items that the response lacks get no result.
-    fn parse<V>(
-        &self,
-        parse: impl FnOnce(&Response) -> Result<ItemResults<K, V>, DecodeError>,
-        result: Result<&Response, &RequestFailure>,
-        errors: &mut Vec<(K, ItemError)>,
-    ) -> Vec<(K, V)> {
-        let parse = |response| parse(response).map_err(RequestFailure::Malformed);
-        let mut items = result.map_err(Clone::clone).and_then(parse).map(BTreeMap::from_iter);
-        let mut values = Vec::new();
-        for key in &self.keys {
-            match items.as_mut().map(|items| items.remove(key)) {
-                Ok(Some(Ok(value))) => values.push((key.clone(), value)),
-                Ok(Some(Err(error))) => errors.push((key.clone(), error)),
-                Ok(None) => {}
-                Err(failure) => errors.push((key.clone(), failure.clone().into())),
-            }
-        }
-        values
     }
 }

@@ -1,21 +1,25 @@
 //! Finds the brokers of the items of a call, with one request for all of them. Kafka: `AdminApiLookupStrategy`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use milena_protocol::messages::{
     FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse,
 };
 use milena_protocol::{DecodeError, ErrorCode};
 
-use super::{ItemError, RequestForm, Versioned};
+use super::item_call::{AnyValue, ParsedItems};
+use super::items::ItemError;
 use crate::client::Target;
 use crate::cluster::NodeId;
-use crate::network::{Response, SharedRequest};
+use crate::network::{Response, SharedRequest, Versioned};
+use crate::requests::{FIND_WITH_KEYS, FindCoordinators, coordinators_in};
 
-/// From this version, FindCoordinator has a list of keys (KIP-699).
-const FIND_WITH_KEYS: i16 = 4;
 /// Before this version, a Metadata request can create topics.
 const METADATA_WITHOUT_CREATION: i16 = 4;
+
+/// The result of a lookup for one item.
+pub(super) struct FoundBroker(pub(super) NodeId);
 
 /// Returns a Metadata request that creates no topic. `None` asks for all topics.
 pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataRequest> {
@@ -25,45 +29,43 @@ pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataReques
         .at_least(METADATA_WITHOUT_CREATION)
 }
 
-/// Builds the lookup. If one target is a coordinator, all must be coordinators of that type. The fallback has one target.
-pub(super) fn build_lookup(targets: &[Target], form: RequestForm) -> SharedRequest {
-    let names: BTreeSet<_> = targets.iter().filter_map(name_of).collect();
-    let names: Vec<_> = names.into_iter().map(str::to_owned).collect();
-    let [Target::Coordinator(first), ..] = targets else { return metadata_request(Some(names)).into() };
-    let request = FindCoordinatorRequest { key_type: first.coordinator_type as i8, ..Default::default() };
-    match form {
-        RequestForm::Preferred => {
-            Versioned::new(FindCoordinatorRequest { coordinator_keys: names, ..request })
-                .at_least(FIND_WITH_KEYS)
+/// Builds the lookup. If one target is a coordinator, all must be coordinators of that type.
+pub(super) fn build_lookup(targets: &[&Target]) -> SharedRequest {
+    let names: BTreeSet<_> = targets.iter().copied().filter_map(name_of).collect();
+    let names = names.into_iter().map(str::to_owned).collect();
+    match targets {
+        [Target::Coordinator(first), ..] => {
+            SharedRequest(Arc::new(FindCoordinators(first.coordinator_type, names)))
         }
-        RequestForm::Fallback => Versioned::new(FindCoordinatorRequest { key: names.concat(), ..request })
-            .at_most(FIND_WITH_KEYS - 1),
+        _ => metadata_request(Some(names)).into(),
     }
-    .into()
 }
 
-/// Returns the broker of each target, in order.
-pub(super) fn parse_lookup(
-    targets: &[Target],
-    form: RequestForm,
+/// Returns the [`FoundBroker`] of each target, in order.
+pub(super) fn parse_lookup(targets: &[&Target], response: &Response) -> Result<ParsedItems, DecodeError> {
+    let nodes = match targets {
+        [Target::Coordinator(_), ..] => find_coordinators(targets, response)?,
+        _ => find_in_metadata(targets, &response.decode::<MetadataRequest>()?),
+    };
+    Ok(nodes.into_iter().map(|node| Some(node.map(|id| Box::new(FoundBroker(id)) as AnyValue))).collect())
+}
+
+fn find_coordinators(
+    targets: &[&Target],
     response: &Response,
 ) -> Result<Vec<Result<NodeId, ItemError>>, DecodeError> {
-    let [Target::Coordinator(_), ..] = targets else {
-        return Ok(find_in_metadata(targets, &response.decode::<MetadataRequest>()?));
-    };
-    let response = response.decode::<FindCoordinatorRequest>()?;
-    if form == RequestForm::Fallback {
-        return Ok(vec![
-            ItemError::check(response.error_code, response.error_message).map(|()| response.node_id),
-        ]);
-    }
-    let by_name: BTreeMap<_, _> =
-        response.coordinators.iter().map(|found| (Some(found.key.as_str()), found)).collect();
+    let all = coordinators_in(response.decode::<FindCoordinatorRequest>()?, response.version);
+    let by_name: BTreeMap<_, _> = all.iter().map(|found| (Some(found.key.as_str()), found)).collect();
     let find = |target| {
-        let found = by_name.get(&name_of(target)).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let found = if response.version < FIND_WITH_KEYS {
+            all.first()
+        } else {
+            by_name.get(&name_of(target)).copied()
+        };
+        let found = found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         ItemError::check(found.error_code, found.error_message.clone()).map(|()| found.node_id)
     };
-    Ok(targets.iter().map(find).collect())
+    Ok(targets.iter().copied().map(find).collect())
 }
 
 fn name_of(target: &Target) -> Option<&str> {
@@ -74,7 +76,7 @@ fn name_of(target: &Target) -> Option<&str> {
     }
 }
 
-fn find_in_metadata(targets: &[Target], metadata: &MetadataResponse) -> Vec<Result<NodeId, ItemError>> {
+fn find_in_metadata(targets: &[&Target], metadata: &MetadataResponse) -> Vec<Result<NodeId, ItemError>> {
     let mut topics = BTreeMap::new();
     for topic in &metadata.topics {
         let leaders: BTreeMap<_, _> =
@@ -97,5 +99,5 @@ fn find_in_metadata(targets: &[Target], metadata: &MetadataResponse) -> Vec<Resu
         }
         _ => find_broker(metadata.controller_id, ErrorCode::NOT_CONTROLLER, "the cluster has no controller"),
     };
-    targets.iter().map(find).collect()
+    targets.iter().copied().map(find).collect()
 }

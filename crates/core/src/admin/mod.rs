@@ -5,36 +5,26 @@
 //! requests can be in flight to one broker. Brokers answer the requests of a connection in order, so a long poll delays all
 //! later responses of the same broker.
 //!
-//! [`AdminHandle::submit_items`] takes a call whose items belong to different brokers:
-//!
-//! | file | content |
-//! |---|---|
-//! | `api_driver.rs` | sends one request per broker, and repeats the items that have failed |
-//! | `api_handler.rs` | [`AdminApiHandler`]: the requests and responses of one call |
-//! | `lookups.rs` | finds the brokers of the items |
-//! | `groups.rs`, `offsets.rs` | the handlers |
+//! [`AdminHandle::submit_items`] takes an [`ItemCall`], whose items belong to different brokers. The `AdminApiDriver` finds their
+//! brokers, sends one request per broker, and repeats the items that have failed.
 //!
 //! Kafka: `KafkaAdminClient`.
 
 mod api_driver;
-mod api_handler;
+pub mod calls;
 mod config;
-mod groups;
+mod item_call;
+mod items;
 mod lookups;
-mod offsets;
 mod requests;
 mod retry;
 
-pub use crate::network::Versioned;
-pub use api_handler::{AdminApiHandler, ItemError, ItemResults, RequestForm, by_topic, only_item};
 pub use config::AdminConfig;
-pub use groups::{AnyDescribedGroup, DeleteGroupsHandler, DescribeGroupsHandler, ListGroupsHandler};
+pub use item_call::{CallOptions, ItemCall, PendingItems};
+pub use items::{ItemError, ItemResults, ItemRoute, Subject, check_unique, in_order, only_item};
 pub use lookups::metadata_request;
-pub use offsets::{
-    AlterGroupOffsetsHandler, DeleteGroupOffsetsHandler, ListGroupOffsetsHandler, ListOffsetsHandler,
-    OffsetAndMetadata, OffsetAndTimestamp,
-};
 pub use requests::{AdminEngine, AdminHandle, PendingResponse};
 pub use retry::{RetryPolicy, Verdict};
 
 pub use crate::client::Target;
+pub use crate::network::Versioned;

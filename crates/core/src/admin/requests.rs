@@ -1,17 +1,20 @@
 //! [`AdminEngine`]: sends the requests of an admin client.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 
-use super::api_driver::{AdminApiDriver, AnyApiDriver};
-use super::{AdminApiHandler, ItemResults, RetryPolicy, Verdict};
+use super::api_driver::{AdminApiDriver, CallLimits};
+use super::item_call::{AdminApiHandler, CallOptions, CallResults, ItemCall, PendingItems};
+use super::items::{ItemId, check_unique, sorted_ids};
+use super::{RetryPolicy, Verdict};
 use crate::backoff::ExponentialBackoff;
 use crate::client::{
     CallQueue, CallReceiver, ClientEngine, ClientHandle, Completion, Pending, RequestManager, Slot, Target,
     Turn, UnsentRequest,
 };
 use crate::config::ClientConfig;
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::metadata::{MetadataHandle, MetadataTopics};
 use crate::metrics::MetricsRole;
 use crate::network::{NodeStateChange, OutboundRequest, RequestToken, Response};
@@ -31,7 +34,7 @@ pub type PendingResponse = Pending<Response>;
 #[derive(Debug)]
 enum Submission {
     Request(Target, UnsentRequest, Call),
-    Items(Box<dyn AnyApiDriver>),
+    Items(AdminApiDriver),
 }
 
 /// The callers' side of an [`AdminEngine`]. Cheap to clone.
@@ -57,30 +60,47 @@ impl AdminHandle {
         deadline: Instant,
         policy: RetryPolicy,
     ) -> PendingResponse {
-        self.queue.submit(|slot| {
-            let retries_lost = policy.retries_lost();
-            let request = UnsentRequest {
-                retries_lost,
-                max_retries: self.max_retries,
-                ..UnsentRequest::new(request, deadline)
-            };
-            Some(Submission::Request(target, request, Call { policy, slot }))
-        })
+        self.submit_request(target, UnsentRequest::new(request, deadline), policy)
     }
 
-    /// Queues a call whose items belong to different brokers. The results are in no order, and lack items that a response has left out.
-    pub fn submit_items<H: AdminApiHandler>(
+    fn submit_request(&self, target: Target, request: UnsentRequest, policy: RetryPolicy) -> PendingResponse {
+        let request =
+            UnsentRequest { retries_lost: policy.retries_lost(), max_retries: self.max_retries, ..request };
+        self.queue.submit(|slot| Some(Submission::Request(target, request, Call { policy, slot })))
+    }
+
+    /// Queues a call whose items belong to different brokers. It fails if it names an item twice.
+    pub fn submit_items<K: Clone + Ord + Display, V: 'static>(
         &self,
-        handler: H,
-        mut keys: Vec<H::Key>,
-        now: Instant,
+        call: ItemCall<K, V>,
+        options: CallOptions,
+        started_at: Instant,
         deadline: Instant,
-    ) -> Pending<ItemResults<H::Key, H::Value>> {
-        keys.sort();
-        self.queue.submit(|slot| {
-            let driver =
-                AdminApiDriver::new(handler, keys, self.backoff, self.max_retries, now, deadline, slot);
-            Some(Submission::Items(Box::new(driver)))
+    ) -> PendingItems<K, V> {
+        let ItemCall { keys, handler, .. } = call;
+        let ids = check_unique(&keys).map(|()| sorted_ids(&keys));
+        let limits = CallLimits {
+            options,
+            backoff: self.backoff,
+            max_retries: self.max_retries,
+            started_at,
+            deadline,
+        };
+        PendingItems::new(keys, self.submit_driver(handler, ids, limits))
+    }
+
+    fn submit_driver(
+        &self,
+        handler: AdminApiHandler,
+        ids: Result<Vec<ItemId>>,
+        limits: CallLimits,
+    ) -> Pending<CallResults> {
+        self.queue.submit(|mut slot| match ids {
+            Ok(ids) => Some(Submission::Items(AdminApiDriver::new(handler, &ids, limits, slot))),
+            Err(error) => {
+                slot.complete(Err(error));
+                None
+            }
         })
     }
 
@@ -143,7 +163,7 @@ struct AdminRequests {
     submissions: CallReceiver<Submission>,
     /// At most [`REQUESTS_MAX`].
     calls: BTreeMap<RequestToken, Call>,
-    api_drivers: Vec<Box<dyn AnyApiDriver>>,
+    api_drivers: Vec<AdminApiDriver>,
 }
 
 impl RequestManager<()> for AdminRequests {

@@ -7,11 +7,11 @@ use std::time::Duration;
 use milena_protocol::messages::FindCoordinatorRequest;
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
-use super::coordinators::{Coordinators, FindCoordinator, found_in, nodes_in};
+use super::coordinators::Coordinators;
 use super::throttle::throttle_time;
 use super::unsent_requests::{UnsentRequests, wait_reason_of};
 use super::{ClientHandle, Completion, Target, UnsentRequest};
-use crate::cluster::NodeId;
+use crate::cluster::{Node, NodeId};
 use crate::config::ClientConfig;
 use crate::engine::{Command, Event, Job};
 use crate::metadata::{Metadata, MetadataTopics, MetadataUpdater};
@@ -19,6 +19,7 @@ use crate::network::{
     ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure, RequestOwner,
     RequestToken, StateChange,
 };
+use crate::requests::{FindCoordinators, coordinators_in};
 use crate::signal::Signal;
 use crate::time::Instant;
 
@@ -224,7 +225,10 @@ impl ClientCore {
             let request = UnsentRequest {
                 retries_lost: true,
                 hedge_after: Some(LOOKUP_HEDGE),
-                ..UnsentRequest::new(FindCoordinator(key.clone()), deadline)
+                ..UnsentRequest::new(
+                    FindCoordinators(key.coordinator_type, vec![key.id.to_string()]),
+                    deadline,
+                )
             };
             self.unsent.submit(token, Target::Any, request, now);
             self.coordinators.note_request(key, token);
@@ -241,7 +245,10 @@ impl ClientCore {
     fn handle_coordinator(&mut self, completion: Completion, now: Instant) {
         let version = completion.result.as_ref().map_or(0, |response| response.version);
         let found = match self.decode::<FindCoordinatorRequest>(&completion, now) {
-            Ok(response) => found_in(&response, version),
+            Ok(response) => match coordinators_in(response, version).first() {
+                Some(found) if found.error_code.is_ok() => Ok(found.node_id),
+                found => Err(found.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |found| found.error_code)),
+            },
             // Another lookup would fail at once too, so the driver would never leave its turn. A controller's listener causes this.
             Err(failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))) => {
                 if let Some(key) = self.coordinators.end_lookup(completion.token, None, None, now) {
@@ -271,7 +278,13 @@ impl ClientCore {
             && let Ok(answer) = &response.result
             && let Ok(found) = answer.decode::<FindCoordinatorRequest>()
         {
-            nodes_in(&found).for_each(|node| self.network.add_coordinator(node, self.metadata.cluster()));
+            for found in coordinators_in(found, answer.version) {
+                let is_valid = found.error_code.is_ok() && found.node_id >= 0 && !found.host.is_empty();
+                if is_valid && let Ok(port) = found.port.try_into() {
+                    let node = Node { id: found.node_id, host: found.host.into(), port, rack: None };
+                    self.network.add_coordinator(node, self.metadata.cluster());
+                }
+            }
         }
     }
 

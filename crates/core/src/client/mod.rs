@@ -37,7 +37,8 @@ pub use client_core::ClientCore;
 pub use client_engine::ClientEngine;
 pub use client_handle::ClientHandle;
 pub use completion::Completion;
-pub use coordinators::{CoordinatorKey, CoordinatorType};
 pub use request_manager::{RequestManager, Turn};
 pub use submitted_request::UnsentRequest;
 pub use target::Target;
+
+pub use crate::requests::{CoordinatorKey, CoordinatorType};

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::{CoordinatorKey, CoordinatorType};
 use crate::cluster::{Cluster, NodeId, TopicPartition};
+use crate::requests::{CoordinatorKey, CoordinatorType};
 
 /// The broker that a request is for. It may have to be found first.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::coordinators::{CoordinatorKey, Coordinators, SUSPICION_INTERVAL};
+use super::coordinators::{Coordinators, SUSPICION_INTERVAL};
 use super::submitted_request::SubmittedRequest;
 use super::{Completion, Target, UnsentRequest};
 use crate::backoff::ExponentialBackoff;
@@ -19,6 +19,7 @@ use crate::network::{
     Attempts, ClientRequest, ClientResponse, Lane, NetworkClient, NodeId, NodeLane, RequestFailure,
     RequestOwner, RequestToken, Response,
 };
+use crate::requests::CoordinatorKey;
 use crate::time::Instant;
 
 /// The minimum time between two attempts to find a broker for a request that is due.

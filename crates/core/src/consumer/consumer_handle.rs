@@ -6,11 +6,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use super::{FetchBuffer, FetchOutcome, FetchedBatches, StartAt};
-use crate::admin::OffsetAndTimestamp;
 use crate::client::{CallQueue, ClientHandle, Pending, Slot};
 use crate::cluster::TopicPartition;
 use crate::error::Result;
 use crate::metadata::MetadataHandle;
+use crate::requests::OffsetAndTimestamp;
 use crate::time::Instant;
 
 /// How long a close waits until the brokers have closed the fetch sessions. Brokers also remove unused

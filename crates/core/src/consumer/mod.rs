@@ -42,7 +42,7 @@ mod subscription_state;
 
 use std::sync::Arc;
 
-pub use crate::admin::OffsetAndTimestamp;
+pub use crate::requests::OffsetAndTimestamp;
 pub use batch_origin::{BatchOrigin, RecordOrigin};
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};

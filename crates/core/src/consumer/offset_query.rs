@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, OffsetForLeaderEpochRequest,
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
+    ListOffsetsRequest, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use milena_protocol::{ErrorCode, VersionRange};
 
 use super::subscription_state::RETRY_MIN;
 use super::{FetchId, IsolationLevel, errors};
@@ -16,7 +15,8 @@ use crate::client::{ClientCore, Completion, Target};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
 use crate::metadata::RefreshReason;
-use crate::network::{ClientRequest, RequestFailure, RequestToken};
+use crate::network::{ClientRequest, RequestFailure, RequestToken, Versioned};
+use crate::requests::{by_topic, list_offsets_request, listed_offsets, of_topic};
 use crate::time::Instant;
 
 /// The first version of OffsetForLeaderEpoch for consumers (KIP-320).
@@ -134,7 +134,7 @@ impl OffsetQuery {
             let cluster = client.metadata.cluster();
             let Some(leader) = cluster.leader(&partition.topic, partition.partition) else {
                 if client.metadata.version() > 0 {
-                    let target = leader_of(partition);
+                    let target = Target::leader_of(partition);
                     self.last_error = Some(target.missing_in(cluster).into());
                 }
                 client.metadata.add_topic(&partition.topic, now);
@@ -254,7 +254,7 @@ impl OffsetQuery {
         };
         let cause = client.metadata.other_cluster().or_else(|| self.last_error.clone()).or_else(wait_reason);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
-        let mut target = first.map_or_else(String::new, |partition| leader_of(partition).to_string());
+        let mut target = first.map_or_else(String::new, |partition| Target::leader_of(partition).to_string());
         target
             .extend(self.partitions.keys().take(NAMED_MAX).skip(1).map(|partition| format!(", {partition}")));
         if self.partitions.len() > NAMED_MAX {
@@ -263,10 +263,6 @@ impl OffsetQuery {
         let cause = cause.unwrap_or_else(|| "no broker has answered".into());
         RequestFailure::DeadlinePassed { target: target.into(), waited, cause }
     }
-}
-
-fn leader_of(partition: &TopicPartition) -> Target {
-    Target::Leader { topic: Arc::clone(&partition.topic), partition: partition.partition }
 }
 
 /// Whether a retry may help after this error.
@@ -280,44 +276,24 @@ fn request_for(
     isolation_level: IsolationLevel,
     timeout: Duration,
 ) -> ClientRequest {
-    let (mut times, mut epochs) = (Vec::<ListOffsetsTopic>::new(), Vec::<OffsetForLeaderTopic>::new());
-    for (TopicPartition { topic, partition }, leader_epoch, question) in partitions {
-        let current_leader_epoch = leader_epoch.unwrap_or(-1);
+    let (mut times, mut epochs) = (Vec::new(), Vec::new());
+    for (at, current_epoch, question) in partitions {
         match *question {
-            OffsetQuestion::Timestamp(timestamp) => {
-                let wanted =
-                    ListOffsetsPartition { partition_index: *partition, current_leader_epoch, timestamp };
-                match times.last_mut().filter(|last| *last.name == **topic) {
-                    Some(last) => last.partitions.push(wanted),
-                    None => {
-                        times.push(ListOffsetsTopic { name: topic.to_string(), partitions: vec![wanted] });
-                    }
-                }
-            }
+            OffsetQuestion::Timestamp(timestamp) => times.push((at, *current_epoch, timestamp)),
             OffsetQuestion::EndOfEpoch(leader_epoch) => {
-                let wanted =
-                    OffsetForLeaderPartition { partition: *partition, current_leader_epoch, leader_epoch };
-                match epochs.last_mut().filter(|last| *last.topic == **topic) {
-                    Some(last) => last.partitions.push(wanted),
-                    None => {
-                        epochs.push(OffsetForLeaderTopic {
-                            topic: topic.to_string(),
-                            partitions: vec![wanted],
-                        });
-                    }
-                }
+                let (partition, current_leader_epoch) = (at.partition, current_epoch.unwrap_or(-1));
+                epochs.push((at, OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch }));
             }
         }
     }
     let request = if epochs.is_empty() {
-        let isolation_level = isolation_level.to_wire();
-        let request =
-            ListOffsetsRequest { replica_id: -1, isolation_level, topics: times, ..Default::default() };
-        ClientRequest::new(request, timeout)
+        let is_read_committed = isolation_level == IsolationLevel::ReadCommitted;
+        ClientRequest::new(list_offsets_request(times.into_iter(), is_read_committed, 0), timeout)
     } else {
-        let request = OffsetForLeaderEpochRequest { replica_id: -1, topics: epochs };
-        let versions = VersionRange::new(EPOCH_VERSION_MIN, i16::MAX);
-        ClientRequest { versions, ..ClientRequest::new(request, timeout) }
+        let topics = by_topic(epochs.into_iter())
+            .map(|(topic, partitions)| OffsetForLeaderTopic { topic, partitions });
+        let request = OffsetForLeaderEpochRequest { replica_id: -1, topics: topics.collect() };
+        ClientRequest::new(Versioned::new(request).at_least(EPOCH_VERSION_MIN), timeout)
     };
     ClientRequest { may_repeat: true, ..request }
 }
@@ -331,37 +307,29 @@ fn decode(
     now: Instant,
 ) -> Result<Answers, RequestFailure> {
     let mut answers = Answers::new();
-    let mut add = |topic: &Arc<str>, partition, code, offset: i64, epoch: i32, timestamp| {
-        let answer = OffsetAnswer {
-            offset: (offset >= 0).then_some(offset),
-            timestamp,
-            offset_epoch: (epoch >= 0).then_some(epoch),
-            leader_epoch: None,
-        };
-        answers.insert(TopicPartition::new(Arc::clone(topic), partition), (code, answer));
-    };
     match question {
         OffsetQuestion::Timestamp(_) => {
-            for topic in client.decode::<ListOffsetsRequest>(completion, now)?.topics {
-                let name = Arc::from(topic.name);
-                for found in topic.partitions {
-                    add(
-                        &name,
-                        found.partition_index,
-                        found.error_code,
-                        found.offset,
-                        found.leader_epoch,
-                        Some(found.timestamp),
-                    );
-                }
+            for (partition, found) in listed_offsets(client.decode::<ListOffsetsRequest>(completion, now)?) {
+                let offset = found.unwrap_or_default().map(|found| OffsetAnswer {
+                    offset: Some(found.offset),
+                    timestamp: Some(found.timestamp),
+                    offset_epoch: found.leader_epoch,
+                    leader_epoch: None,
+                });
+                answers
+                    .insert(partition, (found.err().unwrap_or(ErrorCode::NONE), offset.unwrap_or_default()));
             }
         }
         OffsetQuestion::EndOfEpoch(_) => {
             for topic in client.decode::<OffsetForLeaderEpochRequest>(completion, now)?.topics {
-                let name = Arc::from(topic.topic);
-                for found in topic.partitions {
-                    add(&name, found.partition, found.error_code, found.end_offset, found.leader_epoch, None);
-                }
+                answers.extend(of_topic(topic.topic, topic.partitions, |found| {
+                    let offset = (found.end_offset >= 0).then_some(found.end_offset);
+                    let offset_epoch = (found.leader_epoch >= 0).then_some(found.leader_epoch);
+                    (
+                        found.partition,
+                        (found.error_code, OffsetAnswer { offset, offset_epoch, ..Default::default() }),
+                    )
+                }));
             }
         }
     }

@@ -28,5 +28,5 @@ pub use node_api_versions::NodeApiVersions;
 pub use node_lane::{Lane, NodeLane};
 pub use request::{
     ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken, Response,
-    SharedRequest, Versioned,
+    SharedRequest, TypedRequest, Versioned,
 };

@@ -38,6 +38,20 @@ impl<R: Request> OutboundRequest for R {
     }
 }
 
+/// An [`OutboundRequest`] whose type says how to decode its response.
+pub trait TypedRequest: OutboundRequest + Sync + 'static {
+    /// The message that is sent.
+    type Message: Request;
+}
+
+impl<R: Request> TypedRequest for R {
+    type Message = R;
+}
+
+impl<R: Request> TypedRequest for Versioned<R> {
+    type Message = R;
+}
+
 /// A request that can be sent several times, because its sender may repeat it to another broker.
 #[derive(Clone, Debug)]
 pub struct SharedRequest(pub Arc<dyn OutboundRequest + Sync>);

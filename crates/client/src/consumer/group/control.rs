@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_core::admin::OffsetAndMetadata;
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::StartAt;
 use milena_core::consumer::group::{CommitMode, CommitScope, GroupHandle, GroupMetadata};
 use milena_core::metadata::MetadataError;
 use milena_core::metrics::SensorId;
+use milena_core::requests::OffsetAndMetadata;
 use milena_metrics::Metrics;
 
 use crate::clock::Clock;

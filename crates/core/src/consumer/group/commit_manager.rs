@@ -10,7 +10,6 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::group_channel::GroupChannel;
 use super::group_requests::is_temporary;
 use super::offset_calls::{CommitCall, OffsetsToCommit, to_commit};
-use super::offset_requests::{TopicIds, commit_request, commit_results};
 use super::retry_schedule::RetrySchedule;
 use super::{CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol};
 use crate::client::calls::queue_full;
@@ -20,7 +19,8 @@ use crate::consumer::subscription_state::RETRY_MIN;
 use crate::consumer::{ConsumerState, errors};
 use crate::error::Error;
 use crate::metadata::{Metadata, RefreshReason};
-use crate::network::RequestToken;
+use crate::network::{RequestToken, Versioned};
+use crate::requests::{COMMIT_WITH_EPOCH, TopicIds, commit_request, commit_results};
 use crate::time::Instant;
 
 /// An asynchronous commit fails if this many calls wait.
@@ -202,7 +202,7 @@ impl CommitManager {
             return;
         }
         let topic_ids = TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
-        let request = commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
+        let request = member_commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
         let timeout_at = turn.now + self.config.consumer.client.request_timeout;
         let deadline = calls.iter().map(|call| call.deadline).fold(timeout_at, Instant::min);
         let token =
@@ -372,7 +372,7 @@ impl RequestManager<ConsumerState> for CommitManager {
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
         let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else { return };
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
-            Ok(response) => commit_results(response, &commit.topic_ids),
+            Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {
                 let remedy = if is_temporary(&failure) { Remedy::Retry } else { Remedy::None };
                 let error = Error::from_failure(failure, turn.client.metadata.cluster());
@@ -407,4 +407,24 @@ impl Drop for CommitManager {
     fn drop(&mut self) {
         self.channel.close();
     }
+}
+
+fn member_commit_request(
+    offsets: &OffsetsToCommit,
+    topic_ids: &TopicIds,
+    member: &GroupMetadata,
+    protocol: GroupProtocol,
+) -> Versioned<OffsetCommitRequest> {
+    let mut request = OffsetCommitRequest { group_id: member.group_id.to_string(), ..Default::default() };
+    let mut first_version = 0;
+    if member.has_generation() {
+        request.generation_id_or_member_epoch = member.generation;
+        request.member_id.clone_from(&member.member_id);
+        request.group_instance_id.clone_from(&member.instance_id);
+        if protocol == GroupProtocol::Consumer {
+            first_version = COMMIT_WITH_EPOCH;
+        }
+    }
+    let offsets = offsets.iter().map(|(partition, (offset, _))| (partition, offset));
+    commit_request(request, offsets, topic_ids).at_least(first_version)
 }

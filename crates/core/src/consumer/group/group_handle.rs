@@ -16,7 +16,6 @@ use super::{
     CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata, GroupProtocol,
     MemberState, OffsetsByPartition, RebalanceEvent, RecordOffsets, TopicSelection,
 };
-use crate::admin::OffsetAndMetadata;
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
 use crate::consumer::{
@@ -24,6 +23,7 @@ use crate::consumer::{
 };
 use crate::error::Result;
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
+use crate::requests::OffsetAndMetadata;
 use crate::signal::Signal;
 use crate::time::{Instant, WallClock};
 

@@ -26,7 +26,7 @@
 //! | `transact_loop.rs` | [`TransactLoop`]: commits offsets in the transactions of a producer |
 //! | `retry_schedule.rs` | `RetrySchedule`: the backoff of a manager |
 //! | `consumer_protocol.rs` | the messages that members exchange through the coordinator |
-//! | `group_requests.rs`, `offset_requests.rs` | requests whose fields depend on their version |
+//! | `group_requests.rs` | requests whose fields depend on their version |
 //! | `group_config.rs` | settings |
 
 mod assignor;
@@ -45,7 +45,6 @@ mod member_session;
 mod member_state;
 mod offset_calls;
 mod offset_fetch_manager;
-mod offset_requests;
 mod owned_partitions;
 mod partition_readers;
 mod rebalance_metrics;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::Uuid;
 
-use crate::admin::OffsetAndMetadata;
 use crate::client::Slot;
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchId, FetchPosition, RecordOrigin, errors};
 use crate::error::Error;
+use crate::requests::OffsetAndMetadata;
 use crate::time::Instant;
 
 impl OffsetAndMetadata {

@@ -7,16 +7,15 @@ use milena_protocol::messages::OffsetFetchRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::offset_calls::CommittedCall;
-use super::offset_requests::{FetchOffsets, TopicIds, committed_offsets};
 use super::retry_schedule::RetrySchedule;
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
-use crate::admin::OffsetAndMetadata;
 use crate::client::{CallReceiver, Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
 use crate::consumer::{ConsumerState, FetchId, FetchState, errors};
 use crate::error::Error;
 use crate::metadata::RefreshReason;
 use crate::network::RequestToken;
+use crate::requests::{FetchOffsets, OffsetAndMetadata, TopicIds, committed_offsets};
 use crate::time::Instant;
 
 /// The request for the start positions of partitions. There is only one at a time.
@@ -76,8 +75,10 @@ impl OffsetFetchManager {
             .map(|TopicPartition { topic, .. }| (topic, cluster.topic_id(topic).unwrap_or(Uuid::ZERO)));
         let topic_ids = TopicIds::new(topics);
         let member = Some(&group.member)
-            .filter(|member| self.config.protocol == GroupProtocol::Consumer && member.has_generation());
-        let request = FetchOffsets::new(&self.config.group_id, member, partitions.keys(), &topic_ids);
+            .filter(|member| self.config.protocol == GroupProtocol::Consumer && member.has_generation())
+            .map(|member| (member.member_id.as_str(), member.generation));
+        let request =
+            FetchOffsets::of_partitions(&self.config.group_id, member, partitions.keys(), &topic_ids);
         let token = self.submit(request, Instant::FAR_FUTURE, turn);
         self.lookup = Some(PositionLookup { token, partitions, topic_ids });
     }
@@ -183,8 +184,12 @@ impl OffsetFetchManager {
 impl RequestManager<ConsumerState> for OffsetFetchManager {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         for call in self.new_calls.drain() {
-            let request =
-                FetchOffsets::new(&self.config.group_id, None, &call.partitions, &TopicIds::default());
+            let request = FetchOffsets::of_partitions(
+                &self.config.group_id,
+                None,
+                &call.partitions,
+                &TopicIds::default(),
+            );
             self.calls.insert(self.submit(request, call.deadline, turn), call);
         }
         if turn.now >= self.retry.next_at {

@@ -1,17 +1,20 @@
 //! Admin calls whose items belong to different brokers.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
-use milena_core::admin::{
-    AdminApiHandler, DeleteGroupsHandler, DescribeGroupsHandler, ItemError, ListGroupOffsetsHandler,
-    ListGroupsHandler, ListOffsetsHandler,
+use milena_core::admin::calls::{
+    delete_groups, describe_groups, list_group_offsets, list_groups, list_offsets,
 };
+use milena_core::admin::{CallOptions, ItemCall};
 use milena_core::cluster::TopicPartition;
+use milena_core::error::Error;
 use milena_protocol::messages::describe_groups_response::DescribedGroup;
 use milena_protocol::messages::{
     Coordinator, DescribeGroupsResponse, FindCoordinatorRequest, FindCoordinatorResponse, ListGroupsResponse,
-    ListOffsetsRequest, OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
+    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopicResponse,
+    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
 };
 use milena_protocol::{ApiKey, ErrorCode};
 
@@ -53,14 +56,13 @@ fn groups(count: u32) -> Vec<String> {
 
 /// Runs a call with a timeout of 60 s, which must end within `limit`. Returns the number of successful items, and the errors.
 #[track_caller]
-fn call<H: AdminApiHandler>(
+fn call<K: Clone + Ord + Display, V: 'static>(
     client: &mut Client,
-    handler: H,
-    keys: Vec<H::Key>,
+    items: ItemCall<K, V>,
     limit: Duration,
-) -> (usize, BTreeMap<H::Key, ItemError>) {
+) -> (usize, BTreeMap<K, Error>) {
     let now = client.harness.now;
-    let mut pending = client.handle.submit_items(handler, keys, now, now + secs(60));
+    let mut pending = client.handle.submit_items(items, CallOptions::default(), now, now + secs(60));
     let mut results = None;
     client.harness.run_until(limit, |_| {
         results = pending.try_take();
@@ -81,23 +83,23 @@ fn limit_versions(peer: &mut Peer, api: ApiKey, max: i16) {
 fn admin_01_refused_group_does_not_affect_the_others() {
     let mut client =
         client(|group| if group == "4" { ErrorCode::GROUP_AUTHORIZATION_FAILED } else { ErrorCode::NONE });
-    let (successes, errors) = call(&mut client, ListGroupOffsetsHandler, groups(9), secs(1));
+    let (successes, errors) = call(&mut client, list_group_offsets(groups(9)), secs(1));
     assert_eq!(successes, 8);
-    assert!(matches!(errors["4"], ItemError::Refused { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, .. }));
+    assert_eq!(errors["4"].code(), Some(ErrorCode::GROUP_AUTHORIZATION_FAILED));
 }
 
 #[test]
 fn settings_09_retries_limit_the_attempts_of_an_item() {
     let mut client = client(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     client.handle.set_max_retries(2);
-    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1), secs(5)).0, 0);
+    assert_eq!(call(&mut client, list_group_offsets(groups(1)), secs(5)).0, 0);
     assert_eq!(client.harness.peer.count(ApiKey::OffsetFetch), 3);
 }
 
 #[test]
 fn admin_02_thousand_groups_need_one_request_per_broker() {
     let mut client = client(|_| ErrorCode::NONE);
-    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1_000), secs(1)).0, 1_000);
+    assert_eq!(call(&mut client, list_group_offsets(groups(1_000)), secs(1)).0, 1_000);
     assert_eq!(
         [ApiKey::FindCoordinator, ApiKey::OffsetFetch].map(|api| client.harness.peer.count(api)),
         [1, 3]
@@ -108,14 +110,19 @@ fn admin_02_thousand_groups_need_one_request_per_broker() {
 fn admin_02_many_partitions_need_one_request_per_leader() {
     let mut client = client(|_| ErrorCode::NONE);
     client.harness.peer.cluster.create("wide", &[1, 2].repeat(5_000));
-    let partitions: Vec<_> = (0..10_001).map(|id| TopicPartition::new("wide", id)).collect();
-    let timestamps = partitions.iter().map(|partition| (partition.clone(), -1)).collect();
-    let (_, errors) = call(
-        &mut client,
-        ListOffsetsHandler { timestamps, timeout: secs(1), is_read_committed: false },
-        partitions,
-        secs(2),
-    );
+    let timestamps = (0..10_001).map(|id| (TopicPartition::new("wide", id), -1)).collect();
+    client.harness.peer.script(ApiKey::ListOffsets, |request, _| {
+        let topics = request.decode::<ListOffsetsRequest>().topics.into_iter().map(|topic| {
+            let ids = topic.partitions.iter().map(|partition| partition.partition_index);
+            let partitions = ids.map(|partition_index| ListOffsetsPartitionResponse {
+                partition_index,
+                ..Default::default()
+            });
+            ListOffsetsTopicResponse { name: topic.name, partitions: partitions.collect() }
+        });
+        request.answer(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
+    });
+    let (_, errors) = call(&mut client, list_offsets(timestamps), secs(2));
     assert!(errors.keys().eq([&TopicPartition::new("wide", 10_000)]), "{errors:?}");
     let requests = client.harness.peer.asked(ApiKey::ListOffsets);
     let sizes =
@@ -126,9 +133,11 @@ fn admin_02_many_partitions_need_one_request_per_leader() {
 #[test]
 fn admin_03_timeout_names_the_coordinator_and_the_cause() {
     let mut client = client(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
-    let error = call(&mut client, ListGroupOffsetsHandler, groups(1), secs(60)).1["0"].to_string();
+    let error = call(&mut client, list_group_offsets(groups(1)), secs(60)).1["0"].to_string();
     assert!(
-        error.starts_with("no answer from the coordinator of group `0` within 60000 ms: COORDINATOR_LOAD"),
+        error.starts_with(
+            "group `0`: no answer from the coordinator of group `0` within 60000 ms: COORDINATOR_LOAD"
+        ),
         "{error}"
     );
     assert!(client.harness.peer.count(ApiKey::OffsetFetch) < 80, "each retry waits for the backoff");
@@ -138,7 +147,7 @@ fn admin_03_timeout_names_the_coordinator_and_the_cause() {
 fn admin_04_only_the_moved_group_is_requested_again() {
     let mut error = Some(ErrorCode::NOT_COORDINATOR);
     let mut client = client(move |group| error.take_if(|_| group == "4").unwrap_or(ErrorCode::NONE));
-    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(9), secs(1)).0, 9);
+    assert_eq!(call(&mut client, list_group_offsets(groups(9)), secs(1)).0, 9);
     let repeated: Vec<_> =
         client.harness.peer.asked(ApiKey::OffsetFetch)[3..].iter().flat_map(groups_in).collect();
     assert_eq!(repeated, ["4"]);
@@ -150,7 +159,7 @@ fn admin_09_old_broker_gets_one_request_per_group() {
     let mut client = client(|_| ErrorCode::NONE);
     limit_versions(&mut client.harness.peer, ApiKey::FindCoordinator, 3);
     limit_versions(&mut client.harness.peer, ApiKey::OffsetFetch, 7);
-    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(500), secs(1)).0, 500);
+    assert_eq!(call(&mut client, list_group_offsets(groups(500)), secs(1)).0, 500);
 }
 
 #[test]
@@ -168,25 +177,25 @@ fn admin_09_describe_falls_back_to_describe_groups() {
             ..Default::default()
         })
     });
-    let (successes, errors) = call(&mut client, DescribeGroupsHandler, groups(2), secs(1));
+    let (successes, errors) = call(&mut client, describe_groups(groups(2)), secs(1));
     assert_eq!(successes, 1);
-    assert!(matches!(errors["1"], ItemError::Refused { code: ErrorCode::GROUP_ID_NOT_FOUND, .. }));
+    assert_eq!(errors["1"].code(), Some(ErrorCode::GROUP_ID_NOT_FOUND));
 }
 
 #[test]
 fn admin_09_missing_api_fails_at_once() {
     let mut client = client(|_| ErrorCode::NONE);
     limit_versions(&mut client.harness.peer, ApiKey::DeleteGroups, -1);
-    let error = call(&mut client, DeleteGroupsHandler, groups(1), secs(1)).1["0"].to_string();
-    assert!(error.starts_with("DeleteGroups: ") && error.contains("(broker at "), "{error}");
+    let error = call(&mut client, delete_groups(groups(1)), secs(1)).1["0"].to_string();
+    assert!(error.starts_with("group `0`: DeleteGroups: ") && error.contains("(broker at "), "{error}");
 }
 
 #[test]
 fn admin_10_unknown_broker_fails_after_one_refresh() {
     let mut client = client(|_| ErrorCode::NONE);
-    call(&mut client, ListGroupsHandler, vec![1], secs(1));
+    call(&mut client, list_groups(vec![1]), secs(1));
     let before = client.harness.peer.count(ApiKey::Metadata);
-    let error = call(&mut client, ListGroupsHandler, vec![9], secs(1)).1[&9].to_string();
+    let error = call(&mut client, list_groups(vec![9]), secs(1)).1[&9].to_string();
     assert!(error.contains("no live broker with this id"), "{error}");
     assert_eq!(client.harness.peer.count(ApiKey::Metadata), before + 1);
 }
@@ -195,7 +204,7 @@ fn admin_10_unknown_broker_fails_after_one_refresh() {
 fn admin_11_refusing_broker_fails_alone() {
     let mut client = client(|_| ErrorCode::NONE);
     client.harness.peer.broker(3).reach = Reach::Refuses;
-    let (successes, errors) = call(&mut client, ListGroupsHandler, vec![1, 2, 3], secs(2));
+    let (successes, errors) = call(&mut client, list_groups(vec![1, 2, 3]), secs(2));
     assert_eq!(successes, 2);
     assert!(errors[&3].to_string().contains("connection refused"), "{errors:?}");
 }
@@ -210,7 +219,7 @@ fn admin_11_silent_broker_fails_when_it_is_fenced() {
         cluster.brokers.remove(&3);
         Reply::Nothing
     });
-    let (successes, errors) = call(&mut client, ListGroupsHandler, vec![1, 2, 3], secs(4));
+    let (successes, errors) = call(&mut client, list_groups(vec![1, 2, 3]), secs(4));
     assert_eq!((successes, errors.into_keys().collect()), (2, vec![3]));
 }
 
@@ -218,11 +227,16 @@ fn admin_11_silent_broker_fails_when_it_is_fenced() {
 fn call_continues_soon_after_its_dead_broker_is_fenced() {
     for fenced_after in [8_050, 8_300, 8_600, 8_900] {
         let mut client = client(|_| ErrorCode::NONE);
-        call(&mut client, ListGroupOffsetsHandler, groups(3), secs(1));
+        call(&mut client, list_group_offsets(groups(3)), secs(1));
         let broker = client.harness.peer.broker(3);
         (broker.silent, broker.reach) = (true, Reach::BlackHole);
         let now = client.harness.now;
-        let mut pending = client.handle.submit_items(ListGroupOffsetsHandler, groups(3), now, now + secs(60));
+        let mut pending = client.handle.submit_items(
+            list_group_offsets(groups(3)),
+            CallOptions::default(),
+            now,
+            now + secs(60),
+        );
         client.harness.advance(ms(fenced_after));
         assert!(pending.try_take().is_none());
         client.harness.peer.cluster.brokers.remove(&3);
@@ -248,7 +262,7 @@ fn metadata_66_admin_uses_a_coordinator_outside_the_metadata() {
     client.harness.peer.add_broker(9);
     client.harness.peer.broker(9).api_versions = milena_protocol::VersionRange::new(0, 4);
     name_coordinator(&mut client, |_| 9);
-    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1), secs(3)).0, 1);
+    assert_eq!(call(&mut client, list_group_offsets(groups(1)), secs(3)).0, 1);
 }
 
 #[test]
@@ -260,5 +274,5 @@ fn metadata_63_admin_repeats_a_lookup_at_another_broker() {
         let group = OffsetFetchResponseGroup { error_code, group_id: "0".to_owned(), topics: Vec::new() };
         request.answer(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
     });
-    assert_eq!(call(&mut client, ListGroupOffsetsHandler, groups(1), secs(2)).0, 1);
+    assert_eq!(call(&mut client, list_group_offsets(groups(1)), secs(2)).0, 1);
 }

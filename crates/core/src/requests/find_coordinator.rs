@@ -1,0 +1,82 @@
+//! FindCoordinator.
+
+use std::fmt;
+use std::sync::Arc;
+
+use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
+use milena_protocol::{ApiKey, EncodeError, Frame, Message, VersionRange, encode_request};
+
+use crate::network::OutboundRequest;
+
+/// From this version, FindCoordinator has a list of keys (KIP-699).
+pub(crate) const FIND_WITH_KEYS: i16 = 4;
+
+/// The type of a coordinator (Kafka: `CoordinatorType`).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum CoordinatorType {
+    /// A consumer group.
+    Group = 0,
+    /// The transactions of a transactional.id.
+    Transaction = 1,
+    /// A share group.
+    Share = 2,
+}
+
+/// A group or a transactional.id that has a coordinator (Kafka: `CoordinatorKey`).
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct CoordinatorKey {
+    /// The type of the id.
+    pub coordinator_type: CoordinatorType,
+    /// The group id or the transactional.id.
+    pub id: Arc<str>,
+}
+
+impl fmt::Display for CoordinatorKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self.coordinator_type {
+            CoordinatorType::Group => "group",
+            CoordinatorType::Transaction => "transactional.id",
+            CoordinatorType::Share => "share group",
+        };
+        write!(f, "the coordinator of {what} `{}`", self.id)
+    }
+}
+
+/// A request for coordinators of one type, by their ids. Only new brokers accept more than one id.
+#[derive(Debug)]
+pub(crate) struct FindCoordinators(pub(crate) CoordinatorType, pub(crate) Vec<String>);
+
+impl OutboundRequest for FindCoordinators {
+    fn api_key(&self) -> ApiKey {
+        ApiKey::FindCoordinator
+    }
+
+    fn versions(&self) -> VersionRange {
+        let min = match (self.0, self.1.len()) {
+            // Version 0 supports only groups.
+            (CoordinatorType::Group, 1) => 0,
+            (_, 1) => 1,
+            _ => FIND_WITH_KEYS,
+        };
+        VersionRange { min, ..FindCoordinatorRequest::VERSIONS }
+    }
+
+    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+        let key_type = self.0 as i8;
+        let request = if version >= FIND_WITH_KEYS {
+            FindCoordinatorRequest { key_type, coordinator_keys: self.1.clone(), ..Default::default() }
+        } else {
+            FindCoordinatorRequest { key_type, key: self.1.concat(), ..Default::default() }
+        };
+        encode_request(&request, version, correlation_id, Some(client_id))
+    }
+}
+
+/// Returns the entries of a response. Before [`FIND_WITH_KEYS`], there is one entry, and its key is empty.
+pub(crate) fn coordinators_in(response: FindCoordinatorResponse, version: i16) -> Vec<Coordinator> {
+    if version >= FIND_WITH_KEYS {
+        return response.coordinators;
+    }
+    let FindCoordinatorResponse { error_code, error_message, node_id, host, port, .. } = response;
+    vec![Coordinator { key: String::new(), node_id, host, port, error_code, error_message }]
+}
