@@ -23,14 +23,12 @@ mod groups;
 mod log_dirs;
 mod offset_reset;
 mod offsets;
-mod options;
 mod quorum;
 mod quotas;
 mod replicas;
 mod request;
 mod share_groups;
 mod streams_groups;
-mod topic;
 mod topics;
 mod transactions;
 mod users;
@@ -47,20 +45,19 @@ pub use milena_security::acl::{
 };
 pub use offset_reset::{OffsetChange, OffsetResetPlan, ResetTarget};
 pub use offsets::OffsetSpec;
-pub use options::{
-    AlterOptions, CreateTopicsOptions, DescribeClusterOptions, DescribeConfigsOptions,
-    DescribeProducersOptions, ListOffsetsOptions, ReassignmentOptions,
-};
 pub use quorum::{QuorumInfo, QuorumReplica, RaftVoterEndpoint};
 pub use quotas::{QuotaAlteration, QuotaEntity};
 pub use replicas::{ElectionType, PartitionReassignment};
 use request::Call;
-pub use request::{AdminFuture, AdminRequest, PerItem};
+pub use request::{
+    AdminFuture, AdminRequest, AlterOptions, CreateTopicsOptions, DescribeClusterOptions,
+    DescribeConfigsOptions, DescribeProducersOptions, ListOffsetsOptions, PerItem, ReassignmentOptions,
+};
 pub use share_groups::SharePartitionOffset;
 pub use streams_groups::{
     StreamsAssignment, StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
 };
-pub use topic::{CreatedTopic, NewPartitions, NewTopic, PartitionDescription, TopicDescription};
+pub use topics::{CreatedTopic, NewPartitions, NewTopic, PartitionDescription, TopicDescription};
 pub use transactions::{ProducerDescription, TransactionDescription, TransactionFilter, TransactionListing};
 pub use users::{ScramAlteration, ScramCredentialInfo, ScramMechanism};
 

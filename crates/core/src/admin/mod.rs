@@ -10,21 +10,18 @@
 //!
 //! Kafka: `KafkaAdminClient`.
 
+mod admin_engine;
 mod api_driver;
 pub mod calls;
 mod config;
 mod item_call;
 mod items;
-mod lookups;
-mod requests;
-mod retry;
 
+pub use admin_engine::{AdminEngine, AdminHandle, PendingResponse, RetryPolicy, Verdict};
+pub use api_driver::metadata_request;
 pub use config::AdminConfig;
 pub use item_call::{CallOptions, ItemCall, PendingItems};
 pub use items::{ItemError, ItemResults, ItemRoute, Subject, check_unique, in_order, only_item};
-pub use lookups::metadata_request;
-pub use requests::{AdminEngine, AdminHandle, PendingResponse};
-pub use retry::{RetryPolicy, Verdict};
 
 pub use crate::client::Target;
 pub use crate::network::Versioned;

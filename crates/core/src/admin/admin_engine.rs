@@ -1,13 +1,15 @@
 //! [`AdminEngine`]: sends the requests of an admin client.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fmt::Display;
 use std::sync::Arc;
+
+use milena_protocol::{ErrorCode, Request};
 
 use super::api_driver::{AdminApiDriver, CallLimits};
 use super::item_call::{AdminApiHandler, CallOptions, CallResults, ItemCall, PendingItems};
 use super::items::{ItemId, check_unique, sorted_ids};
-use super::{RetryPolicy, Verdict};
 use crate::backoff::ExponentialBackoff;
 use crate::client::{
     CallQueue, CallReceiver, ClientEngine, ClientHandle, Completion, Pending, RequestManager, Slot, Target,
@@ -29,6 +31,62 @@ const IN_FLIGHT_MAX: usize = 100;
 
 /// The response to a request of any API.
 pub type PendingResponse = Pending<Response>;
+
+/// The meaning of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It is the result.
+    Done,
+    /// Repeat the request after the backoff. For errors with [`ErrorCode::refreshes_metadata`], the metadata is refreshed first, and the
+    /// request may go to another broker.
+    Retry(ErrorCode),
+}
+
+/// When a request is repeated before its deadline.
+pub struct RetryPolicy {
+    classify: Box<dyn FnMut(&Response) -> Verdict + Send>,
+    lost: bool,
+}
+
+impl RetryPolicy {
+    /// Never repeats a request.
+    pub fn never() -> Self {
+        Self { classify: Box::new(|_| Verdict::Done), lost: false }
+    }
+
+    /// Repeats a request after a lost connection or a request timeout. Any response is the result.
+    pub fn lost() -> Self {
+        Self { lost: true, ..Self::never() }
+    }
+
+    /// Like [`lost`](Self::lost), and also repeats a request if `classify` returns [`Verdict::Retry`] for its response.
+    pub fn classify(classify: impl FnMut(&Response) -> Verdict + Send + 'static) -> Self {
+        Self { classify: Box::new(classify), lost: true }
+    }
+
+    /// Like [`lost`](Self::lost), and also repeats a request after a retriable error code. A response that cannot be decoded is the result:
+    /// the caller will get the decoding error.
+    pub fn errors_of<R: Request>(code_of: impl Fn(&R::Response) -> ErrorCode + Send + 'static) -> Self {
+        Self::classify(move |response| match response.decode::<R>().map(|decoded| code_of(&decoded)) {
+            Ok(code) if code.is_retriable() => Verdict::Retry(code),
+            _ => Verdict::Done,
+        })
+    }
+
+    fn classify_response(&mut self, response: &Response) -> Verdict {
+        (self.classify)(response)
+    }
+
+    fn retries_lost(&self) -> bool {
+        self.lost
+    }
+}
+
+impl fmt::Debug for RetryPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RetryPolicy").field("lost", &self.lost).finish_non_exhaustive()
+    }
+}
 
 /// A call that the driver has not seen yet.
 #[derive(Debug)]
