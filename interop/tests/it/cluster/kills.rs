@@ -14,7 +14,7 @@ use milena_protocol::{ApiKey, Decoder, Message as _, decode_response_header, enc
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::block_in_place;
 
-use crate::support::{LIMIT, read_topic};
+use crate::support::{LIMIT, read_topic, ticks};
 
 /// The number of records that a client produces. Their values are the numbers from 0.
 pub(crate) const NUMBERS: usize = 3_000;
@@ -61,6 +61,7 @@ pub(crate) async fn restart_broker(cluster: &EmbeddedCluster, broker: i32, topic
 /// Waits until a topic has this number of records below the high watermarks. They include the acknowledged ones.
 pub(crate) async fn wait_for_records(bootstrap: &str, topic: &str, wanted: usize) -> Result<()> {
     let consumer = Consumer::builder(bootstrap).build()?;
+    let mut ticks = ticks();
     let wait = async {
         loop {
             let partitions = (0..PARTITIONS).map(|id| (TopicPartition::new(topic, id), StartAt::End));
@@ -68,7 +69,7 @@ pub(crate) async fn wait_for_records(bootstrap: &str, topic: &str, wanted: usize
             if usize::try_from(ends.into_values().sum::<i64>())? >= wanted {
                 return anyhow::Ok(());
             }
-            tokio::task::yield_now().await;
+            ticks.tick().await;
         }
     };
     tokio::time::timeout(LIMIT, wait)
@@ -139,6 +140,7 @@ pub(crate) async fn wait_for_commits(
     topic: &str,
     wanted: usize,
 ) -> Result<()> {
+    let mut ticks = ticks();
     let wait = async {
         loop {
             // The request fails while the coordinator moves to another broker.
@@ -147,7 +149,7 @@ pub(crate) async fn wait_for_commits(
             {
                 return anyhow::Ok(());
             }
-            tokio::task::yield_now().await;
+            ticks.tick().await;
         }
     };
     tokio::time::timeout(LIMIT, wait)

@@ -11,7 +11,7 @@ use milena::{Producer, Record};
 use milena_broker::{Broker, BrokerConfig};
 use milena_interop::tools;
 
-use crate::support::{CODECS, LIMIT, create_topic, read_topic};
+use crate::support::{CODECS, LIMIT, create_topic, read_topic, ticks};
 
 const RECORDS: usize = 2_000;
 /// The number of records with keys per codec.
@@ -81,8 +81,10 @@ async fn log_32_kafka_reads_compacted_segments() -> Result<()> {
         producer.close(LIMIT).await?;
     }
     // A third of the records have unique keys. The active segment is not compacted.
+    let mut ticks = ticks();
     let compacted = async {
         loop {
+            ticks.tick().await;
             let read = read_topic(&bootstrap, "cleaned").await?;
             let records: Vec<_> = read.into_values().flatten().collect();
             if records.len() < CODECS.len() * KEYED / 2 {

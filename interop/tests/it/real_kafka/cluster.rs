@@ -8,10 +8,9 @@ use anyhow::{Context as _, Result};
 use milena::Admin;
 use milena_interop::RealKafka;
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
-use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::support::LIMIT;
+use crate::support::{LIMIT, ticks};
 
 /// Read-locked by tests that need all brokers, and write-locked by tests that stop brokers. Waiting takes less time than starting another
 /// cluster.
@@ -66,6 +65,7 @@ pub(crate) async fn exclusive_cluster() -> Option<Cluster<RwLockWriteGuard<'stat
 /// The leader of a partition. Waits for it: each of Kafka's brokers learns of a new topic a little after its creation.
 pub(crate) async fn leader(bootstrap: &str, topic: &str, partition: i32) -> Result<usize> {
     let admin = Admin::builder(bootstrap).build()?;
+    let mut ticks = ticks();
     let known = async {
         loop {
             if let Some(described) =
@@ -75,7 +75,7 @@ pub(crate) async fn leader(bootstrap: &str, topic: &str, partition: i32) -> Resu
             {
                 return anyhow::Ok(usize::try_from(leader)?);
             }
-            yield_now().await;
+            ticks.tick().await;
         }
     };
     let leader =

@@ -11,15 +11,16 @@ use milena_interop::tools;
 use tokio::time::timeout;
 
 use super::cluster::cluster;
-use crate::support::{LIMIT, create_topic};
+use crate::support::{LIMIT, create_topic, ticks};
 
 const PARTITIONS: i32 = 4;
 
 /// Waits until the member of this test has `count` partitions.
 async fn assigned(control: &GroupControl, count: usize) -> Result<()> {
+    let mut ticks = ticks();
     let assigned = async {
         while control.assignment().len() != count {
-            tokio::task::yield_now().await;
+            ticks.tick().await;
         }
     };
     Ok(timeout(LIMIT, assigned).await?)

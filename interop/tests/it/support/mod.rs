@@ -12,13 +12,20 @@ use milena_protocol::messages::{MetadataRequest, MetadataResponse, MetadataRespo
 use milena_protocol::{Decoder, Message as _, Request, decode_response_header, encode_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::{interval, timeout};
+use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
 /// A timeout that is much longer than any operation in these tests.
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
 /// The names of Kafka's codecs.
 pub(crate) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
+
+/// The pace of a loop that waits for a condition. Without pauses, the loop would take the processor from the programs that it waits for.
+pub(crate) fn ticks() -> Interval {
+    let mut ticks = interval(Duration::from_millis(20));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
 
 /// The sample data of the README.
 pub(crate) fn earthquakes() -> PathBuf {
@@ -39,7 +46,7 @@ pub(crate) async fn wait_for_metadata(
     bootstrap: &str,
     is_expected: impl Fn(&[MetadataResponseTopic]) -> bool,
 ) -> Result<()> {
-    let mut ticks = interval(Duration::from_millis(20));
+    let mut ticks = ticks();
     for address in bootstrap.split(',') {
         let expected = async {
             let mut broker = TcpStream::connect(address).await?;
