@@ -29,20 +29,6 @@ fn console_programs_and_dump_log_segments_work() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn brokers_can_be_killed_paused_and_restarted() -> Result<()> {
-    let Some(kafka) = RealKafka::start_or_skip(3) else { return Ok(()) };
-    tools::create_topic(&kafka.bootstrap(), "replicated", 3, 3)?;
-    kafka.kill(3)?;
-    assert!(kafka.kill(3).is_err());
-    tools::console_producer(&kafka.bootstrap(), "replicated", "kept\n", &[])?;
-    kafka.start(3)?;
-    kafka.pause(2)?;
-    kafka.resume(2)?;
-    assert_eq!(tools::console_consumer(&kafka.bootstrap(), "replicated", 1, &[])?, "kept\n");
-    Ok(())
-}
-
 /// The process and the data of a broker must not remain after a test, even if the test fails.
 #[test]
 fn dropped_cluster_leaves_no_process_and_no_data() -> Result<()> {

@@ -1,8 +1,9 @@
-//! Exactly-once delivery while brokers are killed.
+//! Brokers that are killed and restarted, and exactly-once delivery meanwhile.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use milena::admin::NewTopic;
 use milena::{Delivery, Producer, Record};
+use milena_interop::tools;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -17,6 +18,20 @@ const PARTITIONS: u64 = 3;
 const PHASE: u64 = 60_000;
 /// The maximum number of records without an acknowledgement.
 const WINDOW: usize = 20_000;
+
+#[tokio::test]
+async fn brokers_can_be_killed_paused_and_restarted() -> Result<()> {
+    let Some(kafka) = exclusive_cluster().await else { return Ok(()) };
+    tools::create_topic(&kafka.bootstrap(), "replicated", 3, 3)?;
+    kafka.kill(3)?;
+    assert!(kafka.kill(3).is_err());
+    tools::console_producer(&kafka.bootstrap(), "replicated", "kept\n", &[])?;
+    kafka.start(3)?;
+    kafka.pause(2)?;
+    kafka.resume(2)?;
+    assert_eq!(tools::console_consumer(&kafka.bootstrap(), "replicated", 1, &[])?, "kept\n");
+    Ok(())
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idempotent_producer_survives_a_broker_restart() -> Result<()> {
