@@ -16,7 +16,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::broker::Broker;
-use crate::{jars, process};
+use crate::{jars, jvm, process};
 
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -55,21 +55,20 @@ pub struct Builder {
     properties: BTreeMap<String, String>,
     /// The security protocols of further listeners, by name.
     listeners: BTreeMap<String, String>,
-    jvm: Vec<String>,
+    /// `None` for a quick start.
+    jvm: Option<Vec<String>>,
 }
 
 impl RealKafka {
     /// Creates a builder for a cluster with one broker.
     #[must_use]
     pub fn builder() -> Builder {
-        // For tests, a short start is more important than fast brokers: use the serial collector and only the first compiler.
-        let jvm = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"].map(str::to_owned).to_vec();
         Builder {
             version: jars::VERSION.to_owned(),
             brokers: 1,
             properties: BTreeMap::new(),
             listeners: BTreeMap::new(),
-            jvm,
+            jvm: None,
         }
     }
 
@@ -230,7 +229,7 @@ impl Builder {
     /// Replaces the options of the Java VM, which are for a quick start. Use this for measurements.
     #[must_use]
     pub fn jvm(mut self, options: &[&str]) -> Self {
-        self.jvm = options.iter().map(|&option| option.to_owned()).collect();
+        self.jvm = Some(options.iter().map(|&option| option.to_owned()).collect());
         self
     }
 
@@ -294,7 +293,10 @@ impl Builder {
 
     fn java(&self, classpath: &str, class: &str, arguments: &[&str]) -> Vec<String> {
         let mut java = vec!["java".to_owned()];
-        java.extend(self.jvm.iter().cloned());
+        match &self.jvm {
+            Some(options) => java.extend_from_slice(options),
+            None => java.extend(jvm::quick_start(&self.version).into_iter().chain(["-Xmx512m".to_owned()])),
+        }
         let logging = [
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
             "-Dorg.slf4j.simpleLogger.log.kafka.server=info",
@@ -369,7 +371,7 @@ fn on_each<T: Sync>(items: &[T], act: impl Fn(&T) -> Result<()> + Sync) -> Resul
 
 /// Free ports outside of the range that the system uses (port 0). A killed broker needs its port again, and an outgoing connection could
 /// get it meanwhile. A connection to the dead broker could even connect to itself.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
+pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let range = u64::from(FIRST_EPHEMERAL_PORT - FIRST_PORT);
     // Keep the sockets until all ports are found, so that all ports are different.
     let mut held = Vec::new();

@@ -54,7 +54,7 @@ fn resolve(version: &str) -> Result<String> {
     Ok(format!("{folder}/*"))
 }
 
-fn folder(version: &str) -> Option<PathBuf> {
+pub(crate) fn folder(version: &str) -> Option<PathBuf> {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).parent()?;
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository.join("target"), PathBuf::from);

@@ -26,6 +26,7 @@ mod broker;
 mod clients;
 mod cluster;
 mod jars;
+mod jvm;
 mod milena;
 mod process;
 mod program;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::process::{self, Output};
-use crate::{Program, jars, skip};
+use crate::{Program, jars, jvm, skip};
 
 /// Maximum duration of a tool. The start of Java takes several seconds on a busy machine.
 pub const TOOL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -71,7 +71,7 @@ pub fn start_with_streams(class: &str, arguments: &[&str]) -> Result<Program> {
 
 fn java(version: &str, class: &str, arguments: &[&str]) -> Result<Command> {
     let mut java = Command::new("java");
-    java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
+    java.arg("-Xmx256m").args(jvm::quick_start(version));
     java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &jars::classpath(version)?, class])
         .args(arguments);
     Ok(java)
