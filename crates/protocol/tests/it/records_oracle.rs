@@ -2,8 +2,14 @@
 //!
 //! Limits of that crate: headers are a map, so the records here have unique header keys. It needs the C libraries for lz4 and zstd, so only
 //! the golden batches test these codecs. It supports snappy only in the format of snappy-java.
+//!
+//! Its feature `gzip` is off, and the tests call `flate2` in the same way. The feature would change the features of `flate2`, so that
+//! `cargo test` after `cargo run` would compile all of Milena's crates again.
+
+use std::io::Write as _;
 
 use bytes::{Bytes, BytesMut};
+use flate2::write::{GzDecoder, GzEncoder};
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records as oracle;
@@ -33,7 +39,12 @@ proptest! {
             partition_leader_epoch: 3,
             ..Seal::default()
         });
-        let read = oracle::RecordBatchDecoder::decode(&mut Bytes::from(sealed)).unwrap();
+        let gzip = (codec == Compression::Gzip).then_some(|bytes: &mut Bytes, _| {
+            let mut decoder = GzDecoder::new(Vec::new());
+            decoder.write_all(bytes)?;
+            Ok(Bytes::from(decoder.finish()?))
+        });
+        let read = oracle::RecordBatchDecoder::decode_with_custom_compression(&mut Bytes::from(sealed), gzip).unwrap();
         prop_assert_eq!(read.compression as i16, codec.id());
         prop_assert_eq!(read.records, records);
     }
@@ -42,7 +53,13 @@ proptest! {
     fn batches_of_kafka_protocol_crate_are_decoded(records in records(), codec in codec()) {
         let mut bytes = BytesMut::new();
         let options = oracle::RecordEncodeOptions { version: 2, compression: oracle_codec(codec) };
-        oracle::RecordBatchEncoder::encode(&mut bytes, &records, &options).unwrap();
+        let gzip = (codec == Compression::Gzip).then_some(|plain: &mut BytesMut, out: &mut BytesMut, _| {
+            let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::default());
+            encoder.write_all(plain)?;
+            out.extend_from_slice(&encoder.finish()?);
+            Ok(())
+        });
+        oracle::RecordBatchEncoder::encode_with_custom_compression(&mut bytes, &records, &options, gzip).unwrap();
         let mut found = Vec::new();
         for batch in RecordBatches::new(bytes.freeze()) {
             let batch = batch.unwrap();
