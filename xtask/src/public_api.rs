@@ -29,6 +29,7 @@ struct Documented {
 /// # Errors
 /// A type cannot be named (each is listed), or rustdoc cannot be run.
 pub(crate) fn run() -> Result<()> {
+    write_json()?;
     let crates = CRATES.iter().map(|name| Documented::of(name)).collect::<Result<Vec<_>>>()?;
     let exported = crates.first().context("a crate")?.exports()?;
     let mut faults = BTreeSet::new();
@@ -55,28 +56,24 @@ pub(crate) fn run() -> Result<()> {
     bail!("`milena` does not export what its signatures name:\n  {}", faults.join("\n  "))
 }
 
+/// Documents `milena` and its dependencies with their default features. Warnings are errors.
+fn write_json() -> Result<()> {
+    let root = source::root();
+    let status = Command::new("cargo")
+        .args(["doc", "--quiet", "-p", "milena"])
+        .env("RUSTDOC", root.join("xtask/rustdoc-json"))
+        // Without a flag of its own, cargo would take the HTML of an earlier `cargo doc` for the result.
+        .env("RUSTDOCFLAGS", "-D warnings --cfg json")
+        .current_dir(&root)
+        .status()
+        .context("running cargo doc")?;
+    ensure!(status.success(), "cargo doc -p milena: {status}");
+    Ok(())
+}
+
 impl Documented {
     fn of(name: &str) -> Result<Self> {
         let root = source::root();
-        let status = Command::new("cargo")
-            .args([
-                "rustdoc",
-                "--quiet",
-                "--lib",
-                "-p",
-                name,
-                "--",
-                "-Z",
-                "unstable-options",
-                "--output-format",
-                "json",
-            ])
-            // JSON is unstable. The toolchain is pinned, so it is always the same.
-            .env("RUSTC_BOOTSTRAP", "1")
-            .current_dir(&root)
-            .status()
-            .context("running cargo rustdoc")?;
-        ensure!(status.success(), "cargo rustdoc -p {name}: {status}");
         let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
         let path = target.join("doc").join(format!("{}.json", name.replace('-', "_")));
         let text = std::fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
