@@ -1,6 +1,8 @@
 //! Invalid record batches: incomplete, with flipped bits, random, or with an extreme decompressed size. The code must not panic. It must
 //! not allocate more than the caller's limit, plus a constant size for the tables of the codecs.
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use milena_protocol::records::{
     AnyRecordBatches, Attributes, BatchBuilder, BatchHeader, Compression, Header, RecordBatch, RecordBatches,
@@ -306,10 +308,13 @@ fn message(magic: u8, attributes: u8, value: &[u8]) -> Vec<u8> {
 
 /// Small inputs whose decompressed size is much larger than the limit, or is claimed to be.
 fn bombs(codec: Compression) -> Vec<(&'static str, Vec<u8>)> {
-    let zeroes = vec![0; 64 << 20];
-    let mut honest = Vec::new();
-    compression::compress(codec, None, &zeroes, &mut honest).unwrap();
-    let mut bombs = vec![("64 MiB of zeroes", honest)];
+    static HONEST: [OnceLock<Vec<u8>>; Compression::ALL.len()] = [const { OnceLock::new() }; _];
+    let honest = HONEST[codec.id() as usize].get_or_init(|| {
+        let mut honest = Vec::new();
+        compression::compress(codec, None, &vec![0; 64 << 20], &mut honest).unwrap();
+        honest
+    });
+    let mut bombs = vec![("64 MiB of zeroes", honest.clone())];
     match codec {
         // Zstd: windows of 16 MiB and 128 MiB, a content size of 64 MiB, and blocks that expand 4 bytes to 128 KiB of zeros.
         Compression::Zstd => {

@@ -18,6 +18,8 @@ use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
 
+use crate::support::random_bytes;
+
 const LIMIT: usize = 16 << 20;
 const BASE_SEQUENCE: i32 = 40;
 
@@ -83,7 +85,7 @@ fn records() -> impl Strategy<Value = Vec<oracle::Record>> {
 }
 
 fn record() -> impl Strategy<Value = oracle::Record> {
-    let bytes = || option::of(vec(any::<u8>(), 0..300).prop_map(Bytes::from));
+    let bytes = || option::of(random_bytes(0..300).prop_map(Bytes::from));
     let headers = btree_map("[a-z]{0,8}", bytes(), 0..4);
     (0..2_000_000_000_000i64, bytes(), bytes(), headers).prop_map(|(timestamp, key, value, headers)| {
         oracle::Record {

@@ -9,6 +9,8 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
+use crate::support::random_bytes;
+
 const LIMIT: usize = 16 << 20;
 
 #[derive(Debug, Clone)]
@@ -213,12 +215,12 @@ fn record() -> impl Strategy<Value = Written> {
     ];
     let bytes = || {
         prop_oneof![
-            4 => vec(any::<u8>(), 0..100),
+            4 => random_bytes(0..100),
             1 => (any::<u8>(), 0usize..20_000).prop_map(|(byte, size)| vec![byte; size]),
-            1 => vec(any::<u8>(), 100..9000),
+            1 => random_bytes(100..9000),
         ]
     };
-    let header = (prop_oneof![Just("dup".to_owned()), ".{0,9}"], option::of(vec(any::<u8>(), 0..80)));
+    let header = (prop_oneof![Just("dup".to_owned()), ".{0,9}"], option::of(random_bytes(0..80)));
     (timestamp, option::of(bytes()), option::of(bytes()), vec(header, 0..5))
         .prop_map(|(timestamp, key, value, headers)| Written { timestamp, key, value, headers })
 }

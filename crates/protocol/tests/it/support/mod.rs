@@ -1,7 +1,19 @@
-//! Counts the memory that a thread allocates, so that tests can check the memory of a decoder.
+//! Random input, and an allocator that counts for each thread, so that tests can check the memory of a decoder.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::ops::Range;
+
+use proptest::prelude::*;
+
+/// Random bytes of a random length. `vec(any::<u8>(), lengths)` would build a tree for shrinking each byte, which takes most of a test's time.
+pub(crate) fn random_bytes(lengths: Range<usize>) -> impl Strategy<Value = Vec<u8>> {
+    lengths.prop_perturb(|length, mut random| {
+        let mut bytes = vec![0; length];
+        random.fill_bytes(&mut bytes);
+        bytes
+    })
+}
 
 thread_local! {
     static LIVE: Cell<isize> = const { Cell::new(0) };
