@@ -6,7 +6,7 @@
 //!
 //! A module and its own inner modules may use each other, because they are one unit. Code for tests and method calls are not checked.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -59,6 +59,9 @@ pub(crate) fn check(root: &Path, files: &[PathBuf], faults: &mut Vec<String>) ->
 
 /// The names from the root of the crate, for example `["network", "handshake"]`. A module is sorted before its inner modules.
 type ModulePath = Vec<String>;
+
+/// The importing module and the imported one. They have the same parent.
+type Import = (String, String);
 
 /// The module path of a file: `network::handshake` for `network/handshake.rs`. `mod.rs`, `lib.rs` and `main.rs` stand for their folder.
 fn module_of(file: &Path) -> ModulePath {
@@ -217,7 +220,7 @@ impl Modules {
     }
 
     /// Imports between sibling modules, including those of their inner modules. The value is an example.
-    fn siblings(&self) -> BTreeMap<(String, String), String> {
+    fn siblings(&self) -> BTreeMap<Import, String> {
         let is_test = |module: &ModulePath| (1..=module.len()).any(|len| self.tests.contains(&module[..len]));
         let imports = self.imports.iter().filter(|(module, _)| !is_test(module));
         imports
@@ -232,7 +235,7 @@ impl Modules {
 
     fn check(&self, name: &str, order: &[&str], faults: &mut Vec<String>) {
         let place = |module: &str| order.iter().position(|listed| *listed == module);
-        let imports = self.siblings();
+        let mut imports = self.siblings();
         for module in self.all.iter().filter(|module| module.len() == 1 && !self.tests.contains(*module)) {
             if !order.is_empty() && place(&module[0]).is_none() {
                 faults.push(format!("{name}: the module {} is missing in ORDER: add it after all modules that it imports, in {THIS_FILE}", module[0]));
@@ -243,23 +246,31 @@ impl Modules {
                 faults.push(format!(
                     "{name}: {from} must not import {to}, which is a higher module: {example}"
                 ));
-            } else if place(from).is_none() && imports_indirectly(to, from, &imports) {
-                faults.push(format!(
-                    "{name}: {from} and {to} import each other, directly or through other modules: {example}"
-                ));
             }
+        }
+        imports.retain(|(from, _), _| place(from).is_none());
+        // One wrong import can close many cycles. The shortest one shows it best.
+        while let Some(cycle) =
+            imports.keys().filter_map(|first| cycle_from(first, &imports)).min_by_key(Vec::len)
+        {
+            let examples: Vec<String> = cycle.iter().filter_map(|import| imports.remove(import)).collect();
+            faults.push(format!("{name}: import cycle: {}", examples.join(", ")));
         }
     }
 }
 
-/// Whether a module imports another one, directly or through other modules.
-fn imports_indirectly(from: &str, to: &str, imports: &BTreeMap<(String, String), String>) -> bool {
-    let (mut seen, mut next) = (BTreeSet::from([from]), vec![from]);
-    while let Some(module) = next.pop() {
-        let imported = imports.keys().filter(|(from, _)| from == module).map(|(_, to)| to.as_str());
-        next.extend(imported.filter(|module| seen.insert(module)));
+/// The shortest cycle of imports that starts with `first`.
+fn cycle_from(first: &Import, imports: &BTreeMap<Import, String>) -> Option<Vec<Import>> {
+    let (mut seen, mut paths) = (BTreeSet::new(), VecDeque::from([vec![first]]));
+    while let Some(path) = paths.pop_front() {
+        let (_, end) = path.last()?;
+        if *end == first.0 {
+            return Some(path.into_iter().cloned().collect());
+        }
+        let next = imports.keys().filter(|(from, to)| from == end && seen.insert(to.as_str()));
+        paths.extend(next.map(|import| [&path[..], &[import]].concat()));
     }
-    seen.contains(to)
+    None
 }
 
 /// The names of a path such as `a::b::c` at the start of `tokens`.
@@ -338,12 +349,13 @@ mod tests {
             ("a/c.rs", "use crate::a::d::D;"),
             ("a/d.rs", "use super::B;"),
         ];
-        assert_eq!(violations(&files, &["a"]).len(), 3);
+        let wanted = "x: import cycle: a::b uses a::c::C, a::c uses a::d::D, a::d uses a::B";
+        assert_eq!(violations(&files, &["a"]), [wanted]);
     }
 
     #[test]
     fn cycle_is_reported_in_a_crate_without_an_order() {
-        for (export, count) in [("pub use b::B;", 2), ("pub use b::*;", 2), ("pub struct B;", 0)] {
+        for (export, count) in [("pub use b::B;", 1), ("pub use b::*;", 1), ("pub struct B;", 0)] {
             let files = [
                 ("main.rs", export),
                 ("a/inner.rs", "fn f(_: crate::B) {}"),
@@ -352,7 +364,7 @@ mod tests {
             ];
             let faults = violations(&files, &[]);
             assert_eq!(faults.len(), count, "{export}: {faults:?}");
-            assert!(faults.iter().all(|fault| fault.contains("import each other")), "{faults:?}");
+            assert!(faults.iter().all(|fault| fault.starts_with("x: import cycle")), "{faults:?}");
         }
     }
 
