@@ -91,6 +91,14 @@ impl ConsumerHandle {
         is_assigned
     }
 
+    /// Fetches polled batches again, with all later records of their partition. For a reader that drops them to make room.
+    ///
+    /// If their topic was created again meanwhile, the partition continues by auto.offset.reset.
+    pub fn fetch_again(&self, fetched: &FetchedBatches) {
+        self.buffer.fetch_again(fetched);
+        self.client.signal().notify();
+    }
+
     /// Stops returning records of a partition until it is resumed. Returns false if it is not assigned.
     pub fn pause(&self, partition: &TopicPartition) -> bool {
         self.set_paused(partition, true)

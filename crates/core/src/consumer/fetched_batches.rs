@@ -12,7 +12,7 @@ use milena_protocol::records::{
 use parking_lot::Mutex;
 
 use super::shared_response::{COPIED_SLICE_MAX, SharedResponse};
-use super::{BatchOrigin, ConsumerConfig, FetchPosition, RecordOrigin};
+use super::{BatchOrigin, ConsumerConfig, FetchPosition, FetchStart, RecordOrigin};
 use crate::cluster::TopicPartition;
 use crate::error::Error;
 
@@ -216,6 +216,11 @@ impl FetchedBatches {
 
     pub(super) fn start(&self) -> FetchPosition {
         FetchPosition { offset: self.from, offset_epoch: self.epochs.0 }
+    }
+
+    /// Returns the start from which the driver fetches these batches again.
+    pub(super) fn resumption(&self) -> FetchStart {
+        FetchStart::Resume(self.start(), self.topic_id)
     }
 
     pub(super) fn end(&self) -> FetchPosition {

@@ -1,4 +1,7 @@
 //! Stores and commits offsets.
+//!
+//! Milena's own auto-commit has Kafka's rules, which differ from librdkafka's. It also commits start positions and unchanged offsets,
+//! ignores a stored offset before the start, keeps no metadata with one, and has no callback. So the offsets are stored here.
 
 use std::sync::Arc;
 

@@ -203,11 +203,14 @@ impl ConsumedPartition {
         }
     }
 
-    /// Drops the unread records. Returns the offset of the first one.
-    pub(super) fn clear(&mut self) -> Option<i64> {
-        let first = self.fetches().next().map(|fetch| fetch.from);
+    /// Returns the unread part of the first fetch.
+    pub(super) fn first_unread(&self) -> Option<FetchedBatches> {
+        self.fetches().next().map(|fetch| fetch.fetched.rest_from(fetch.from))
+    }
+
+    /// Drops the unread records.
+    pub(super) fn clear(&mut self) {
         (self.unread, self.unread_bytes, self.offsets.end) = Default::default();
-        first
     }
 
     /// `in_log` has the first offset of the log, the next one to fetch, and the end.

@@ -1,13 +1,15 @@
 //! [`FetchQueues`]: the main queue and the partition queues of a consumer.
 //!
 //! Without partition queues, a poll takes one fetch at a time from Milena's consumer. With them, a task distributes the fetches.
+//!
+//! The partition readers of Milena's consumer cannot replace these queues. Their limit applies to each partition, and the fetch that
+//! is being read does not count. Here, queued.max.messages.kbytes covers all queues together, with the fetches that are half read.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use milena::TopicPartition;
-use milena::consumer::StartAt;
 use milena_core::consumer::{ConsumerHandle, FetchOutcome, ResponseCompactor, SparseResponses};
 
 use super::partition::{ConsumedPartition, ReadResult};
@@ -220,9 +222,10 @@ impl FetchQueues {
         let bytes = partition.unread_bytes;
         partition.is_throttled = true;
         self.core.pause(name);
-        if let Some(first) = partition.clear() {
-            self.core.seek(name, StartAt::Offset(first));
+        if let Some(first) = partition.first_unread() {
+            self.core.fetch_again(&first);
         }
+        partition.clear();
         self.release(bytes);
     }
 

@@ -125,6 +125,32 @@ fn rdkafka_17_unread_queue_does_not_stop_the_others() {
     }
 }
 
+/// The records of the new topic fill the queue, so the consumer drops them, and the unread ones of the old topic.
+#[test]
+fn rdkafka_17_evicted_queue_skips_no_record_of_a_new_topic() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 3, 1);
+    let properties = [("queued.max.messages.kbytes", "20"), ("statistics.interval.ms", "5")];
+    let consumer = Arc::new(cluster.consumer(1, &properties));
+    let queue = consumer.split_partition_queue("t", 0).unwrap();
+    let wait_for_unread = |count| {
+        assert_eventually(|| {
+            _ = consumer.poll(SHORT);
+            let statistics = consumer.context().statistics.lock();
+            let partition = statistics.topics.get("t").and_then(|topic| topic.partitions.get(&0));
+            partition.is_some_and(|known| (known.app_offset, known.fetchq_cnt) == (1, count))
+        });
+    };
+    assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 0);
+    wait_for_unread(2);
+    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
+    milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
+    cluster.0.create_topic("t", 1, 1).unwrap();
+    cluster.fill(1, 5, 9_000);
+    wait_for_unread(0);
+    assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 0);
+}
+
 /// The topic has 12 MB. The bytes from the sockets show how much the consumer holds.
 #[test]
 fn rdkafka_18_slow_consumer_stays_within_its_limit() {

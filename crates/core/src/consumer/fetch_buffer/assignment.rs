@@ -8,7 +8,7 @@ use super::buffered_partition::{
 use super::{BufferState, FetchBuffer};
 use crate::cluster::TopicPartition;
 use crate::consumer::subscription_state::WantedFetch;
-use crate::consumer::{FetchStart, StartAt};
+use crate::consumer::{FetchStart, FetchedBatches, StartAt};
 
 impl FetchBuffer {
     /// Replaces the partitions. A partition that stays with the same start continues, unless it has failed.
@@ -94,6 +94,11 @@ impl FetchBuffer {
             }
             _ => state.seek(partition, FetchStart::At(start)),
         })
+    }
+
+    /// Goes back to the start of batches that a poll has returned. Unlike a seek, it stays in their topic and checks their leader epoch.
+    pub(in crate::consumer) fn fetch_again(&self, fetched: &FetchedBatches) {
+        self.with(|state| state.seek(&fetched.partition, fetched.resumption()));
     }
 
     /// From now on, a seek waits for the commit of the partition's records. It would erase the offsets to commit or to go back to.

@@ -7,7 +7,7 @@ use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, R
 use super::{BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::batch_origin::StopPartition;
-use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches};
+use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchedBatches};
 use crate::error::Error;
 use crate::signal::Signal;
 
@@ -227,7 +227,7 @@ impl BufferState {
         for (partition, buffered) in &mut self.partitions {
             if let Some(first) = buffered.unread.queue.iter().find_map(Received::batches) {
                 buffered.id = self.last_id.advance();
-                buffered.start = FetchStart::Resume(first.start(), first.topic_id);
+                buffered.start = first.resumption();
                 buffered.health = PartitionHealth::Good;
                 evicted.push(partition.clone());
             }
