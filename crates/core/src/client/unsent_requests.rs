@@ -13,6 +13,7 @@ use super::submitted_request::SubmittedRequest;
 use super::{Completion, Target, UnsentRequest};
 use crate::backoff::ExponentialBackoff;
 use crate::config::ClientConfig;
+use crate::invariant::bug;
 use crate::metadata::{Metadata, RefreshReason};
 use crate::metrics::SensorId;
 use crate::network::{
@@ -218,7 +219,9 @@ impl UnsentRequests {
         now: Instant,
     ) {
         let Some(request) = self.attempts.remove(&token) else { return };
-        let Some(mut submitted) = self.requests.remove(&request) else { return };
+        let Some(mut submitted) = self.requests.remove(&request) else {
+            return bug!("{token:?} is an attempt of no request");
+        };
         submitted.attempts.remove(token);
         match result {
             // The same request is in flight to another broker: wait for that instead of the backoff.

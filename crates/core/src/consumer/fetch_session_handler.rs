@@ -9,6 +9,7 @@ use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::{ErrorCode, Uuid};
 
 use crate::cluster::TopicPartition;
+use crate::invariant::bug;
 
 /// The session id if there is no session.
 const NO_SESSION: i32 = 0;
@@ -122,7 +123,10 @@ impl FetchSessionHandler {
         }
         self.sent_ticket = self.last_ticket;
         for partition in self.order.range(first..).map(|(_, partition)| partition) {
-            let Some(SessionPartition { fetch, .. }) = self.partitions.get(partition) else { continue };
+            let Some(SessionPartition { fetch, .. }) = self.partitions.get(partition) else {
+                bug!("{partition} has a turn in the fetch session, but is not in it");
+                continue;
+            };
             let same_topic =
                 |last: &&mut FetchTopic| last.topic_id == fetch.topic_id && *last.topic == *partition.topic;
             let wanted = FetchPartition {

@@ -23,6 +23,7 @@ use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::cluster::{Node, NodeId, PartitionInfo, TopicPartition};
 use crate::error::Error;
+use crate::invariant::bug;
 use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::Traffic;
 use crate::network::{ClientRequest, Lane, NodeStateChange, RequestToken, StateChange};
@@ -147,7 +148,10 @@ impl Fetcher {
     /// event comes before.
     fn fetch(&mut self, id: NodeId, turn: &mut Turn<'_, ConsumerState>) -> Instant {
         let brokers = self.nodes.len();
-        let Some(node) = self.nodes.get_mut(&id) else { return Instant::FAR_FUTURE };
+        let Some(node) = self.nodes.get_mut(&id) else {
+            bug!("broker {id} has no fetch session");
+            return Instant::FAR_FUTURE;
+        };
         if node.in_flight.is_some() || node.session.is_empty() {
             return Instant::FAR_FUTURE;
         }
@@ -300,7 +304,9 @@ fn handle_partition(
     totals: &mut FetchTotals,
     turn: &mut Turn<'_, ConsumerState>,
 ) {
-    let Some(known) = turn.state.subscription.get(partition) else { return };
+    let Some(known) = turn.state.subscription.get(partition) else {
+        return bug!("{partition} was fetched, but is not assigned");
+    };
     let (node, id, position) = (shared.node, known.id, known.position);
     let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
     // A follower may not have the newest records yet.

@@ -18,6 +18,7 @@ use crate::backoff::ExponentialBackoff;
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, Turn};
 use crate::cluster::TopicPartition;
 use crate::error::Error;
+use crate::invariant::bug;
 use crate::metadata::MetadataChange;
 use crate::network::RequestFailure;
 use crate::time::{Instant, WallClock};
@@ -321,7 +322,9 @@ fn take_position(
     config: &ConsumerConfig,
     state: &mut ConsumerState,
 ) {
-    let Some(known) = state.subscription.get(partition) else { return };
+    let Some(known) = state.subscription.get(partition) else {
+        return bug!("{partition} gets a position, but is not assigned");
+    };
     if let FetchState::AwaitRange { start } = known.state {
         let (offset, found) = (known.position.offset, result.ok().and_then(|answer| answer.offset));
         return match (start, found) {
@@ -360,7 +363,9 @@ fn validate(
     config: &ConsumerConfig,
     state: &mut ConsumerState,
 ) {
-    let Some(known) = state.subscription.get(partition) else { return };
+    let Some(known) = state.subscription.get(partition) else {
+        return bug!("{partition} is validated, but is not assigned");
+    };
     let position = known.position;
     let answer = match result {
         Ok(answer) => answer,

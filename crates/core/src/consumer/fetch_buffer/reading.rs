@@ -9,6 +9,7 @@ use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::batch_origin::StopPartition;
 use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchedBatches};
 use crate::error::Error;
+use crate::invariant::bug;
 use crate::signal::Signal;
 
 /// What a reader finds in the buffer.
@@ -94,7 +95,10 @@ impl BufferState {
                 return next;
             }
             self.reader.ready.pop_front();
-            let Some(buffered) = self.partitions.get_mut(&partition) else { continue };
+            let Some(buffered) = self.partitions.get_mut(&partition) else {
+                bug!("{partition} is in the list of the reader, but is not assigned");
+                continue;
+            };
             let is_held = self.is_transactional && buffered.unsaved_start(config).is_some();
             buffered.reader.is_listed =
                 buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
@@ -206,7 +210,9 @@ impl BufferState {
         self.end_lease_of(partition);
         self.drop_queue(partition);
         self.wakes_driver = true;
-        let Some(buffered) = self.partitions.get_mut(partition) else { return };
+        let Some(buffered) = self.partitions.get_mut(partition) else {
+            return bug!("{partition} was removed while it was stopped");
+        };
         (buffered.id, buffered.health) = (self.last_id.advance(), PartitionHealth::Failed);
         buffered.unread = UnreadRecords::default();
         let progress = &mut buffered.progress;

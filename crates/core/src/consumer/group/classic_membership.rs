@@ -22,6 +22,7 @@ use crate::client::{Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
 use crate::consumer::ConsumerState;
 use crate::error::Error;
+use crate::invariant::bug;
 use crate::metadata::MetadataChange;
 use crate::network::{Lane, OutboundRequest, RequestFailure, RequestToken};
 use crate::time::Instant;
@@ -205,7 +206,10 @@ impl ClassicMembership {
 
     /// Computes the assignment when the metadata of all topics is known. Until then, returns when to try again.
     fn lead(&mut self, until: Instant, turn: &mut ConsumerTurn<'_>) -> Option<Instant> {
-        let Some(leader) = &mut self.leader else { return Some(Instant::FAR_FUTURE) };
+        let Some(leader) = &mut self.leader else {
+            bug!("the member leads its group without the other members");
+            return Some(Instant::FAR_FUTURE);
+        };
         if !leader.want_topics(&mut turn.client.metadata, turn.now) && turn.now < until {
             return Some(until);
         }

@@ -18,6 +18,7 @@ use crate::cluster::TopicPartition;
 use crate::consumer::subscription_state::RETRY_MIN;
 use crate::consumer::{ConsumerState, errors};
 use crate::error::Error;
+use crate::invariant::bug;
 use crate::metadata::{Metadata, RefreshReason};
 use crate::network::{RequestToken, Versioned};
 use crate::requests::{COMMIT_WITH_EPOCH, TopicIds, commit_request, commit_results};
@@ -370,7 +371,9 @@ impl RequestManager<ConsumerState> for CommitManager {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else { return };
+        let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else {
+            return bug!("{:?} is not the commit in flight", completion.token);
+        };
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
             Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {

@@ -25,6 +25,7 @@ use crate::consumer::group::RetrySchedule;
 use crate::consumer::offset_query::is_retriable_failure;
 use crate::consumer::shared_response::COPIED_SLICE_MAX;
 use crate::error::Error;
+use crate::invariant::bug;
 use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::SensorId;
 use crate::network::{ConnectionState, Lane, NodeStateChange, RequestFailure, StateChange};
@@ -124,7 +125,9 @@ impl ShareFetcher {
             self.lock_timeout = Duration::from_millis(millis);
         }
         let period = LockPeriod { began_at: request.sent_at, timeout: self.lock_timeout };
-        let Some(session) = self.sessions.get_mut(&id) else { return };
+        let Some(session) = self.sessions.get_mut(&id) else {
+            return bug!("broker {id} has responded without a share session");
+        };
         session.advance(None);
         let code_of = |key| response.partitions.get(&key).map(|data| data.acknowledge_error_code);
         handle_acknowledged(session, request.acknowledgements, code_of, period, turn);

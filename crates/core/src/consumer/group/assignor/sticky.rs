@@ -7,6 +7,7 @@ use super::java_order::iteration_order;
 use super::rack_match::RackMatch;
 use super::{AssignableTopics, GroupMember, sticky_general};
 use crate::cluster::TopicPartition;
+use crate::invariant::bug;
 
 /// A balanced assignment.
 #[derive(Debug, Default)]
@@ -183,8 +184,11 @@ impl<'a> EqualShares<'a> {
         let mut next = 0;
         for partition in unassigned {
             if self.below_min.is_empty() {
-                // The shares add up to the number of partitions, so there is always such a member.
-                let Some(member) = self.at_min.pop_front() else { return };
+                let Some(member) = self.at_min.pop_front() else {
+                    return bug!(
+                        "the shares do not add up to the number of partitions: no member takes {partition}"
+                    );
+                };
                 self.give(member, &partition);
                 continue;
             }

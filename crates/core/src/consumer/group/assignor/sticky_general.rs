@@ -9,6 +9,7 @@ use super::partition_movements::PartitionMovements;
 use super::rack_match::RackMatch;
 use super::{AssignableTopics, GroupMember};
 use crate::cluster::TopicPartition;
+use crate::invariant::bug;
 
 /// Lets members keep their partitions, and assigns the others to the members with the fewest partitions. Then moves single partitions from
 /// larger to smaller members until no further movement improves the balance.
@@ -188,7 +189,10 @@ impl<'a> Balancer<'a> {
                 if !self.is_movable(&partition.topic) {
                     continue;
                 }
-                let Some(owner) = self.owners.get(partition).copied() else { continue };
+                let Some(owner) = self.owners.get(partition).copied() else {
+                    bug!("{partition} has subscribers, but no owner");
+                    continue;
+                };
                 let improves = |from: usize, to: usize| self.size(from) > self.size(to) + 1;
                 let earlier = earlier.get(partition).copied();
                 let earlier =
