@@ -63,8 +63,8 @@ impl AdminBuilder {
 
 /// Manages a Kafka cluster: its topics, settings, replicas, groups, transactions and rights.
 ///
-/// Each method returns an [`AdminRequest`]. Set its options first; awaiting it sends the request. Requests can run at the same
-/// time. The client is cheap to clone, and closes when the last clone is dropped.
+/// Each method returns an [`AdminRequest`](super::AdminRequest). Set its options first; awaiting it sends the request.
+/// Requests can run at the same time. The client is cheap to clone, and closes when the last clone is dropped.
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
