@@ -259,7 +259,7 @@ impl SimulatedBroker {
             }
         };
         let mut views: Vec<_> = partitions.iter().map(view).collect();
-        views.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        views.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         views
     }
 

@@ -1,6 +1,5 @@
 //! The checkpoint files of a log directory, in Kafka's formats. After a crash, a file has either its old or its new content.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
@@ -8,6 +7,7 @@ use std::path::Path;
 use milena_protocol::Uuid;
 
 use crate::TopicPartition;
+use crate::collections::SortedMap;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{FileSystem, read_file, write_file_atomically};
 
@@ -38,7 +38,7 @@ const MAX_FILE_BYTES: usize = 256 * 1024 * 1024;
 pub fn write_offsets(
     fs: &dyn FileSystem,
     path: &Path,
-    offsets: &BTreeMap<TopicPartition, i64>,
+    offsets: &SortedMap<TopicPartition, i64>,
 ) -> Result<()> {
     let mut text = format!("0\n{}\n", offsets.len());
     for (TopicPartition { topic, partition }, offset) in offsets {
@@ -51,8 +51,8 @@ pub fn write_offsets(
 ///
 /// # Errors
 /// If the file is corrupt or the file system fails.
-pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<BTreeMap<TopicPartition, i64>> {
-    let mut offsets = BTreeMap::new();
+pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<SortedMap<TopicPartition, i64>> {
+    let mut offsets = SortedMap::new();
     for line in read_checkpoint(fs, path)? {
         let mut words = line.split_whitespace();
         let topic = words.next().map(str::to_owned);
@@ -108,7 +108,7 @@ pub(crate) fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<Option<Strin
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct CleanShutdown {
     pub(crate) broker_epoch: Option<i64>,
-    pub(crate) logs: BTreeMap<TopicPartition, ClosedLog>,
+    pub(crate) logs: SortedMap<TopicPartition, ClosedLog>,
 }
 
 /// What a log contained at a clean shutdown.
@@ -212,7 +212,7 @@ impl MetaProperties {
 /// If the file is corrupt or the file system fails.
 pub fn read_partition_metadata(fs: &dyn FileSystem, path: &Path) -> Result<Option<Uuid>> {
     let Some(text) = read_text(fs, path)? else { return Ok(None) };
-    let properties: BTreeMap<_, _> = text.lines().filter_map(|line| line.split_once(": ")).collect();
+    let properties: SortedMap<_, _> = text.lines().filter_map(|line| line.split_once(": ")).collect();
     if properties.get("version").map(|version| version.trim()) != Some("0") {
         return Err(StorageError::corrupt(path, "unsupported version: expected 0"));
     }
@@ -233,7 +233,7 @@ pub(crate) fn partition_metadata(topic_id: Uuid) -> String {
     format!("version: 0\ntopic_id: {topic_id}\n")
 }
 
-fn parse_properties(text: &str) -> BTreeMap<&str, &str> {
+fn parse_properties(text: &str) -> SortedMap<&str, &str> {
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     lines.filter_map(|line| line.split_once('=')).map(|(key, value)| (key.trim(), value.trim())).collect()
 }

@@ -33,6 +33,7 @@
 #![forbid(unsafe_code)]
 
 pub mod checkpoint;
+pub mod collections;
 pub mod config;
 mod error;
 pub mod fs;

@@ -3,7 +3,6 @@
 mod changes;
 mod topic_ids;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,6 +15,7 @@ use crate::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, CleanShutdown, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, read_offsets, read_text, write_offsets,
 };
+use crate::collections::{SortedMap, SortedSet};
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{ErrorKind, IoContext, Result, StorageError};
 use crate::fs::{FileLock, OpenMode, SharedFileSystem, write_file_atomically};
@@ -83,7 +83,7 @@ const PROBE_FILE: &str = ".probe";
 /// Size of the probe: small, but more than the last free bytes of a full disk.
 const PROBE_BYTES: usize = 64 * 1024;
 
-type Logs = BTreeMap<TopicPartition, Arc<LogHandle>>;
+type Logs = SortedMap<TopicPartition, Arc<LogHandle>>;
 
 /// The logs of one directory. Nothing else may write to it.
 ///
@@ -105,7 +105,7 @@ pub struct LogManager {
     /// Locked while checkpoints are written, so that an older one never replaces a newer one.
     checkpoint_lock: Mutex<()>,
     /// Deleted logs that may still be in the checkpoint files. Their entries must not be used for a new log with the same name.
-    deleted_logs: Mutex<BTreeSet<TopicPartition>>,
+    deleted_logs: Mutex<SortedSet<TopicPartition>>,
     /// Locked while logs are deleted, and while all logs are recovered.
     deletion_lock: Mutex<()>,
     /// Locked while a log is compacted: one at a time.
@@ -206,7 +206,7 @@ impl LogManager {
         manager.clean_shutdown_epoch = clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
         let logs = manager.open_logs(
             clean_shutdown.as_ref(),
-            &BTreeMap::new(),
+            &SortedMap::new(),
             &manager.topic_ids.lock(),
             config_of,
             now_ms,
@@ -218,7 +218,7 @@ impl LogManager {
     }
 
     /// Checkpoint entries without a log: the broker crashed before it removed them.
-    fn stale_checkpoint_entries(&self, logs: &Logs) -> BTreeSet<TopicPartition> {
+    fn stale_checkpoint_entries(&self, logs: &Logs) -> SortedSet<TopicPartition> {
         let files = [RECOVERY_POINT_FILE, LOG_START_OFFSET_FILE, CLEANER_OFFSET_FILE];
         let in_checkpoints = files.iter().flat_map(|file| self.read_checkpoint(file).into_keys());
         in_checkpoints.filter(|name| !logs.contains_key(name)).collect()
@@ -228,7 +228,7 @@ impl LogManager {
     fn open_logs(
         &self,
         clean_shutdown: Option<&CleanShutdown>,
-        known: &BTreeMap<TopicPartition, CheckpointedOffsets>,
+        known: &SortedMap<TopicPartition, CheckpointedOffsets>,
         topic_ids: &TopicIdJournal,
         config_of: impl Fn(&str) -> LogConfig + Sync,
         now_ms: i64,
@@ -238,7 +238,7 @@ impl LogManager {
         let clean_offsets = self.read_checkpoint(CLEANER_OFFSET_FILE);
         let high_watermarks = self.read_high_watermarks();
         let open = |topic_partition: TopicPartition| {
-            let written = |offsets: &BTreeMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
+            let written = |offsets: &SortedMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
             let mut offsets = CheckpointedOffsets {
                 recovery_point: written(&recovery_points),
                 log_start_offset: written(&start_offsets),
@@ -304,7 +304,7 @@ impl LogManager {
         let topic_ids = self.topic_ids.lock();
         let _checkpoint_lock = self.checkpoint_lock.lock();
         // The checkpoint may be from before a truncation, because it could not be written since. Use the offsets from memory.
-        let mut known = BTreeMap::new();
+        let mut known = SortedMap::new();
         for handle in self.logs() {
             let _files = handle.change_files();
             let mut log = handle.log().lock();
@@ -407,7 +407,7 @@ impl LogManager {
     pub fn checkpoint_recovery_points(&self) -> Result<()> {
         let _checkpoint_lock = self.checkpoint_lock.lock();
         let recovery_point = |handle: &Arc<LogHandle>| handle.log().lock().recovery_point();
-        let recovery_points: BTreeMap<_, _> = self
+        let recovery_points: SortedMap<_, _> = self
             .logs()
             .iter()
             .map(|handle| (handle.topic_partition().clone(), recovery_point(handle)))
@@ -418,7 +418,7 @@ impl LogManager {
     }
 
     fn write_log_start_offsets(&self) -> Result<()> {
-        let mut start_offsets = BTreeMap::new();
+        let mut start_offsets = SortedMap::new();
         for handle in self.logs() {
             // Like Kafka, omit a start offset that equals the base offset of the first segment.
             if let Some(start) = handle.reader().log_start_within_segment() {
@@ -441,7 +441,7 @@ impl LogManager {
         high_watermark: impl Fn(&TopicPartition) -> Option<i64>,
     ) -> Result<usize> {
         let _compaction_lock = self.compaction_lock.lock();
-        let mut skipped = BTreeSet::new();
+        let mut skipped = SortedSet::new();
         let mut passes = 0;
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
@@ -469,7 +469,7 @@ impl LogManager {
         &self,
         now_ms: i64,
         high_watermark: impl Fn(&TopicPartition) -> Option<i64>,
-        skipped: &BTreeSet<TopicPartition>,
+        skipped: &SortedSet<TopicPartition>,
     ) -> Option<(Arc<LogHandle>, Cleanable)> {
         let logs = self.logs().into_iter().filter(|handle| !skipped.contains(handle.topic_partition()));
         let cleanable = logs.filter_map(|handle| {
@@ -498,7 +498,7 @@ impl LogManager {
 
     fn write_clean_offsets(&self) -> Result<()> {
         let _checkpoint_lock = self.checkpoint_lock.lock();
-        let mut offsets = BTreeMap::new();
+        let mut offsets = SortedMap::new();
         for handle in self.logs() {
             let log = handle.log().lock();
             if log.config().cleanup_policy.compact {
@@ -512,13 +512,13 @@ impl LogManager {
     ///
     /// # Errors
     /// Storage errors.
-    pub fn checkpoint_high_watermarks(&self, high_watermarks: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+    pub fn checkpoint_high_watermarks(&self, high_watermarks: &SortedMap<TopicPartition, i64>) -> Result<()> {
         write_offsets(&*self.fs, &self.dir.join(HIGH_WATERMARK_FILE), high_watermarks)
     }
 
     /// The high watermarks from `replication-offset-checkpoint`. Empty if the file is missing or corrupt.
     #[must_use]
-    pub fn read_high_watermarks(&self) -> BTreeMap<TopicPartition, i64> {
+    pub fn read_high_watermarks(&self) -> SortedMap<TopicPartition, i64> {
         self.read_checkpoint(HIGH_WATERMARK_FILE)
     }
 
@@ -562,10 +562,10 @@ impl LogManager {
     }
 
     /// A corrupt checkpoint loses no data: recovery takes longer, and a few deleted records may reappear.
-    fn read_checkpoint(&self, name: &str) -> BTreeMap<TopicPartition, i64> {
+    fn read_checkpoint(&self, name: &str) -> SortedMap<TopicPartition, i64> {
         read_offsets(&*self.fs, &self.dir.join(name)).unwrap_or_else(|error| {
             tracing::warn!(%error, "ignoring the checkpoint: the logs are recovered from their start");
-            BTreeMap::new()
+            SortedMap::new()
         })
     }
 

@@ -4,10 +4,11 @@
 
 mod snapshot;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use milena_protocol::records::{BatchHeader, EndTransactionMarker, NO_PRODUCER_EPOCH, NO_SEQUENCE};
 
+use crate::collections::{SortedMap, SortedSet};
 use crate::error::{Result, StorageError};
 use crate::transaction_index::AbortedTxn;
 
@@ -117,11 +118,11 @@ pub(crate) struct CompletedTxn {
 /// The state of all producers of a log.
 #[derive(Debug, Default)]
 pub struct ProducerStateManager {
-    producers: BTreeMap<i64, ProducerStateEntry>,
+    producers: SortedMap<i64, ProducerStateEntry>,
     /// The first offsets of all open transactions.
-    pub(crate) open_transactions: BTreeSet<i64>,
+    pub(crate) open_transactions: SortedSet<i64>,
     /// The lowest sequence number that an unknown producer has sent, by producer id and epoch (Kafka: `VerificationStateEntry`).
-    first_sequences: BTreeMap<(i64, i16), i32>,
+    first_sequences: SortedMap<(i64, i16), i32>,
 }
 
 impl ProducerStateManager {

@@ -9,7 +9,6 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,6 +17,7 @@ use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 use milena_security::ClientProperties;
+use milena_storage::collections::SortedMap;
 use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -76,8 +76,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 #[derive(Debug)]
 pub struct EmbeddedCluster {
     /// All running brokers. The first field, so that the brokers end before the resources that they share.
-    brokers: Mutex<BTreeMap<i32, Broker>>,
-    members: BTreeMap<i32, ClusterMember>,
+    brokers: Mutex<SortedMap<i32, Broker>>,
+    members: SortedMap<i32, ClusterMember>,
     registry: Arc<ClusterRegistry>,
     network: Arc<FaultyNetwork>,
     intercepts: Arc<Intercepts>,
@@ -141,7 +141,7 @@ impl EmbeddedCluster {
         let PreparedCluster { configs, registry, secured, data_dir } = prepared;
         let mut cluster = Self {
             brokers: Mutex::default(),
-            members: BTreeMap::new(),
+            members: SortedMap::new(),
             registry: Arc::new(registry),
             secured,
             network: Arc::default(),
@@ -500,7 +500,7 @@ impl EmbeddedCluster {
 }
 
 /// Whether a broker leads a partition and has received its role.
-fn leads(brokers: &BTreeMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
+fn leads(brokers: &SortedMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
     let partition = brokers.get(&id).map(|broker| broker.context().replica_manager.partition(topic, number));
     matches!(partition, Some(Ok(partition)) if partition.check_leader(-1).is_ok())
 }

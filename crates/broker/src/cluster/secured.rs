@@ -55,7 +55,7 @@ struct BrokerCertificate {
 impl BrokerCertificate {
     fn issue(mut hosts: Vec<String>) -> Result<Self, BrokerError> {
         hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-        hosts.sort();
+        hosts.sort_unstable();
         hosts.dedup();
         let failed = |error| BrokerError::InvalidConfig(format!("cannot secure the cluster: {error}"));
         let ca = CertificateAuthority::new().map_err(failed)?;

@@ -1,7 +1,6 @@
 //! [`Intercept`]: changes how an [`EmbeddedCluster`](crate::EmbeddedCluster) handles selected requests.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -11,6 +10,7 @@ use milena_protocol::messages::ProduceRequest;
 use milena_protocol::{
     ApiKey, Decoder, EncodeError, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
 };
+use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -197,7 +197,7 @@ pub(crate) enum InvalidIntercept {
 pub(crate) struct Intercepts {
     pub(crate) partitions: MockedPartitions,
     any: AtomicBool,
-    state: Mutex<(FaultId, BTreeMap<FaultId, ActiveIntercept>)>,
+    state: Mutex<(FaultId, SortedMap<FaultId, ActiveIntercept>)>,
 }
 
 #[derive(Debug)]
@@ -349,7 +349,7 @@ pub struct MockedPartition {
 
 /// A cluster without mocked partitions takes no lock.
 #[derive(Debug, Default)]
-pub(crate) struct MockedPartitions(OnceLock<Mutex<BTreeMap<(String, i32), MockedPartition>>>);
+pub(crate) struct MockedPartitions(OnceLock<Mutex<SortedMap<(String, i32), MockedPartition>>>);
 
 impl MockedPartitions {
     pub(crate) fn get(&self, topic: &str, partition: i32) -> MockedPartition {

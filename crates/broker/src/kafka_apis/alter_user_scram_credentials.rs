@@ -2,7 +2,6 @@
 //!
 //! Each user succeeds or fails alone. A change applies on all brokers from the next login. Open connections stay open.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use milena_protocol::ErrorCode;
@@ -13,6 +12,7 @@ use milena_protocol::messages::{
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::{MECHANISM_CODES, ScramKeys};
 use milena_security::server::{CredentialStore, ScramCredential};
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};
 use crate::configs::DynamicSettings;
@@ -37,13 +37,13 @@ async fn handle(
         .iter()
         .map(|deletion| (&deletion.name, hash_of(deletion.mechanism).map(|hash| (hash, None))));
     let upsertions = request.upsertions.iter().map(|upsertion| (&upsertion.name, to_change(upsertion)));
-    let mut changes = BTreeMap::new();
+    let mut changes = SortedMap::new();
     for (user, change) in deletions.chain(upsertions) {
         let duplicate = Err((
             ErrorCode::DUPLICATE_RESOURCE,
             "A user credential cannot be altered twice in the same request.",
         ));
-        changes.entry(user.clone()).and_modify(|change| *change = duplicate).or_insert(change);
+        changes.insert(user.clone(), if changes.contains_key(user) { duplicate } else { change });
     }
     let altered = context.broker.controller.alter_settings(move |settings| {
         let result = |(user, change): (String, UserResult<_>)| {
@@ -112,7 +112,7 @@ fn refuse_all(
     error_code: ErrorCode,
     message: Option<&str>,
 ) -> AlterUserScramCredentialsResponse {
-    let mut users: BTreeSet<_> = request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
+    let mut users: SortedSet<_> = request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
     users.extend(request.upsertions.iter().map(|upsertion| upsertion.name.clone()));
     let result = |user| AlterUserScramCredentialsResult {
         user,

@@ -1,11 +1,11 @@
 //! [`ConfigHelper`]: the settings of resources, with all of their sources. Kafka: `ConfigHelper`.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use milena_protocol::messages::{DescribeConfigsResourceResult as Entry, DescribeConfigsSynonym};
 use milena_protocol::{ErrorCode, HostPort};
 use milena_security::acl::AclOperation;
+use milena_storage::collections::SortedSet;
 use milena_storage::{ConfigKey, ConfigType};
 
 use super::{RequestContext, each};
@@ -86,7 +86,7 @@ impl<'a> ConfigHelper<'a> {
         let dynamic = [id, None]
             .into_iter()
             .flat_map(|id| self.snapshot.settings.of(&SettingResource::Broker(id)).keys());
-        let mut names: BTreeSet<&str> = dynamic.map(String::as_str).collect();
+        let mut names: SortedSet<&str> = dynamic.map(String::as_str).collect();
         if id.is_some() {
             names
                 .extend(self.of_listeners.keys().chain(self.broker.config.stored.keys()).map(String::as_str));

@@ -3,13 +3,12 @@
 //! Returns the one log directory of the broker, with the size of each log in it, or KAFKA_STORAGE_ERROR after it has failed. Not supported:
 //! cordoned directories (KIP-1066). A directory in memory has no total and usable bytes.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use milena_protocol::messages::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse};
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};
 use crate::os::volume_bytes;
@@ -22,9 +21,9 @@ const UNKNOWN_VOLUME_BYTES: i64 = -1;
 
 fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let replicas = &context.broker.replica_manager;
-    let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
+    let mut topics: SortedMap<String, Vec<DescribeLogDirsPartition>> = SortedMap::new();
     let offline = replicas.is_offline();
-    let requested: Option<BTreeSet<(&str, i32)>> =
+    let requested: Option<SortedSet<(&str, i32)>> =
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
     for log in replicas.logs().logs().into_iter().filter(|_| !offline) {
         let name = log.topic_partition();

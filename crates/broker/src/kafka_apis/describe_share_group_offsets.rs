@@ -2,8 +2,6 @@
 //!
 //! All fields are supported. A partition without state has the start offset −1. The lag is −1 while a partition has no leader.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -12,6 +10,7 @@ use milena_protocol::messages::{
     DescribeShareGroupOffsetsResponseTopic as TopicResult,
 };
 use milena_security::acl::AclOperation;
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::share_requests::authorized_topic_id;
 use super::{ApiRow, RequestContext, distinct, each, row};
@@ -50,11 +49,11 @@ async fn describe(
         .submit_to_share_group(group_id, |context, id| Ok(share_state::initialized_partitions(context, id)));
     let mut initialized = answer.await.receive().await?;
     initialized.retain(|name, _| rights.can_describe_topic(name));
-    let mut wanted = if group.topics.is_none() { initialized.clone() } else { BTreeMap::new() };
+    let mut wanted = if group.topics.is_none() { initialized.clone() } else { SortedMap::new() };
     for topic in group.topics.iter().flatten() {
-        wanted.entry(topic.topic_name.clone()).or_default().extend(&topic.partitions);
+        wanted.entry(topic.topic_name.clone()).or_default().extend(topic.partitions.iter().copied());
     }
-    let (mut topics, mut with_state) = (Vec::new(), BTreeSet::new());
+    let (mut topics, mut with_state) = (Vec::new(), SortedSet::new());
     for (topic_name, numbers) in wanted {
         let found = authorized_topic_id(context, rights, AclOperation::Describe, &topic_name);
         let (topic_id, error_code) = (found.unwrap_or_default(), found.err().unwrap_or(ErrorCode::NONE));

@@ -2,8 +2,6 @@
 //!
 //! Returns topics in the order of their names, up to a limit of partitions, with a cursor for the rest. There are no eligible leader replicas.
 
-use std::collections::BTreeSet;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_topic_partitions_response::Cursor;
 use milena_protocol::messages::{
@@ -12,6 +10,7 @@ use milena_protocol::messages::{
     DescribeTopicPartitionsResponseTopic as DescribedTopic,
 };
 use milena_security::acl::AclOperation;
+use milena_storage::collections::SortedSet;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
@@ -31,7 +30,7 @@ fn handle(
 ) -> DescribeTopicPartitionsResponse {
     let snapshot = context.broker.metadata_cache.snapshot();
     let saved = context.broker.registry.cluster_state();
-    let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let mut names: SortedSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) =
         request.cursor.as_ref().map_or(("", 0), |at| (at.topic_name.as_str(), at.partition_index));
     if first_partition < 0 || (request.cursor.is_some() && !names.is_empty() && !names.contains(first_topic))
@@ -46,7 +45,7 @@ fn handle(
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
     let mut room = limit.min(context.broker.config.max_request_partition_size_limit).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
-    for name in names.split_off(first_topic) {
+    for name in names.into_iter().skip_while(|name| *name < first_topic) {
         let topic = match find(&snapshot, &rights, name) {
             Ok(topic) => topic,
             Err(code) => {

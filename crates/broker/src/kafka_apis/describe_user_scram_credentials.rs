@@ -1,7 +1,5 @@
 //! DescribeUserScramCredentials (key 50), version 0 (KIP-554). The response has mechanisms and iterations, and no secret.
 
-use std::collections::BTreeMap;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
@@ -9,6 +7,7 @@ use milena_protocol::messages::{
 };
 use milena_security::sasl::scram::MECHANISM_CODES;
 use milena_security::server::CredentialStore;
+use milena_storage::collections::SortedMap;
 
 use super::{ApiRow, RequestContext, row};
 
@@ -20,7 +19,7 @@ fn handle(
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let configs = context.broker.configs.load();
-    let mut mentions = BTreeMap::<&str, usize>::new();
+    let mut mentions = SortedMap::<&str, usize>::new();
     for user in request.users.iter().flatten() {
         *mentions.entry(&user.name).or_default() += 1;
     }

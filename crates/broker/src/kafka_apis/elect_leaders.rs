@@ -3,12 +3,11 @@
 //! Supports preferred and unclean elections, for some or all partitions. `timeout_ms` is ignored: the response is sent when the new leaders
 //! are decided and written to disk.
 
-use std::collections::BTreeMap;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::elect_leaders_response::PartitionResult;
 use milena_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, ReplicaElectionResult};
 use milena_security::acl::AclOperation;
+use milena_storage::collections::SortedMap;
 
 use super::{ApiRow, RequestContext, each, error_fields, row};
 use crate::authorizer::{Resource, Rights};
@@ -49,7 +48,7 @@ async fn handle(
         Ok(answers) => answers,
         Err(error) => return refused(error.code),
     };
-    let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
+    let mut topics: SortedMap<String, Vec<PartitionResult>> = SortedMap::new();
     for ((topic, partition_id), answer) in answers {
         let (error_code, error_message) = error_fields(&answer);
         topics.entry(topic).or_default().push(PartitionResult { partition_id, error_code, error_message });

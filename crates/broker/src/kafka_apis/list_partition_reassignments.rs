@@ -1,13 +1,12 @@
 //! ListPartitionReassignments (key 46), version 0. Handled by the controller.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use milena_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use milena_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ListPartitionReassignmentsTopics,
 };
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};
 
@@ -28,9 +27,9 @@ async fn handle(
             };
         }
     };
-    let requested: Option<BTreeSet<(&str, i32)>> =
+    let requested: Option<SortedSet<(&str, i32)>> =
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
-    let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
+    let mut topics: SortedMap<String, Vec<OngoingPartitionReassignment>> = SortedMap::new();
     for (name, partition_index, state) in moving {
         if requested.as_ref().is_none_or(|requested| requested.contains(&(&*name, partition_index))) {
             topics.entry(name).or_default().push(OngoingPartitionReassignment {

@@ -7,7 +7,6 @@
 //! - The data comes from the metadata cache. The endpoints are those of the listener that the request arrived on.
 //! - Never used: the top-level error code of version 13.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milena_protocol::messages::metadata_response::{
@@ -16,6 +15,7 @@ use milena_protocol::messages::metadata_response::{
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
@@ -34,7 +34,7 @@ async fn handle(context: &RequestContext, request: MetadataRequest, rights: Righ
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {
         Some(topics) if create => auto_create(context, topics, &rights).await,
-        _ => BTreeMap::new(),
+        _ => SortedMap::new(),
     };
     let snapshot = context.broker.metadata_cache.snapshot();
     let view = MetadataQuery {
@@ -59,8 +59,8 @@ async fn auto_create(
     context: &RequestContext,
     topics: &[MetadataRequestTopic],
     rights: &Rights,
-) -> BTreeMap<String, ErrorCode> {
-    let missing: BTreeSet<&str> = {
+) -> SortedMap<String, ErrorCode> {
+    let missing: SortedSet<&str> = {
         let snapshot = context.broker.metadata_cache.load();
         let names = topics.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|t| t.name.as_deref());
         // Skip other internal topics: clients may not use them, so do not let the request wait for their creation.
@@ -73,7 +73,7 @@ async fn auto_create(
         };
         names.filter(creatable).take(MAX_AUTO_CREATED).collect()
     };
-    let (mut names, mut refused) = (Vec::new(), BTreeMap::new());
+    let (mut names, mut refused) = (Vec::new(), SortedMap::new());
     for name in missing {
         if let Err(denied) = rights.authorize_creation(name) {
             refused.insert(name.to_owned(), denied.code());
@@ -138,14 +138,14 @@ impl MetadataQuery<'_> {
         match &self.request.topics {
             // In version 0, the empty list means all topics: there is no null.
             Some(topics) if self.version > 0 || !topics.is_empty() => {
-                let mut seen = BTreeSet::new();
+                let mut seen = SortedSet::new();
                 let first = |topic: &&MetadataRequestTopic| seen.insert((topic.topic_id, topic.name.clone()));
                 topics.iter().filter(first).map(|topic| self.topic(topic)).collect()
             }
             _ => {
                 let mut all: Vec<&Arc<TopicMetadata>> = self.snapshot.topics().collect();
                 all.retain(|topic| self.rights.can_describe_topic(&topic.name));
-                all.sort_by(|a, b| a.name.cmp(&b.name));
+                all.sort_unstable_by(|a, b| a.name.cmp(&b.name));
                 all.into_iter().map(|topic| self.known(topic)).collect()
             }
         }

@@ -2,13 +2,12 @@
 //!
 //! All fields are supported.
 
-use std::collections::BTreeSet;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use milena_security::acl::AclOperation;
+use milena_storage::collections::SortedSet;
 
 use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
@@ -29,7 +28,7 @@ async fn handle(
         .map(|topic| (topic.name, topic.partitions.into_iter().map(|asked| asked.partition_index).collect()))
         .collect();
     let is_denied = |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
-    let denied: BTreeSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
+    let denied: SortedSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
     let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
     let answer = context.broker.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {

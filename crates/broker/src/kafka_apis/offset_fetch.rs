@@ -3,8 +3,6 @@
 //! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
 //! With `require_stable`, a partition with an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use milena_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -13,6 +11,7 @@ use milena_protocol::messages::offset_fetch_response::{
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
@@ -182,7 +181,7 @@ fn committed(
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(snapshot, rights, version, offsets));
     // By topic, because a copy of a long name for each partition could take gigabytes.
-    let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
+    let mut answered = SortedMap::<_, SortedSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
         let answered = answered.entry(requested.topic.clone().ok()).or_default();
         let found = |partition| match &requested.topic {

@@ -2,8 +2,6 @@
 //!
 //! Coordinators send it, and admin clients that abort a hanging transaction. The response waits for the in-sync replicas.
 
-use std::collections::BTreeSet;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
@@ -12,6 +10,7 @@ use milena_protocol::messages::{
 use milena_protocol::records::EndTransactionMarker;
 use milena_security::acl::AclOperation;
 use milena_storage::TopicPartition;
+use milena_storage::collections::SortedSet;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
@@ -45,7 +44,7 @@ async fn handle(
             },
             bumps_epoch: requested.transaction_version >= 2,
         };
-        let mut partitions = BTreeSet::new();
+        let mut partitions = SortedSet::new();
         for topic in &requested.topics {
             partitions
                 .extend(topic.partition_indexes.iter().filter_map(|number| existing(&topic.name, *number)));

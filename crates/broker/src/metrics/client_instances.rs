@@ -1,11 +1,11 @@
 //! [`ClientInstances`]: the clients that push metrics (KIP-714), and when each may send again. Kafka: `ClientMetricsManager`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milena_protocol::messages::PushTelemetryRequest;
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
+use milena_storage::collections::SortedMap;
 
 use super::MetricsWriter;
 use crate::configs::ClientSubscription;
@@ -15,7 +15,7 @@ const INSTANCES_MAX: usize = 16_384;
 
 #[derive(Debug, Default)]
 pub(crate) struct ClientInstances {
-    instances: BTreeMap<Uuid, ClientInstance>,
+    instances: SortedMap<Uuid, ClientInstance>,
     unknown_subscriptions: u64,
 }
 

@@ -1,6 +1,5 @@
 //! Connections from this broker to other brokers: how they are opened, kept open, and timed out.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -14,6 +13,7 @@ use milena_security::hash::random_text;
 use milena_security::sasl::Mechanism;
 use milena_security::sasl::scram::ScramClient;
 use milena_security::tls::{explain, server_name};
+use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Semaphore;
@@ -188,7 +188,7 @@ pub(crate) struct ConnectionPool {
     connector: BrokerConnector,
     listener: String,
     connections_per_broker: usize,
-    brokers: Mutex<BTreeMap<i32, Arc<PooledConnections>>>,
+    brokers: Mutex<SortedMap<i32, Arc<PooledConnections>>>,
 }
 
 #[derive(Debug)]

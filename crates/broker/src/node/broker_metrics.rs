@@ -1,11 +1,11 @@
 //! The snapshot of a broker's metrics. Gauges are computed here, so they cost nothing between two snapshots.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use milena_metrics::Metrics;
+use milena_storage::collections::SortedMap;
 use tokio::time::timeout;
 
 use super::context::BrokerContext;
@@ -60,7 +60,7 @@ impl BrokerContext {
 
     fn write_replicas(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
         let (id, configs) = (self.config.node_id, self.configs.load());
-        let mut by_min_isr = BTreeMap::new();
+        let mut by_min_isr = SortedMap::new();
         for topic in metadata.topics() {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
             for partition in topic.partitions().iter().filter(|partition| partition.leader == id) {

@@ -2,7 +2,7 @@
 //!
 //! They only move messages. The state machines of [`crate::replica_manager::replica`] decide what to request, and what a response means.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::TopicPartition;
+use milena_storage::collections::SortedMap;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
@@ -55,7 +56,7 @@ impl Replication {
     pub(crate) fn start(deps: ReplicationDeps) -> Self {
         let inbox = deps.replica_manager.take_inbox().unwrap_or_else(|| ReplicationQueues::new().1);
         let fetchers =
-            ReplicaFetcherManager { deps: deps.clone(), tasks: BTreeMap::new(), leaders: HashMap::new() };
+            ReplicaFetcherManager { deps: deps.clone(), tasks: SortedMap::new(), leaders: HashMap::new() };
         let gate = deps.gate.clone();
         let fetch = gate.spawn(fetchers.run(inbox.fetch));
         let isr = gate.spawn(AlterPartitionManager { deps, controller: None }.run(inbox.isr));
@@ -74,7 +75,7 @@ impl Drop for Replication {
 /// Starts one fetcher task for each leader, and passes it the partitions to follow (Kafka: `ReplicaFetcherManager`).
 struct ReplicaFetcherManager {
     deps: ReplicationDeps,
-    tasks: BTreeMap<i32, FetcherHandle>,
+    tasks: SortedMap<i32, FetcherHandle>,
     /// The leader of each followed partition.
     leaders: HashMap<TopicPartition, i32>,
 }
@@ -397,7 +398,7 @@ impl AlterPartitionManager {
     }
 
     fn request(&self, changes: &[AlterPartitionItem]) -> AlterPartitionRequest {
-        let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
+        let mut topics: SortedMap<Uuid, Vec<PartitionData>> = SortedMap::new();
         for change in changes {
             let isr = change.request.isr.iter();
             topics.entry(change.topic_id).or_default().push(PartitionData {

@@ -2,10 +2,10 @@
 //!
 //! In-sync replicas are never throttled. Unlike in Kafka, their traffic does not count either, so it cannot starve a reassignment.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milena_storage::TopicPartition;
+use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 
 use crate::configs::{SharedConfigs, ThrottledReplicas};
@@ -25,7 +25,7 @@ pub(crate) struct ReplicationQuota {
 #[derive(Debug, Default)]
 struct ParsedLists {
     version: u64,
-    by_topic: BTreeMap<String, Option<ThrottledReplicas>>,
+    by_topic: SortedMap<String, Option<ThrottledReplicas>>,
 }
 
 #[derive(Debug, Default)]
@@ -79,7 +79,7 @@ impl ReplicationQuota {
         };
         let mut lists = self.lists.lock();
         if lists.version != snapshot.version {
-            *lists = ParsedLists { version: snapshot.version, by_topic: BTreeMap::new() };
+            *lists = ParsedLists { version: snapshot.version, by_topic: SortedMap::new() };
         }
         let replicas =
             lists.by_topic.entry(partition.topic.clone()).or_insert_with(|| ThrottledReplicas::parse(list));

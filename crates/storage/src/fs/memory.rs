@@ -1,6 +1,5 @@
 //! [`MemoryFileSystem`]: a disk in memory, for tests and short-lived clusters.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IoSlice};
 use std::path::{Component, Path, PathBuf};
@@ -9,6 +8,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile};
+use crate::collections::{SortedMap, SortedSet};
 
 /// Files in memory. Clones share them.
 ///
@@ -23,10 +23,10 @@ pub struct MemoryFileSystem {
 struct Names {
     /// The directory of the empty path and of `/`.
     root: Directory,
-    locked: BTreeSet<PathBuf>,
+    locked: SortedSet<PathBuf>,
 }
 
-type Directory = BTreeMap<OsString, MemoryNode>;
+type Directory = SortedMap<OsString, MemoryNode>;
 
 #[derive(Debug)]
 enum MemoryNode {

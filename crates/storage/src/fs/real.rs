@@ -58,7 +58,7 @@ impl FileSystem for RealFileSystem {
                 entries.push(DirEntry { name, is_dir: entry.file_type()?.is_dir() });
             }
         }
-        entries.sort();
+        entries.sort_unstable();
         Ok(entries)
     }
 

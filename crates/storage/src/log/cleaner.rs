@@ -14,7 +14,7 @@
 //!
 //! The log is locked only to read and to change its list of segments. Reads and appends continue during a pass.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::IoSlice;
 use std::path::PathBuf;
@@ -25,6 +25,7 @@ use milena_protocol::records::{BatchHeader, Record, RecordBatch, Retained};
 use super::Log;
 use super::maintenance::{CLEANED, CleanedGroup};
 use super::validate::MAX_INFLATED_BYTES;
+use crate::collections::{SortedMap, SortedSet};
 use crate::config::LogConfig;
 use crate::error::Result;
 use crate::fs::SharedFileSystem;
@@ -58,7 +59,7 @@ pub struct CompactionPass {
     /// The last offset in the map.
     latest_offset: i64,
     /// The last offset of each producer's last batch, or of the marker that began its epoch.
-    last_offsets_of_producers: BTreeMap<i64, i64>,
+    last_offsets_of_producers: SortedMap<i64, i64>,
     transactions: CleanedTransactions,
     truncations: u64,
 }
@@ -386,15 +387,15 @@ fn group_segments_by_size(segments: Vec<Arc<LogSegment>>, config: &LogConfig) ->
 #[derive(Debug)]
 pub(super) struct CleanedTransactions {
     /// By producer id and offset of the marker.
-    aborted: BTreeMap<(i64, i64), AbortedTxn>,
+    aborted: SortedMap<(i64, i64), AbortedTxn>,
     /// The producers of which the pass has kept a batch since their last marker.
-    with_batches: BTreeSet<i64>,
+    with_batches: SortedSet<i64>,
 }
 
 impl CleanedTransactions {
     pub(super) fn new(aborted: Vec<AbortedTxn>) -> Self {
         let aborted = aborted.into_iter().map(|entry| ((entry.producer_id, entry.last_offset), entry));
-        Self { aborted: aborted.collect(), with_batches: BTreeSet::new() }
+        Self { aborted: aborted.collect(), with_batches: SortedSet::new() }
     }
 
     /// Returns the aborted transaction that a batch or a marker belongs to.
@@ -513,7 +514,7 @@ mod tests {
         }
         assert!(passes > 3, "{passes}");
         let active = log.active.base_offset();
-        let mut last = BTreeMap::new();
+        let mut last = SortedMap::new();
         for segment in log.shared.segments().iter() {
             let mut scanner = segment.scan_from(segment.base_offset()).unwrap();
             while let Some(scanned) = scanner.next().unwrap() {

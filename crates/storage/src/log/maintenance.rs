@@ -310,7 +310,7 @@ impl Log {
     pub(super) fn remove_stray_snapshots(&self) -> Result<()> {
         let bases = self.segment_base_offsets();
         let snapshots = self.snapshot_offsets()?;
-        let newest = snapshots.last().copied();
+        let newest = snapshots.iter().next_back().copied();
         for snapshot in
             snapshots.into_iter().filter(|offset| !bases.contains(offset) && Some(*offset) != newest)
         {

@@ -8,7 +8,7 @@ mod open;
 mod reader;
 mod validate;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -18,6 +18,7 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, write_partition_metadata};
+use crate::collections::SortedSet;
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{Result, StorageError};
 use crate::fs::SharedFileSystem;
@@ -383,7 +384,7 @@ pub(super) struct UnstableTransactions {
 #[derive(Debug, Default)]
 struct UnstableOffsets {
     /// Of open and of unreplicated transactions.
-    first_offsets: BTreeSet<i64>,
+    first_offsets: SortedSet<i64>,
     /// In the order of their markers.
     unreplicated: VecDeque<CompletedTxn>,
 }
@@ -397,7 +398,7 @@ impl UnstableTransactions {
         self.change(|offsets| offsets.unreplicated.push_back(transaction));
     }
 
-    pub(super) fn replace(&self, open: &BTreeSet<i64>, unreplicated: VecDeque<CompletedTxn>) {
+    pub(super) fn replace(&self, open: &SortedSet<i64>, unreplicated: VecDeque<CompletedTxn>) {
         let first_offsets =
             unreplicated.iter().map(|ended| ended.first_offset).chain(open.iter().copied()).collect();
         self.change(|offsets| *offsets = UnstableOffsets { first_offsets, unreplicated });

@@ -1,6 +1,5 @@
 //! Creates and deletes logs, with one sync for all logs of a request.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -8,6 +7,7 @@ use milena_protocol::Uuid;
 
 use super::{LogHandle, LogManager};
 use crate::TopicPartition;
+use crate::collections::{SortedMap, SortedSet};
 use crate::config::LogConfig;
 use crate::error::{IoContext, Result, StorageError};
 use crate::log::{Log, LogOptions};
@@ -34,7 +34,7 @@ impl LogManager {
         config: LogConfig,
         now_ms: i64,
     ) -> Result<Arc<LogHandle>> {
-        let wanted = BTreeMap::from([(topic_partition.clone(), NewLog { topic_id, config })]);
+        let wanted = SortedMap::from([(topic_partition.clone(), NewLog { topic_id, config })]);
         let none = || Err(StorageError::InvalidState(format!("no result for {topic_partition}")));
         self.get_or_create_all(wanted, now_ms).remove(topic_partition).unwrap_or_else(none)
     }
@@ -42,16 +42,16 @@ impl LogManager {
     /// Like [`get_or_create`](Self::get_or_create), for many partitions with one sync.
     pub fn get_or_create_all(
         &self,
-        wanted: BTreeMap<TopicPartition, NewLog>,
+        wanted: SortedMap<TopicPartition, NewLog>,
         now_ms: i64,
-    ) -> BTreeMap<TopicPartition, Result<Arc<LogHandle>>> {
+    ) -> SortedMap<TopicPartition, Result<Arc<LogHandle>>> {
         // Keep the lock until the end, so that two callers do not create the same log.
         let mut topic_ids = self.topic_ids.lock();
         let is_new = |name: &TopicPartition| self.get(name).is_none() && check_name(name).is_ok();
         let new = wanted.iter().filter(|(name, _)| is_new(name));
         let new: Vec<_> = new.filter_map(|(name, new)| Some((name.clone(), new.topic_id?))).collect();
         let prepared = self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new));
-        let opened: BTreeMap<_, _> = wanted
+        let opened: SortedMap<_, _> = wanted
             .into_iter()
             .map(|(name, new)| {
                 let opened = prepared.clone().and_then(|()| self.get_or_open(&name, new, now_ms));
@@ -103,12 +103,12 @@ impl LogManager {
     /// Storage errors.
     pub fn delete(&self, topic_partition: &TopicPartition) -> Result<bool> {
         let existed = self.get(topic_partition).is_some();
-        let mut failures = self.delete_all(&BTreeSet::from([topic_partition.clone()]));
+        let mut failures = self.delete_all(&SortedSet::from([topic_partition.clone()]));
         failures.pop().map_or(Ok(existed), |(_, error)| Err(error))
     }
 
     /// Deletes the logs of partitions, if they exist, with one sync. Returns those that could not be deleted.
-    pub fn delete_all(&self, names: &BTreeSet<TopicPartition>) -> Vec<(TopicPartition, StorageError)> {
+    pub fn delete_all(&self, names: &SortedSet<TopicPartition>) -> Vec<(TopicPartition, StorageError)> {
         let _deletion_lock = self.deletion_lock.lock();
         let removed: Vec<_> = {
             let mut logs = self.logs.write();

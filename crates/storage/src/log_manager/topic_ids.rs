@@ -1,6 +1,5 @@
 //! [`TopicIdJournal`]: stores the topic ids of new logs, with one sync for all logs of a request.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -8,6 +7,7 @@ use std::path::{Path, PathBuf};
 use milena_protocol::Uuid;
 
 use crate::TopicPartition;
+use crate::collections::SortedMap;
 use crate::error::{IoContext, Result};
 use crate::fs::{OpenMode, SharedFileSystem, read_file, write_file_atomically};
 
@@ -27,7 +27,7 @@ const MAX_STALE_LINES: usize = 1_000;
 pub(super) struct TopicIdJournal {
     fs: SharedFileSystem,
     path: PathBuf,
-    ids: BTreeMap<TopicPartition, Uuid>,
+    ids: SortedMap<TopicPartition, Uuid>,
     lines: usize,
 }
 

@@ -1,6 +1,5 @@
 //! [`ControllerChannelManager`]: a queue and a connection for each live broker.
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use foldhash::HashMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::LeaderAndIsrResponse;
+use milena_storage::collections::SortedMap;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
@@ -49,7 +49,7 @@ pub(super) struct ControllerChannelManager {
     events: Weak<dyn ControllerEvents>,
     gate: TaskGate,
     connector: BrokerConnector,
-    channels: BTreeMap<i32, BrokerChannel>,
+    channels: SortedMap<i32, BrokerChannel>,
 }
 
 /// The queue of a broker. It exists for one session of the broker, whose events limit its length.
@@ -73,11 +73,11 @@ impl ControllerChannelManager {
         gate: TaskGate,
         connector: BrokerConnector,
     ) -> Self {
-        Self { listener, events, gate, connector, channels: BTreeMap::new() }
+        Self { listener, events, gate, connector, channels: SortedMap::new() }
     }
 
     /// Opens channels to new brokers, and closes those to dead ones.
-    pub(super) fn brokers_changed(&mut self, brokers: &BTreeMap<i32, RegisteredBroker>) {
+    pub(super) fn brokers_changed(&mut self, brokers: &SortedMap<i32, RegisteredBroker>) {
         self.channels
             .retain(|id, channel| brokers.get(id).is_some_and(|broker| broker.epoch == channel.broker_epoch));
         for (id, broker) in brokers {

@@ -1,10 +1,11 @@
 //! Creates, changes and deletes topics, and validates their names (Kafka: `org.apache.kafka.common.internals.Topic`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::LogConfig;
+use milena_storage::collections::SortedSet;
 
 use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;
@@ -172,7 +173,7 @@ impl ControllerEngine {
         };
         let id = topic.id;
         state.deleting.insert(name.clone(), topic);
-        self.commit(&Batch { deleted: BTreeSet::from([name.clone()]), ..Batch::default() });
+        self.commit(&Batch { deleted: SortedSet::from([name.clone()]), ..Batch::default() });
         Ok((name, id))
     }
 
@@ -306,7 +307,7 @@ impl ControllerEngine {
         factor: Option<usize>,
     ) -> Result<Vec<Vec<i32>>, ControllerError> {
         let invalid = |message: String| refuse(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
-        assignments.sort();
+        assignments.sort_unstable();
         let factor = factor.or(assignments.first().map(|(_, replicas)| replicas.len())).unwrap_or(0);
         for (expected, (partition, replicas)) in (0i32..).zip(&assignments) {
             if *partition != expected {
@@ -320,7 +321,7 @@ impl ControllerEngine {
                     replicas.len()
                 ));
             }
-            let distinct: BTreeSet<_> = replicas.iter().collect();
+            let distinct: SortedSet<_> = replicas.iter().collect();
             if distinct.len() != replicas.len() {
                 return invalid(format!(
                     "The replicas {replicas:?} of partition {partition} contain a broker twice."
@@ -378,7 +379,7 @@ pub(crate) fn apply_config_changes(
     changes: Vec<ConfigChange>,
     default_list: impl Fn(&str) -> Option<String>,
 ) -> Result<BTreeMap<String, String>, ControllerError> {
-    let mut named = BTreeSet::new();
+    let mut named = SortedSet::new();
     for ConfigChange { name, op, value } in changes {
         if !named.insert(name.clone()) {
             return refuse(
@@ -412,7 +413,7 @@ pub(crate) fn apply_config_changes(
 
 /// Adds items to a list, or removes them.
 fn edit_list(current: &str, op: ConfigOp, edit: &str) -> String {
-    let mut skipped: BTreeSet<_> = list_items(edit).filter(|_| op == ConfigOp::Subtract).collect();
+    let mut skipped: SortedSet<_> = list_items(edit).filter(|_| op == ConfigOp::Subtract).collect();
     list_items(current)
         .chain(list_items(edit))
         .filter(|item| skipped.insert(*item))

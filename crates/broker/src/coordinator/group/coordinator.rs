@@ -1,10 +1,9 @@
 //! [`GroupCoordinator`]: passes requests to the groups that this broker coordinates.
 
-use std::collections::BTreeMap;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
+use milena_storage::collections::SortedMap;
 
 use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
 use super::consumer_membership::{self, ConsumerHeartbeat};
@@ -144,7 +143,7 @@ impl GroupCoordinator {
         &self,
         group_id: String,
         topics: TopicPartitions,
-    ) -> PendingAnswer<BTreeMap<String, ErrorCode>> {
+    ) -> PendingAnswer<SortedMap<String, ErrorCode>> {
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| offsets::delete_offsets(context, to, &group_id, topics))

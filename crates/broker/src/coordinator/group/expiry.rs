@@ -3,13 +3,13 @@
 //!
 //! One operation checks at most [`GROUPS_AT_ONCE`] groups, so that a cleanup does not delay requests.
 
-use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::time::Duration;
 
 use milena_protocol::messages::{
     ConsumerProtocolSubscription, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
+use milena_storage::collections::SortedSet;
 
 use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded};
 use super::context::{Cleanup, GroupContext, GroupTimer};
@@ -129,7 +129,7 @@ enum Retention {
     /// At each offset's commit.
     FromCommit,
     /// At each offset's commit. Offsets of topics to which members subscribe do not expire.
-    FromCommitUnless(BTreeSet<String>),
+    FromCommitUnless(SortedSet<String>),
 }
 
 impl Retention {
@@ -160,11 +160,11 @@ impl Retention {
 }
 
 /// Returns the topics to which members subscribe; None when the broker cannot read the subscriptions.
-pub(super) fn subscribed_topics(group: &GroupMetadataValue) -> Option<BTreeSet<String>> {
+pub(super) fn subscribed_topics(group: &GroupMetadataValue) -> Option<SortedSet<String>> {
     if group.protocol_type != CONSUMER_PROTOCOL_TYPE {
         return None;
     }
-    let mut topics = BTreeSet::new();
+    let mut topics = SortedSet::new();
     for member in &group.members {
         topics.extend(decode_embedded::<ConsumerProtocolSubscription>(&member.subscription)?.topics);
     }

@@ -1,9 +1,8 @@
 //! Operations on the committed offsets of a group.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::classic::MemberInGeneration;
 use super::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
@@ -25,7 +24,7 @@ pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
     /// The topics and partitions that have offsets in open transactions.
-    pub(crate) unstable: BTreeSet<(String, i32)>,
+    pub(crate) unstable: SortedSet<(String, i32)>,
 }
 
 /// Commits offsets, if `committer` is allowed to.
@@ -133,7 +132,7 @@ pub(super) fn fetch(
 /// Deletes offsets of a group. The answer has a result for each topic: an error if members subscribe to it.
 pub(super) fn delete_offsets(
     context: &mut GroupContext<'_>,
-    to: Responder<BTreeMap<String, ErrorCode>>,
+    to: Responder<SortedMap<String, ErrorCode>>,
     group_id: &str,
     topics: TopicPartitions,
 ) {
@@ -150,7 +149,7 @@ pub(super) fn delete_offsets(
         Some(_) => return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
     let pending = context.state.pending.partitions(group_id);
-    let mut answers = BTreeMap::new();
+    let mut answers = SortedMap::new();
     for (topic, partitions) in topics {
         // If the subscriptions cannot be read, every topic may be in use.
         if subscribed.as_ref().is_none_or(|subscribed| subscribed.contains(&topic)) {

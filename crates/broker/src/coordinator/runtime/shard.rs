@@ -4,7 +4,6 @@
 //!
 //! The warning that the state of a shard is at its memory limit.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
@@ -12,6 +11,7 @@ use bytes::Bytes;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TransactionCheck;
+use milena_storage::collections::{SortedMap, SortedSet};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -60,7 +60,7 @@ pub(super) struct Environment<S: CoordinatorShard> {
     pub(super) now_ms: i64,
     pub(super) coordinator_epoch: i32,
     pub(super) cluster: Arc<ClusterState>,
-    pub(super) racks: Arc<BTreeMap<i32, String>>,
+    pub(super) racks: Arc<SortedMap<i32, String>>,
     pub(super) config: Arc<S::Config>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
     /// start.
     pub(crate) cluster: &'a Arc<ClusterState>,
     /// The racks by broker id.
-    pub(crate) racks: &'a BTreeMap<i32, String>,
+    pub(crate) racks: &'a SortedMap<i32, String>,
     pub(crate) config: &'a S::Config,
     pub(crate) state: &'a S::State,
     pub(crate) transient: &'a mut S::Transient,
@@ -314,13 +314,13 @@ impl TransactionalWrite {
 /// The timers of a shard, in the order of their deadlines.
 #[derive(Debug)]
 pub(super) struct Timers<T> {
-    by_time: BTreeSet<(Instant, T)>,
-    deadlines: BTreeMap<T, Instant>,
+    by_time: SortedSet<(Instant, T)>,
+    deadlines: SortedMap<T, Instant>,
 }
 
 impl<T> Default for Timers<T> {
     fn default() -> Self {
-        Self { by_time: BTreeSet::new(), deadlines: BTreeMap::new() }
+        Self { by_time: SortedSet::new(), deadlines: SortedMap::new() }
     }
 }
 

@@ -1,10 +1,11 @@
 //! [`LoadedShard`]: runs the operations of a shard in turns. No clock, no lock, no disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Seal};
+use milena_storage::collections::SortedMap;
 use tokio::time::Instant;
 
 use super::shard::{
@@ -198,10 +199,10 @@ pub(super) struct DeferredAnswers {
     log_end: i64,
     /// For each key, the offset after its last record; keys whose records are all replicated may be missing. An answer
     /// waits for its own key only, so a stalled follower does not delay heartbeats of groups that write nothing.
-    ends: BTreeMap<String, i64>,
+    ends: SortedMap<String, i64>,
     prune_at: usize,
     /// The waiting answers with their deadlines, by the high watermark that they need.
-    waiting: BTreeMap<i64, Vec<(Instant, Answer)>>,
+    waiting: SortedMap<i64, Vec<(Instant, Answer)>>,
 }
 
 impl DeferredAnswers {
@@ -210,9 +211,9 @@ impl DeferredAnswers {
             high_watermark: 0,
             loaded_end,
             log_end: loaded_end,
-            ends: BTreeMap::new(),
+            ends: SortedMap::new(),
             prune_at: FIRST_PRUNE,
-            waiting: BTreeMap::new(),
+            waiting: SortedMap::new(),
         }
     }
 
@@ -251,8 +252,10 @@ impl DeferredAnswers {
     /// Sends the answers that have waited for this high watermark.
     pub(super) fn advance_high_watermark(&mut self, high_watermark: i64) {
         self.high_watermark = self.high_watermark.max(high_watermark);
-        while let Some(first) = self.waiting.first_entry().filter(|first| *first.key() <= high_watermark) {
-            first.remove().into_iter().for_each(|(_, answer)| answer(Ok(())));
+        while self.waiting.keys().next().is_some_and(|needed| *needed <= high_watermark)
+            && let Some((_, answers)) = self.waiting.pop_first()
+        {
+            answers.into_iter().for_each(|(_, answer)| answer(Ok(())));
         }
         if high_watermark >= self.log_end {
             self.ends.clear();
@@ -265,20 +268,18 @@ impl DeferredAnswers {
     /// Returns the deadline of the next answer.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         // Answers that need a lower offset were added earlier, so their deadlines are earlier.
-        self.waiting.first_key_value()?.1.first().map(|(deadline, _)| *deadline)
+        self.waiting.values().next()?.first().map(|(deadline, _)| *deadline)
     }
 
     /// Sends an error for answers whose deadline has passed. Their records stay in the log, and may be replicated
     /// later.
     pub(super) fn expire(&mut self, now: Instant) {
         while self.next_deadline().is_some_and(|deadline| deadline <= now) {
-            let Some(mut first) = self.waiting.first_entry() else { return };
+            let Some((needed, answers)) = self.waiting.pop_first() else { return };
             let (late, waiting): (Vec<_>, Vec<_>) =
-                std::mem::take(first.get_mut()).into_iter().partition(|(deadline, _)| *deadline <= now);
-            if waiting.is_empty() {
-                first.remove();
-            } else {
-                first.insert(waiting);
+                answers.into_iter().partition(|(deadline, _)| *deadline <= now);
+            if !waiting.is_empty() {
+                self.waiting.insert(needed, waiting);
             }
             late.into_iter().for_each(|(_, answer)| answer(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
         }

@@ -1,12 +1,12 @@
 //! [`ShareStateRecord`]: the records of `__share_group_state`, in Kafka's own format.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
 use milena_protocol::messages::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
+use milena_storage::collections::SortedMap;
 
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
@@ -137,7 +137,7 @@ impl CoordinatorRecord for ShareStateRecord {
 
 /// A value for each offset; at first the default. Each key is an offset at which the value changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct OffsetRanges<T>(BTreeMap<i64, T>);
+pub(crate) struct OffsetRanges<T>(SortedMap<i64, T>);
 
 impl<T: Copy + Default + PartialEq> OffsetRanges<T> {
     /// Splits `offsets` into the longest ranges that have one value.

@@ -1,10 +1,10 @@
 //! The five requests to share coordinators. All of them list partitions of one group, and get a result for each.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use milena_protocol::messages::*;
 use milena_protocol::{ErrorCode, Request, Uuid};
+use milena_storage::collections::SortedMap;
 
 use super::records::{
     OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
@@ -13,7 +13,7 @@ use super::shard::{SavedShareState, ShareContext, ShareShard};
 use crate::coordinator::runtime::{CoordinatorRuntime, OperationKey};
 
 /// The result for each topic id and partition.
-pub(crate) type StateResults<R> = BTreeMap<(Uuid, i32), Result<<R as StateRequest>::Output, ErrorCode>>;
+pub(crate) type StateResults<R> = SortedMap<(Uuid, i32), Result<<R as StateRequest>::Output, ErrorCode>>;
 
 /// The layout of a request and of its response.
 pub(crate) trait StateRequest: Request + Sync {
@@ -51,7 +51,7 @@ pub(crate) async fn submit_state_request<R: StateOperation>(
         });
         answers.push((partition, answer.await));
     }
-    let mut results = BTreeMap::new();
+    let mut results = SortedMap::new();
     for (partition, answer) in answers {
         results.insert(partition, answer.receive().await);
     }

@@ -1,11 +1,11 @@
 //! [`TransactionCoordinator`]: passes requests to the transactional ids that this broker coordinates.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_transactions_response::TransactionState;
 use milena_storage::TopicPartition;
+use milena_storage::collections::SortedSet;
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -53,7 +53,7 @@ impl TransactionCoordinator {
         &self,
         id: &str,
         add: AddPartitions,
-    ) -> PendingAnswer<BTreeSet<TopicPartition>> {
+    ) -> PendingAnswer<SortedSet<TopicPartition>> {
         self.submit(id, |context, id| operations::add_partitions(context, id, add)).await
     }
 
@@ -75,7 +75,7 @@ impl TransactionCoordinator {
     pub(crate) async fn pending_markers(
         &self,
         decided: &DecidedTransaction,
-    ) -> PendingAnswer<(TxnMarker, BTreeSet<TopicPartition>)> {
+    ) -> PendingAnswer<(TxnMarker, SortedSet<TopicPartition>)> {
         let epoch = decided.coordinator_epoch;
         self.submit(&decided.id, move |context, id| operations::pending_markers(context, id, epoch)).await
     }

@@ -1,10 +1,9 @@
 //! The coordinator's decisions about one transactional id. Each writes at most one record.
 
-use std::collections::BTreeSet;
-
 use milena_protocol::ErrorCode;
 use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TopicPartition;
+use milena_storage::collections::SortedSet;
 
 use super::metadata::{LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TransactionStatus};
 use super::shard::{TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state};
@@ -38,7 +37,7 @@ pub(crate) struct InitializedProducer {
 #[derive(Debug, Clone)]
 pub(crate) struct AddPartitions {
     pub(crate) sender: ProducerInstance,
-    pub(crate) partitions: BTreeSet<TopicPartition>,
+    pub(crate) partitions: SortedSet<TopicPartition>,
     pub(crate) mode: AddPartitionsMode,
 }
 
@@ -114,7 +113,7 @@ pub(super) fn add_partitions(
     context: &mut TransactionContext<'_>,
     id: &str,
     add: AddPartitions,
-) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
+) -> Result<SortedSet<TopicPartition>, ErrorCode> {
     let current = context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
     current.check_client(add.sender)?;
     if current.status.needs_markers() {
@@ -133,7 +132,7 @@ pub(super) fn add_partitions(
         if next.status != TransactionStatus::Ongoing {
             (next.status, next.started_at_ms) = (TransactionStatus::Ongoing, context.now_ms);
         }
-        next.partitions.append(&mut missing);
+        next.partitions.extend(std::mem::take(&mut missing));
         write_state(context, id, Some(next), None);
     }
     Ok(missing)
@@ -213,7 +212,7 @@ pub(super) fn pending_markers(
     context: &TransactionContext<'_>,
     id: &str,
     coordinator_epoch: i32,
-) -> Result<(TxnMarker, BTreeSet<TopicPartition>), ErrorCode> {
+) -> Result<(TxnMarker, SortedSet<TopicPartition>), ErrorCode> {
     let is_pending = |metadata: &&TransactionMetadata| {
         metadata.status.needs_markers() && coordinator_epoch == context.coordinator_epoch
     };

@@ -1,10 +1,9 @@
 //! What the coordinator of a share group asks of the share coordinators.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::initialize_share_group_state_request::PartitionData as InitialState;
 use milena_protocol::messages::*;
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::persister::StatePersister;
 use crate::coordinator::group::{ShareStateChange, TopicIdPartition, share_state};
@@ -47,7 +46,7 @@ async fn send_change(persister: &StatePersister<'_>, change: &ShareStateChange) 
     let first = InitialState { state_epoch: 0, start_offset: NO_START_OFFSET, ..Default::default() };
     initialize(persister, with_input(&change.initialized, first)).await?;
     let altered = with_input(change.start_offsets.keys(), Default::default());
-    let mut states = BTreeMap::new();
+    let mut states = SortedMap::new();
     for (key, summary) in persister.call::<ReadShareGroupStateSummaryRequest>(altered).await {
         let state_epoch = summary?.state_epoch.saturating_add(1);
         let start_offset = change.start_offsets[&key].max(NO_START_OFFSET);
@@ -59,7 +58,7 @@ async fn send_change(persister: &StatePersister<'_>, change: &ShareStateChange) 
 /// Sets the states, unless they have a later state epoch already.
 async fn initialize(
     persister: &StatePersister<'_>,
-    states: BTreeMap<TopicIdPartition, InitialState>,
+    states: SortedMap<TopicIdPartition, InitialState>,
 ) -> Result<(), ErrorCode> {
     let results = persister.call::<InitializeShareGroupStateRequest>(states).await;
     results
@@ -72,7 +71,7 @@ async fn initialize(
 fn with_input<'a, T: Clone>(
     keys: impl IntoIterator<Item = &'a TopicIdPartition>,
     input: T,
-) -> BTreeMap<TopicIdPartition, T> {
+) -> SortedMap<TopicIdPartition, T> {
     keys.into_iter().copied().zip(std::iter::repeat(input)).collect()
 }
 
@@ -89,8 +88,8 @@ pub(crate) async fn delete_share_group(broker: &BrokerContext, group_id: &str) -
 pub(crate) async fn describe_offsets(
     broker: &BrokerContext,
     group_id: &str,
-    partitions: &BTreeSet<TopicIdPartition>,
-) -> Result<BTreeMap<TopicIdPartition, DescribeShareGroupOffsetsResponsePartition>, ErrorCode> {
+    partitions: &SortedSet<TopicIdPartition>,
+) -> Result<SortedMap<TopicIdPartition, DescribeShareGroupOffsetsResponsePartition>, ErrorCode> {
     let persister = StatePersister { broker, group_id };
     let summaries =
         persister.call::<ReadShareGroupStateSummaryRequest>(with_input(partitions, Default::default())).await;
@@ -116,10 +115,10 @@ pub(crate) async fn describe_offsets(
 /// Asks the leaders. Partitions whose leader does not answer are left out.
 async fn high_watermarks(
     broker: &BrokerContext,
-    partitions: &BTreeSet<TopicIdPartition>,
-) -> BTreeMap<TopicIdPartition, i64> {
+    partitions: &SortedSet<TopicIdPartition>,
+) -> SortedMap<TopicIdPartition, i64> {
     let snapshot = broker.metadata_cache.snapshot();
-    let (mut ends, mut leaders) = (BTreeMap::new(), BTreeMap::new());
+    let (mut ends, mut leaders) = (SortedMap::new(), SortedMap::new());
     for &(id, partition_index) in partitions {
         let Some(topic) = snapshot.topic_by_id(id) else { continue };
         let Some(leader) = snapshot.leader(&topic.name, partition_index) else { continue };

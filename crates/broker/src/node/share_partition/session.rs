@@ -1,11 +1,11 @@
 //! [`ShareSession`]: the partitions that one member fetches from this broker. It owns the member's locks.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use milena_protocol::ErrorCode;
+use milena_storage::collections::{SortedMap, SortedSet};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -34,15 +34,15 @@ pub(crate) struct ShareSession {
 
 #[derive(Debug, Default)]
 struct SessionPartitions {
-    fetched: BTreeSet<TopicIdPartition>,
+    fetched: SortedSet<TopicIdPartition>,
     /// The fetched partitions that may have records or an error. A fetch does not look at the others.
-    due: BTreeSet<TopicIdPartition>,
+    due: SortedSet<TopicIdPartition>,
     /// A fetch continues after this partition, so that a busy partition cannot starve the others.
     last_read: TopicIdPartition,
     /// Partitions that are no longer fetched. They stay attached while the member has locks in them.
-    forgotten: BTreeSet<TopicIdPartition>,
-    attached: BTreeMap<TopicIdPartition, AttachedPartition>,
-    by_waiter_index: BTreeMap<usize, TopicIdPartition>,
+    forgotten: SortedSet<TopicIdPartition>,
+    attached: SortedMap<TopicIdPartition, AttachedPartition>,
+    by_waiter_index: SortedMap<usize, TopicIdPartition>,
 }
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl SessionPartitions {
 
     fn mark_due(&mut self, changed: &[usize]) {
         let keys = changed.iter().filter_map(|index| self.by_waiter_index.get(index));
-        self.due.extend(keys.filter(|key| self.fetched.contains(key)));
+        self.due.extend(keys.filter(|key| self.fetched.contains(key)).copied());
     }
 }
 
@@ -169,7 +169,7 @@ impl ShareSession {
         }
         if !partitions.attached.contains_key(&key) {
             let share = attach()?;
-            let waiter_index = partitions.by_waiter_index.last_key_value().map_or(0, |(last, _)| last + 1);
+            let waiter_index = partitions.by_waiter_index.keys().next_back().map_or(0, |last| last + 1);
             let _registrations = share.register(&self.waiter, waiter_index);
             partitions.by_waiter_index.insert(waiter_index, key);
             partitions.attached.insert(key, AttachedPartition { share, waiter_index, _registrations });

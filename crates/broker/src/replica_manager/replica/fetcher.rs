@@ -1,6 +1,5 @@
 //! [`ReplicaFetcher`]: fetches the partitions that this broker follows from one leader.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use milena_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
 use milena_protocol::{ErrorCode, Uuid};
+use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::{LeaderEpochFileCache, TopicPartition};
 
 /// ListOffsets: the log start offset.
@@ -194,15 +194,15 @@ pub(crate) enum FetcherRequest {
 #[derive(Debug)]
 pub(crate) struct ReplicaFetcher {
     config: FetcherConfig,
-    partitions: BTreeMap<TopicPartition, PartitionFetchState>,
+    partitions: SortedMap<TopicPartition, PartitionFetchState>,
     /// For each topic: its name, and the number of followed partitions.
-    topics: BTreeMap<Uuid, (Arc<str>, usize)>,
+    topics: SortedMap<Uuid, (Arc<str>, usize)>,
     in_flight: Option<InFlightFetch>,
     session: FetcherSession,
     /// Partitions that the next request may have to name.
-    changed: BTreeSet<TopicPartition>,
+    changed: SortedSet<TopicPartition>,
     /// Partitions in backoff, sorted by the end of it.
-    delayed: BTreeSet<(Duration, TopicPartition)>,
+    delayed: SortedSet<(Duration, TopicPartition)>,
     /// Rotates the order of the partitions in requests without a session, so that all of them get a share of the response. In a session the
     /// leader does this.
     rotation: usize,
@@ -249,7 +249,7 @@ enum FetchPhase {
 enum InFlightFetch {
     Fetch,
     /// The requested partitions, with the log end offset of the follower.
-    ListOffsets(BTreeMap<TopicPartition, i64>),
+    ListOffsets(SortedMap<TopicPartition, i64>),
 }
 
 impl ReplicaFetcher {
@@ -257,12 +257,12 @@ impl ReplicaFetcher {
     pub(crate) fn new(config: FetcherConfig) -> Self {
         Self {
             config,
-            partitions: BTreeMap::new(),
-            topics: BTreeMap::new(),
+            partitions: SortedMap::new(),
+            topics: SortedMap::new(),
             in_flight: None,
             session: FetcherSession::default(),
-            changed: BTreeSet::new(),
-            delayed: BTreeSet::new(),
+            changed: SortedSet::new(),
+            delayed: SortedSet::new(),
             rotation: 0,
         }
     }
@@ -524,10 +524,12 @@ impl ReplicaFetcher {
         let is_out_of_range = |name: &TopicPartition| {
             self.partitions.get(name).is_some_and(|state| state.phase != FetchPhase::Fetching)
         };
-        let out_of_range: Vec<_> = self.changed.extract_if(.., is_out_of_range).collect();
+        let out_of_range: Vec<_> =
+            self.changed.iter().filter(|name| is_out_of_range(name)).cloned().collect();
         let mut topics: Vec<ListOffsetsTopic> = Vec::new();
-        let mut asked = BTreeMap::new();
+        let mut asked = SortedMap::new();
         for name in out_of_range {
+            self.changed.remove(&name);
             let Some(state) = self.partitions.get(&name) else { continue };
             let FetchPhase::OutOfRange { timestamp } = state.phase else { continue };
             let end = match logs.log_end(&state.followed) {
@@ -561,7 +563,7 @@ impl ReplicaFetcher {
     /// Starts a new session with the next request, which names all partitions.
     fn reset_session(&mut self) {
         self.session = FetcherSession { id: self.session.id, ..FetcherSession::default() };
-        for (name, state) in &mut self.partitions {
+        for (name, state) in self.partitions.iter_mut() {
             if state.in_session.take().is_some() {
                 self.changed.insert(name.clone());
             }
@@ -623,7 +625,7 @@ impl FetcherSession {
     }
 
     fn take_forgotten(&mut self) -> Vec<ForgottenTopic> {
-        let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
+        let mut topics: SortedMap<Uuid, Vec<i32>> = SortedMap::new();
         for (topic_id, partition) in self.forgotten.drain(..) {
             topics.entry(topic_id).or_default().push(partition);
         }

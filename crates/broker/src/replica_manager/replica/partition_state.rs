@@ -1,11 +1,11 @@
 //! [`ReplicationState`]: the role, the in-sync replicas and the high watermark of one partition.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::cluster_state::effective_min_isr;
 
@@ -107,16 +107,16 @@ pub(crate) struct ReplicationState {
     /// The log end offset when this broker took over from another leader.
     takeover_offset: i64,
     /// The in-sync replicas that the controller has confirmed.
-    isr: BTreeSet<i32>,
+    isr: SortedSet<i32>,
     /// The requested ISR change, until the controller responds.
     pending_isr: Option<PendingIsr>,
     /// The other replicas, on a leader.
-    followers: BTreeMap<i32, Follower>,
+    followers: SortedMap<i32, Follower>,
 }
 
 #[derive(Debug, Clone)]
 struct PendingIsr {
-    isr: BTreeSet<i32>,
+    isr: SortedSet<i32>,
     request: AlterPartition,
 }
 
@@ -185,9 +185,9 @@ impl ReplicationState {
             high_watermark: high_watermark.clamp(0, log_end_offset.max(0)),
             epoch_start_offset: log_end_offset,
             takeover_offset: log_end_offset,
-            isr: BTreeSet::new(),
+            isr: SortedSet::new(),
             pending_isr: None,
-            followers: BTreeMap::new(),
+            followers: SortedMap::new(),
         }
     }
 
@@ -213,8 +213,8 @@ impl ReplicationState {
             Some(self.become_leader(now))
         } else {
             self.role = Role::Follower(self.roles.leader);
-            self.isr = BTreeSet::new();
-            self.followers = BTreeMap::new();
+            self.isr = SortedSet::new();
+            self.followers = SortedMap::new();
             Some(Changes::default())
         }
     }
@@ -352,7 +352,7 @@ impl ReplicationState {
             }
             None => false,
         };
-        let keep: BTreeSet<i32> = self.isr.iter().filter(|id| !lagging(id)).copied().collect();
+        let keep: SortedSet<i32> = self.isr.iter().filter(|id| !lagging(id)).copied().collect();
         let shrinks = self.pending_isr.is_none() && keep.len() < self.isr.len();
         Changes { high_watermark, alter_partition: shrinks.then(|| self.propose(keep)) }
     }
@@ -452,7 +452,7 @@ impl ReplicationState {
     }
 
     /// The in-sync replicas that the controller has confirmed. Empty on a follower.
-    pub(crate) fn isr(&self) -> &BTreeSet<i32> {
+    pub(crate) fn isr(&self) -> &SortedSet<i32> {
         &self.isr
     }
 
@@ -460,7 +460,7 @@ impl ReplicationState {
     pub(crate) fn maximal_isr_len(&self) -> usize {
         match &self.pending_isr {
             None => self.isr.len(),
-            Some(pending) => self.isr.union(&pending.isr).count(),
+            Some(pending) => self.isr.len() + pending.isr.difference(&self.isr).count(),
         }
     }
 
@@ -483,7 +483,7 @@ impl ReplicationState {
             .filter(|(_, follower)| (follower.log_start_offset..=follower.log_end_offset).contains(&offset))
             .map(|(id, follower)| (follower.log_end_offset, *id))
             .collect();
-        readable.sort_by_key(|(end, id)| (std::cmp::Reverse(*end), *id));
+        readable.sort_unstable_by_key(|(end, id)| (std::cmp::Reverse(*end), *id));
         readable.into_iter().map(|(_, id)| id).collect()
     }
 
@@ -538,7 +538,7 @@ impl ReplicationState {
         }
     }
 
-    fn propose(&mut self, isr: BTreeSet<i32>) -> AlterPartition {
+    fn propose(&mut self, isr: SortedSet<i32>) -> AlterPartition {
         let epoch_of = |id: &i32| self.followers.get(id).map_or(-1, |follower| follower.broker_epoch);
         let request = AlterPartition {
             leader_epoch: self.roles.leader_epoch,

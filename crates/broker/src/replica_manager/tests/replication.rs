@@ -14,6 +14,7 @@ use milena_protocol::messages::{
 };
 use milena_protocol::records::Seal;
 use milena_protocol::{ErrorCode, Uuid};
+use milena_storage::collections::SortedMap;
 use milena_storage::fs::MemoryFileSystem;
 
 use crate::cluster_state::PartitionRegistration;
@@ -30,15 +31,15 @@ const TOPIC: Uuid = Uuid([9; 16]);
 const IDS: [i32; 3] = [1, 2, 3];
 
 struct Trio {
-    brokers: BTreeMap<i32, Broker>,
-    configs: BTreeMap<i32, BrokerConfig>,
+    brokers: SortedMap<i32, Broker>,
+    configs: SortedMap<i32, BrokerConfig>,
     infos: Vec<BrokerInfo>,
     epoch: i32,
 }
 
 impl Trio {
     async fn start() -> Self {
-        let (mut brokers, mut configs) = (BTreeMap::new(), BTreeMap::new());
+        let (mut brokers, mut configs) = (SortedMap::new(), SortedMap::new());
         let mut infos = Vec::new();
         for id in IDS {
             let config = BrokerConfig {

@@ -1,11 +1,11 @@
 //! [`ClassicGroup`]: the state machine of one group of the classic protocol (Kafka: `ClassicGroup`).
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::GroupMetadataValue;
+use milena_storage::collections::{SortedMap, SortedSet};
 use tokio::time::Instant;
 
 use super::member::{
@@ -80,11 +80,11 @@ pub(crate) struct ClassicGroup {
     pub(super) protocol_type: Option<String>,
     pub(super) protocol: Option<String>,
     leader: Option<String>,
-    pub(super) members: BTreeMap<String, Member>,
+    pub(super) members: SortedMap<String, Member>,
     /// Member ids that were assigned, and with which no member has joined yet.
-    pending: BTreeMap<String, PendingMember>,
+    pending: SortedMap<String, PendingMember>,
     /// Member ids by instance id, for the static members in `members`.
-    instances: BTreeMap<String, String>,
+    instances: SortedMap<String, String>,
     pending_write: Option<PendingWrite>,
     answers: Vec<GroupAnswer>,
     memory: GroupMemory,
@@ -108,9 +108,9 @@ impl ClassicGroup {
             protocol_type: None,
             protocol: None,
             leader: None,
-            members: BTreeMap::new(),
-            pending: BTreeMap::new(),
-            instances: BTreeMap::new(),
+            members: SortedMap::new(),
+            pending: SortedMap::new(),
+            instances: SortedMap::new(),
             pending_write: None,
             answers: Vec::new(),
             memory: memory.clone(),
@@ -197,8 +197,12 @@ impl ClassicGroup {
         }
     }
 
+    pub(crate) fn member_count(&self) -> usize {
+        self.members.len()
+    }
+
     /// Returns each member as the JoinGroup that it sent last.
-    pub(crate) fn last_joins(&self) -> impl ExactSizeIterator<Item = JoinGroup> {
+    pub(crate) fn last_joins(&self) -> impl Iterator<Item = JoinGroup> {
         self.members.iter().map(|(id, member)| JoinGroup {
             member_id: id.clone(),
             instance_id: member.instance_id.clone(),
@@ -695,7 +699,7 @@ impl ClassicGroup {
         self.protocol = self.choose_protocol();
         self.state = ClassicGroupState::CompletingRebalance { sync_until: now + self.rebalance_timeout() };
         let mut waiting = Vec::new();
-        for (id, member) in &mut self.members {
+        for (id, member) in self.members.iter_mut() {
             member.synced = !member.has_joined();
             if let Some(to) = member.joining.take().filter(|_| !member.synced) {
                 member.renew_session(now);
@@ -712,9 +716,9 @@ impl ClassicGroup {
     fn choose_protocol(&self) -> Option<String> {
         let first = self.members.values().next()?;
         let all_know = |name: &str| self.members.values().all(|member| member.knows(name));
-        let candidates: BTreeSet<&str> =
+        let candidates: SortedSet<&str> =
             first.protocols.iter().map(|(name, _)| name.as_str()).filter(|name| all_know(name)).collect();
-        let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut votes: SortedMap<&str, usize> = SortedMap::new();
         for member in self.members.values() {
             let choice =
                 member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| candidates.contains(n));
@@ -726,9 +730,9 @@ impl ClassicGroup {
 
     /// Stores the leader's assignments. Members receive them when the group's record is in the log.
     fn take_assignments(&mut self, assignments: &[(String, Bytes)]) {
-        let assignments: BTreeMap<&String, &Bytes> =
+        let assignments: SortedMap<&String, &Bytes> =
             assignments.iter().map(|(id, assignment)| (id, assignment)).collect();
-        for (id, member) in &mut self.members {
+        for (id, member) in self.members.iter_mut() {
             // A member that the leader leaves out has no partitions.
             member.assign(assignments.get(id).copied().unwrap_or(&Bytes::new()), &self.memory);
         }
@@ -740,7 +744,7 @@ impl ClassicGroup {
             self.state = ClassicGroupState::Stable { sync_until };
         }
         let mut waiting = Vec::new();
-        for (id, member) in &mut self.members {
+        for (id, member) in self.members.iter_mut() {
             if let Some(to) = member.syncing.take() {
                 member.renew_session(now);
                 waiting.push((id.clone(), to));

@@ -4,7 +4,6 @@
 //! A JoinGroup reports the owned partitions like a ConsumerGroupHeartbeat, and the SyncGroup after it fetches the assignment. A
 //! Heartbeat returns REBALANCE_IN_PROGRESS whenever the member can make a step towards its target.
 
-use std::collections::BTreeMap;
 use std::iter::repeat;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use milena_protocol::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol,
 };
 use milena_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+use milena_storage::collections::SortedMap;
 
 use super::draft::{GroupDraft, RebalanceTimeout, find_protocol, renew_session};
 use super::requests::{GroupRefusal, find_member};
@@ -195,12 +195,13 @@ fn upgrade<'a>(
         return Err("group.consumer.migration.policy does not allow it");
     } else if classic.protocol_type() != CONSUMER_PROTOCOL_TYPE {
         return Err("its protocol type is not `consumer`");
-    } else if classic.last_joins().len() > config.max_size {
+    } else if classic.member_count() > config.max_size {
         return Err("it has more members than group.consumer.max.size");
     }
     // Members only get assignments that are in the log, and they may keep them during a rebalance.
     let written = context.state.classic(group_id).into_iter().flat_map(|record| &record.members);
-    let assignments: BTreeMap<_, _> = written.map(|member| (&member.member_id, &member.assignment)).collect();
+    let assignments: SortedMap<_, _> =
+        written.map(|member| (&member.member_id, &member.assignment)).collect();
     let epoch = classic.generation();
     let mut draft = GroupDraft::create(group_id, epoch.max(INITIAL_EPOCH));
     let mut owners = Vec::new();
@@ -226,7 +227,7 @@ fn upgrade<'a>(
     // Between the two rounds of a cooperative rebalance, members still own partitions that are in no assignment.
     for (id, owned) in owners {
         let owned = owned.into_iter().flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
-        let revoking: BTreeMap<_, _> =
+        let revoking: SortedMap<_, _> =
             owned.filter(|partition| !draft.group.is_held(partition)).zip(repeat(epoch)).collect();
         if !revoking.is_empty() {
             let state = ReconciliationState::UnrevokedPartitions;

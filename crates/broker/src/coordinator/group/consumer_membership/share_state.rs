@@ -3,11 +3,11 @@
 //! A change has three steps. A `begin_` operation writes the intent and returns a [`ShareStateChange`]. The caller sends it to the share
 //! coordinators. Then [`complete`] writes the result. A group has one change at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milena_protocol::messages::AlterShareGroupOffsetsRequestTopic;
 use milena_protocol::{ErrorCode, Uuid};
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::draft::GroupDraft;
 use super::requests::{GroupRefusal, group_not_found, is_id_in_use};
@@ -31,7 +31,7 @@ pub(crate) struct ShareStateChange {
     pub(crate) deleted: PartitionSet,
     /// These partitions get a state, unless they have one.
     pub(crate) initialized: PartitionSet,
-    pub(crate) start_offsets: BTreeMap<TopicIdPartition, i64>,
+    pub(crate) start_offsets: SortedMap<TopicIdPartition, i64>,
 }
 
 /// Returns a draft of the share group with this id, or of a new one.
@@ -72,7 +72,7 @@ fn existing_topics(context: &GroupContext<'_>, group_id: &str) -> ShareTopics {
 pub(crate) fn initialized_partitions(
     context: &GroupContext<'_>,
     group_id: &str,
-) -> BTreeMap<String, BTreeSet<i32>> {
+) -> SortedMap<String, SortedSet<i32>> {
     let topics =
         existing_topics(context, group_id).into_values().filter(|topic| !topic.initialized.is_empty());
     topics.map(|topic| (topic.name, topic.initialized)).collect()
@@ -132,7 +132,7 @@ pub(crate) fn begin_alter(
 pub(crate) fn begin_delete(
     context: &mut GroupContext<'_>,
     group_id: &str,
-    names: Option<&BTreeSet<String>>,
+    names: Option<&SortedSet<String>>,
 ) -> Result<ShareStateChange, ErrorCode> {
     find_empty(context, group_id)?;
     let mut plan = ChangePlan::new(context, group_id)?;

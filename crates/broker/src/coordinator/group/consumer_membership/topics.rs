@@ -1,10 +1,9 @@
 //! The topics of a consumer group in the cluster: their ids, names and sizes.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use bytes::Bytes;
 use milena_protocol::Uuid;
 use milena_protocol::messages::consumer_protocol_assignment::{ConsumerProtocolAssignment, TopicPartition};
+use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::cluster_state::ClusterState;
 use crate::coordinator::group::consumer::{ConsumerGroup, ConsumerMember, CurrentAssignment, by_topic};
@@ -29,7 +28,7 @@ pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -
             continue;
         }
         for partition in &topic.partitions {
-            let racks: BTreeSet<_> =
+            let racks: SortedSet<_> =
                 partition.replicas.iter().filter_map(|id| context.racks.get(id)).collect();
             racks.into_iter().for_each(|rack| add(rack.as_bytes()));
             add(b";");
@@ -48,7 +47,7 @@ pub(super) fn topic_sizes(
     cluster: &ClusterState,
     group: &ConsumerGroup,
     member: &ConsumerMember,
-) -> BTreeMap<Uuid, usize> {
+) -> SortedMap<Uuid, usize> {
     let topics = group.topics_of(member).filter_map(|name| cluster.topics.get(name));
     topics.map(|topic| (topic.id, topic.partitions.len())).collect()
 }
@@ -56,7 +55,7 @@ pub(super) fn topic_sizes(
 /// The names of the topics in a group's assignments.
 pub(super) struct AssignedTopicNames<'a> {
     cluster: &'a ClusterState,
-    subscribed: BTreeMap<Uuid, &'a String>,
+    subscribed: SortedMap<Uuid, &'a String>,
 }
 
 impl<'a> AssignedTopicNames<'a> {

@@ -1,6 +1,7 @@
 //! Share groups.
 
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use milena_storage::collections::SortedMap;
 
 use super::*;
 use crate::coordinator::group::consumer::{PartitionSet, Subscriber};
@@ -102,7 +103,7 @@ fn share_19_assignment_is_even_and_moves_little() {
             } else {
                 targets.remove(step % targets.len());
             }
-            let topics = BTreeMap::from([(Uuid([1; 16]), partitions)]);
+            let topics = SortedMap::from([(Uuid([1; 16]), partitions)]);
             let members = targets.iter().map(|target| Subscriber {
                 member_id: "",
                 instance_id: None,

@@ -1,9 +1,9 @@
 //! The rights that each API needs, in all of its versions. Kafka: `AuthorizerIntegrationTest`.
 
-use std::collections::BTreeSet;
 use std::ops::RangeBounds;
 
 use milena_security::acl::{AclPermission, ResourceType};
+use milena_storage::collections::SortedSet;
 
 use super::*;
 use crate::coordinator::share::StateRequest;
@@ -11,7 +11,7 @@ use crate::kafka_apis::{APIS, row_of};
 
 struct RightsTable {
     broker: Broker,
-    unchecked: BTreeSet<(&'static str, i16)>,
+    unchecked: SortedSet<(&'static str, i16)>,
 }
 
 fn everything() -> impl Iterator<Item = AclBinding> {

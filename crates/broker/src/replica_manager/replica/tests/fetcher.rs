@@ -1,7 +1,6 @@
 //! The fetcher alone, with hand-made responses.
 
 use crate::replica_manager::replica::*;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +13,7 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::TopicPartition;
+use milena_storage::collections::SortedMap;
 
 const TOPIC: Uuid = Uuid([7; 16]);
 const BACKOFF: Duration = Duration::from_millis(5);
@@ -21,7 +21,7 @@ const BACKOFF: Duration = Duration::from_millis(5);
 /// Logs that record all changes.
 #[derive(Default)]
 struct Logs {
-    ends: BTreeMap<TopicPartition, LogEnd>,
+    ends: SortedMap<TopicPartition, LogEnd>,
     done: Vec<String>,
 }
 
@@ -163,7 +163,7 @@ fn response_for_an_old_epoch_or_log_end_is_ignored() {
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
     let epochs =
         request.topics[0].partitions.iter().map(|asked| (asked.partition, asked.current_leader_epoch));
-    assert_eq!(epochs.collect::<BTreeMap<_, _>>(), BTreeMap::from([(0, 4), (1, 3)]));
+    assert_eq!(epochs.collect::<SortedMap<_, _>>(), SortedMap::from([(0, 4), (1, 3)]));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! The checks look only at logs, high watermarks and acknowledged records.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use milena_protocol::messages::{
 };
 use milena_protocol::records::{BatchBuilder, Seal};
 use milena_protocol::{ErrorCode, Uuid};
+use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::fs::{MemoryFileSystem, SharedFileSystem};
 use milena_storage::{AppendOrigin, Log, LogOptions, StorageError, TopicPartition};
 use rand::rngs::SmallRng;
@@ -203,7 +204,7 @@ struct Waiting {
 /// The real controller, with its undelivered requests to each broker, in order.
 struct Controller {
     engine: ControllerEngine,
-    queues: BTreeMap<i32, VecDeque<(RequestId, i64, Option<Roles>)>>,
+    queues: SortedMap<i32, VecDeque<(RequestId, i64, Option<Roles>)>>,
 }
 
 struct Cluster {
@@ -211,15 +212,15 @@ struct Cluster {
     controller: Option<Controller>,
     rng: SmallRng,
     now: Duration,
-    brokers: BTreeMap<i32, Broker>,
+    brokers: SortedMap<i32, Broker>,
     roles: Roles,
     next_broker_epoch: i64,
     waiting: Vec<Waiting>,
-    acknowledged: BTreeMap<i64, Vec<u8>>,
+    acknowledged: SortedMap<i64, Vec<u8>>,
     produced: u64,
     unclean: bool,
     /// The last high watermark of each leader by its epoch.
-    high_watermarks: BTreeMap<i32, i64>,
+    high_watermarks: SortedMap<i32, i64>,
 }
 
 impl Cluster {
@@ -249,10 +250,10 @@ impl Cluster {
             roles,
             next_broker_epoch: 10,
             waiting: Vec::new(),
-            acknowledged: BTreeMap::new(),
+            acknowledged: SortedMap::new(),
             produced: 0,
             unclean: false,
-            high_watermarks: BTreeMap::new(),
+            high_watermarks: SortedMap::new(),
         };
         for broker in cluster.brokers.values_mut() {
             broker.local = Some(Local::open(&broker.fs, broker.id, 0));
@@ -276,7 +277,7 @@ impl Cluster {
         };
         let state = ClusterState::new("cluster".to_owned());
         let engine = ControllerEngine::elected(config, state.into());
-        cluster.controller = Some(Controller { engine, queues: BTreeMap::new() });
+        cluster.controller = Some(Controller { engine, queues: SortedMap::new() });
         cluster.report_live_brokers();
         let topic = CreateTopic {
             name: "t".to_owned(),
@@ -647,9 +648,9 @@ impl Cluster {
     }
 
     fn is_whole(&self) -> bool {
-        let ends: BTreeSet<i64> =
+        let ends: SortedSet<i64> =
             self.brokers.values().map(|b| b.local.as_ref().unwrap().log.log_end_offset()).collect();
-        let marks: BTreeSet<i64> =
+        let marks: SortedSet<i64> =
             self.brokers.values().map(|b| b.local.as_ref().unwrap().state.high_watermark()).collect();
         ends.len() == 1 && marks == ends && self.roles.isr.len() == IDS.len()
     }
@@ -761,7 +762,7 @@ fn replication_28_logs_become_equal_after_unclean_elections() {
             cluster.check_leaders();
         }
         cluster.heal();
-        let logs: BTreeSet<Bytes> =
+        let logs: SortedSet<Bytes> =
             cluster.brokers.values().map(|broker| broker.local.as_ref().unwrap().read_to(i64::MAX)).collect();
         assert_eq!(logs.len(), 1, "seed {seed}");
     }
