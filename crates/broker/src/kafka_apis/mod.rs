@@ -428,7 +428,12 @@ impl RequestContext {
 
 /// Maps each part of a request to a part of the response.
 fn each<T, U>(asked: &[T], answer: impl Fn(&T) -> U) -> Vec<U> {
-    asked.iter().map(answer).collect()
+    // There are a hundred callers, and a loop compiles to much less code than `collect`.
+    let mut parts = Vec::with_capacity(asked.len());
+    for part in asked {
+        parts.push(answer(part));
+    }
+    parts
 }
 
 /// Removes duplicates from the parts of a request. Otherwise a short request that repeats a name could get a response a thousand times its

@@ -445,11 +445,15 @@ impl Controller {
         mut active: MutexGuard<'_, Option<ActiveController>>,
         handle: impl FnOnce(&mut ControllerEngine) -> T,
     ) -> Result<T, ControllerError> {
-        let Some(ActiveController { engine, channels, info, .. }) = active.as_mut() else {
-            return Err(not_controller());
-        };
-        let info = *info;
+        let Some(ActiveController { engine, .. }) = active.as_mut() else { return Err(not_controller()) };
         let before = engine.clone();
+        self.update_defaults(engine);
+        let response = handle(engine);
+        self.run_effects(active, before)?;
+        Ok(response)
+    }
+
+    fn update_defaults(&self, engine: &mut ControllerEngine) {
         let dynamic = self
             .registry
             .configs()
@@ -462,7 +466,18 @@ impl Controller {
         });
         let lowest = min_insync_replicas.min().unwrap_or(self.min_insync_replicas);
         engine.set_default_min_insync_replicas(lowest);
-        let answer = handle(engine);
+    }
+
+    /// If the first effect fails, the engine returns to `before`.
+    fn run_effects(
+        &self,
+        mut active: MutexGuard<'_, Option<ActiveController>>,
+        before: ControllerEngine,
+    ) -> Result<(), ControllerError> {
+        let Some(ActiveController { engine, channels, info, .. }) = active.as_mut() else {
+            return Err(not_controller());
+        };
+        let info = *info;
         let mut saved = before.state().clone();
         let mut nothing_done = true;
         while let Some(effect) = engine.poll_effect() {
@@ -498,7 +513,7 @@ impl Controller {
         }
         drop(active);
         self.events.notify_waiters();
-        Ok(answer)
+        Ok(())
     }
 
     fn resign_if_active(&self, info: ControllerInfo) {

@@ -247,6 +247,16 @@ impl ClusterRegistry {
         let mut engine = self.engine.lock();
         let before = engine.clone();
         let answer = work(&mut engine);
+        self.commit(&mut engine, before)?;
+        Ok(answer?)
+    }
+
+    /// Saves and publishes the changes of the engine. If they cannot be saved, it returns to `before`.
+    fn commit(
+        &self,
+        engine: &mut RegistryEngine,
+        before: RegistryEngine,
+    ) -> Result<(), ClusterRegistryError> {
         if engine.take_needs_persist() {
             let state = engine.state();
             if let Err(error) = self.store.lock().save(state) {
@@ -265,6 +275,6 @@ impl ClusterRegistry {
             }
             is_news
         });
-        Ok(answer?)
+        Ok(())
     }
 }

@@ -99,6 +99,16 @@ pub(in crate::coordinator) struct Operation<S: CoordinatorShard> {
     pub(super) run: RunOperation<S>,
 }
 
+impl<S: CoordinatorShard> Operation<S> {
+    pub(super) fn new<T: Send + 'static>(
+        key: OperationKey,
+        run: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
+    ) -> (Self, PendingAnswer<T>) {
+        let (responder, answer) = Responder::new();
+        (Self { key, run: Box::new(move |context| run(context, responder)) }, answer)
+    }
+}
+
 /// The records, answers and follow-up work of an operation.
 pub(super) struct Output<S: CoordinatorShard> {
     pub(super) records: Vec<S::Record>,
