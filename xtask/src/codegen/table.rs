@@ -129,7 +129,9 @@ pub(super) fn responses(messages: &[Message]) -> String {
         if let Some(path) = texts.iter().filter(|path| depth(path) <= 1).min_by_key(depth) {
             let _ = write!(rows, "message: {path}; ");
         }
-        let _ = writeln!(rows, "codes: {}; }}", find(&|field| field.kind == Kind::ErrorCode).join(", "));
+        // Like in Kafka, the result of an acknowledgement does not count as an error of its ShareFetch.
+        let codes = find(&|field| field.kind == Kind::ErrorCode && field.snake != "acknowledge_error_code");
+        let _ = writeln!(rows, "codes: {}; }}", codes.join(", "));
     }
     format!("{NOTICE}use crate::response::responses;\n\nresponses! {{\n{rows}}}\n")
 }
