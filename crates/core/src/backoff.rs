@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-use rand::{Rng, RngExt};
+use rand::rngs::SmallRng;
+use rand::{Rng, RngExt, SeedableRng};
+
+use crate::time::Instant;
+
+/// The minimum pause after an error. Otherwise the driver would retry without a pause if retry.backoff.ms is 0.
+pub(crate) const RETRY_MIN: Duration = Duration::from_millis(1);
 
 /// `initial × 2^attempts`, at most `max`, with a random difference of ± `jitter` (Kafka: `ExponentialBackoff`).
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -35,11 +41,62 @@ impl ExponentialBackoff {
     }
 }
 
+/// The pauses from retry.backoff.ms to retry.backoff.max.ms, with the generator of their jitter.
+///
+/// All request managers of a client use the one of `ClientCore::backoff`.
+#[derive(Clone, Debug)]
+pub(crate) struct RetryBackoff {
+    backoff: ExponentialBackoff,
+    rng: SmallRng,
+}
+
+impl RetryBackoff {
+    pub(crate) fn new(initial: Duration, max: Duration, seed: u64) -> Self {
+        Self { backoff: ExponentialBackoff::new(initial, max), rng: SmallRng::seed_from_u64(seed) }
+    }
+
+    /// The pause after `failures` earlier consecutive failures.
+    pub(crate) fn after(&mut self, failures: u32) -> Duration {
+        self.backoff.after(failures, &mut self.rng)
+    }
+
+    /// Changes the jitter of the next pause. Clones from the same moment have the same jitter.
+    pub(crate) fn change_jitter(&mut self) {
+        self.rng.next_u64();
+    }
+}
+
+/// When to repeat a request that has failed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RetrySchedule {
+    /// The earliest time of the next attempt.
+    pub(crate) next_at: Instant,
+    /// The number of consecutive failures.
+    pub(crate) failures: u32,
+}
+
+impl RetrySchedule {
+    pub(crate) fn back_off(&mut self, backoff: &mut RetryBackoff, now: Instant) {
+        self.next_at = now + backoff.after(self.failures).max(RETRY_MIN);
+        self.failures = self.failures.saturating_add(1);
+    }
+
+    /// Like [`back_off`](Self::back_off), but there is no pause after the first failure.
+    pub(crate) fn back_off_if_repeated(&mut self, backoff: &mut RetryBackoff, now: Instant) {
+        if self.failures == 0 {
+            self.failures = 1;
+        } else {
+            self.back_off(backoff, now);
+        }
+    }
+
+    pub(crate) fn reset(&mut self) {
+        *self = Self::default();
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use rand::SeedableRng;
-    use rand::rngs::SmallRng;
-
     use super::*;
 
     #[test]

@@ -10,7 +10,6 @@ use milena_protocol::{ErrorCode, Request};
 use super::api_driver::{AdminApiDriver, CallLimits};
 use super::item_call::{AdminApiHandler, CallOptions, CallResults, ItemCall, PendingItems};
 use super::items::{ItemId, check_unique, sorted_ids};
-use crate::backoff::ExponentialBackoff;
 use crate::client::{
     CallQueue, CallReceiver, ClientEngine, ClientHandle, Completion, Pending, RequestManager, Slot, Target,
     Turn, UnsentRequest,
@@ -100,7 +99,6 @@ enum Submission {
 pub struct AdminHandle {
     queue: Arc<CallQueue<Submission>>,
     client: ClientHandle,
-    backoff: ExponentialBackoff,
     max_retries: u32,
 }
 
@@ -137,13 +135,7 @@ impl AdminHandle {
     ) -> PendingItems<K, V> {
         let ItemCall { keys, handler, .. } = call;
         let ids = check_unique(&keys).map(|()| sorted_ids(&keys));
-        let limits = CallLimits {
-            options,
-            backoff: self.backoff,
-            max_retries: self.max_retries,
-            started_at,
-            deadline,
-        };
+        let limits = CallLimits { options, max_retries: self.max_retries, started_at, deadline };
         PendingItems::new(keys, self.submit_driver(handler, ids, limits))
     }
 
@@ -202,9 +194,8 @@ impl AdminEngine {
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
         let (queue, submissions) = CallQueue::bounded(client.signal(), REQUESTS_MAX);
         let requests = AdminRequests { submissions, calls: BTreeMap::new(), api_drivers: Vec::new() };
-        let backoff = ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max);
         let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
-        (engine, AdminHandle { queue, client, backoff, max_retries: u32::MAX })
+        (engine, AdminHandle { queue, client, max_retries: u32::MAX })
     }
 }
 
@@ -257,7 +248,7 @@ impl RequestManager<()> for AdminRequests {
             return self
                 .api_drivers
                 .iter_mut()
-                .for_each(|driver| driver.handle_completion(&completion, turn.now));
+                .for_each(|driver| driver.handle_completion(&completion, turn.client, turn.now));
         };
         if let Ok(response) = &completion.result
             && let Verdict::Retry(code) = call.policy.classify_response(response)

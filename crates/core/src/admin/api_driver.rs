@@ -8,14 +8,11 @@ use milena_protocol::messages::{
     FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse,
 };
 use milena_protocol::{DecodeError, ErrorCode};
-use rand::SeedableRng as _;
-use rand::rngs::SmallRng;
 
 use super::item_call::{
     AdminApiHandler, AnyValue, CallOptions, CallResults, ItemCodec, ParsedItems, same_for_all,
 };
 use super::items::{ItemError, ItemId};
-use crate::backoff::ExponentialBackoff;
 use crate::client::{ClientCore, Completion, Slot, Target, UnsentRequest};
 use crate::cluster::NodeId;
 use crate::metadata::RefreshReason;
@@ -61,7 +58,6 @@ pub(super) struct AdminApiDriver {
 #[derive(Debug)]
 pub(super) struct CallLimits {
     pub(super) options: CallOptions,
-    pub(super) backoff: ExponentialBackoff,
     pub(super) max_retries: u32,
     pub(super) started_at: Instant,
     pub(super) deadline: Instant,
@@ -184,13 +180,18 @@ impl AdminApiDriver {
     }
 
     /// Handles a completion, if the request belongs to this call.
-    pub(super) fn handle_completion(&mut self, completion: &Completion, now: Instant) {
+    pub(super) fn handle_completion(
+        &mut self,
+        completion: &Completion,
+        client: &mut ClientCore,
+        now: Instant,
+    ) {
         if let Some((_, batch)) = self.submitted.get_mut(&completion.token)
             && !matches!(batch.step.stage, Stage::Broker(_))
         {
             batch.source = completion.node.map(|node| node.id);
         }
-        self.complete_batch(completion.token, completion.result.as_ref(), now);
+        self.complete_batch(completion.token, completion.result.as_ref(), client, now);
     }
 
     fn target(&self, id: ItemId) -> &Target {
@@ -278,7 +279,7 @@ impl AdminApiDriver {
                 client.network.unavailability(node, now).unwrap_or_else(|| "it is not available".into());
             let failure =
                 RequestFailure::Disconnected { node_address: format!("broker {node}").into(), reason };
-            self.complete_batch(token, Err(&failure), now);
+            self.complete_batch(token, Err(&failure), client, now);
         }
     }
 
@@ -286,6 +287,7 @@ impl AdminApiDriver {
         &mut self,
         token: RequestToken,
         result: Result<&Response, &RequestFailure>,
+        client: &mut ClientCore,
         now: Instant,
     ) {
         let Some((_, batch)) = self.submitted.remove(&token) else { return };
@@ -318,7 +320,6 @@ impl AdminApiDriver {
                 },
             }
         }
-        let mut rng = SmallRng::seed_from_u64(token.number);
         for (step, ids) in next {
             match step {
                 NextStep::Send(step) => {
@@ -333,7 +334,7 @@ impl AdminApiDriver {
                     }
                 }
                 NextStep::Retry(step, error) => {
-                    let retry_at = now + self.limits.backoff.after(batch.failures, &mut rng);
+                    let retry_at = now + client.backoff().after(batch.failures);
                     let (failures, last_error) = (batch.failures + 1, Some(error.into()));
                     let is_repeated = batch.is_repeated || (batch.is_change && result.is_err());
                     self.unsent

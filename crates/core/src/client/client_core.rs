@@ -11,6 +11,7 @@ use super::coordinators::Coordinators;
 use super::throttle::throttle_time;
 use super::unsent_requests::{UnsentRequests, wait_reason_of};
 use super::{ClientHandle, Completion, Target, UnsentRequest};
+use crate::backoff::RetryBackoff;
 use crate::cluster::{Node, NodeId};
 use crate::config::ClientConfig;
 use crate::engine::{Command, Event, Job};
@@ -129,6 +130,11 @@ impl ClientCore {
         if let Some(submitted) = completion.submitted {
             self.unsent.retry_later(*submitted, &failure.to_string(), now);
         }
+    }
+
+    /// The backoff for all retries of this client's request managers.
+    pub(crate) fn backoff(&mut self) -> &mut RetryBackoff {
+        &mut self.unsent.backoff
     }
 
     /// Looks up a coordinator again before the next request, if its error means that it has moved. For managers that build a new

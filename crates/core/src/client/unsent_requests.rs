@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::coordinators::{Coordinators, SUSPICION_INTERVAL};
 use super::submitted_request::SubmittedRequest;
 use super::{Completion, Target, UnsentRequest};
-use crate::backoff::ExponentialBackoff;
+use crate::backoff::RetryBackoff;
 use crate::config::ClientConfig;
 use crate::invariant::bug;
 use crate::metadata::{Metadata, RefreshReason};
@@ -43,8 +41,7 @@ enum Route {
 #[derive(Debug)]
 pub(super) struct UnsentRequests {
     request_timeout: Duration,
-    backoff: ExponentialBackoff,
-    rng: SmallRng,
+    pub(super) backoff: RetryBackoff,
     /// In the order of submission. The managers limit their number.
     requests: BTreeMap<RequestToken, SubmittedRequest>,
     /// The request that each attempt belongs to.
@@ -60,8 +57,7 @@ impl UnsentRequests {
     pub(super) fn new(config: &ClientConfig, seed: u64) -> Self {
         Self {
             request_timeout: config.request_timeout,
-            backoff: ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max),
-            rng: SmallRng::seed_from_u64(seed),
+            backoff: RetryBackoff::new(config.retry_backoff, config.retry_backoff_max, seed),
             requests: BTreeMap::new(),
             attempts: BTreeMap::new(),
             ended: VecDeque::new(),
@@ -272,7 +268,7 @@ impl UnsentRequests {
 
     fn back_off(&mut self, submitted: &mut SubmittedRequest, error: &str, now: Instant) {
         submitted.last_error = Some(error.into());
-        submitted.retry_at = now + self.backoff.after(submitted.failures, &mut self.rng);
+        submitted.retry_at = now + self.backoff.after(submitted.failures);
         submitted.failures = submitted.failures.saturating_add(1);
     }
 

@@ -9,8 +9,6 @@ use milena_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordsError;
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::consumer_handle::CLOSE_TIMEOUT;
 use super::fetch_metrics::FetchTotals;
@@ -19,7 +17,6 @@ use super::missing_topics::{MissingTopics, refused_topics};
 use super::offset_query::is_retriable_failure;
 use super::shared_response::SharedResponse;
 use super::{ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, errors};
-use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::cluster::{Node, NodeId, PartitionInfo, TopicPartition};
 use crate::error::Error;
@@ -41,8 +38,6 @@ pub(super) struct Fetcher {
     /// The broker whose fetch session contains the partition.
     placed: BTreeMap<TopicPartition, NodeId>,
     missing_topics: MissingTopics,
-    backoff: ExponentialBackoff,
-    rng: SmallRng,
     /// When to mark the topics as used again. Otherwise the metadata would drop them.
     touch_topics_at: Instant,
     /// Until this time, fetches do not contain client.rack. Otherwise the leader would name the unresponsive
@@ -75,15 +70,12 @@ struct NodeFetch {
 }
 
 impl Fetcher {
-    pub(super) fn new(config: &Arc<ConsumerConfig>, seed: u64) -> Self {
-        let client = &config.client;
+    pub(super) fn new(config: &Arc<ConsumerConfig>) -> Self {
         Self {
             config: Arc::clone(config),
             nodes: BTreeMap::new(),
             placed: BTreeMap::new(),
             missing_topics: MissingTopics::default(),
-            backoff: ExponentialBackoff::new(client.retry_backoff, client.retry_backoff_max),
-            rng: SmallRng::seed_from_u64(seed),
             touch_topics_at: Instant::ORIGIN,
             name_rack_at: Instant::ORIGIN,
             metadata_version: 0,
@@ -311,7 +303,7 @@ fn handle_partition(
     let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
     // A follower may not have the newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
-        return turn.state.subscription.retry_later(partition, turn.now);
+        return retry_later(partition, turn);
     }
     match data.error_code {
         ErrorCode::NONE => {}
@@ -319,11 +311,11 @@ fn handle_partition(
         // A refresh does not help: the broker lags behind the metadata, or has a problem of its own.
         code @ ErrorCode::UNKNOWN_LEADER_EPOCH => {
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
-            return turn.state.subscription.retry_later(partition, turn.now);
+            return retry_later(partition, turn);
         }
         code if code.is_unknown() => {
             tracing::warn!(%partition, %code, "the fetch failed and will be retried");
-            return turn.state.subscription.retry_later(partition, turn.now);
+            return retry_later(partition, turn);
         }
         // If the leader cannot read its disk, a retry does not help.
         ErrorCode::CORRUPT_MESSAGE => {
@@ -337,7 +329,7 @@ fn handle_partition(
                 leader_epoch: data.current_leader.leader_epoch,
             };
             let TopicPartition { topic, partition: index } = partition;
-            turn.state.subscription.retry_later(partition, turn.now);
+            retry_later(partition, turn);
             if !turn.client.metadata.apply_leader_hint(topic, *index, hint, endpoints) {
                 turn.client.metadata.request_update(RefreshReason::Stale(code));
             }
@@ -345,7 +337,7 @@ fn handle_partition(
         }
         code => {
             turn.state.report(partition, errors::partition_refused(partition, code));
-            return turn.state.subscription.retry_later(partition, turn.now);
+            return retry_later(partition, turn);
         }
     }
     let (mut fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
@@ -361,6 +353,10 @@ fn handle_partition(
     if let Some(error) = error {
         turn.state.fail(partition, error);
     }
+}
+
+fn retry_later(partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
+    turn.state.subscription.retry_later(partition, turn.client.backoff(), turn.now);
 }
 
 fn is_online(partition: Option<&PartitionInfo>, replica: NodeId) -> bool {
@@ -387,12 +383,12 @@ fn target_of(
         .filter(|replica| is_online(info, *replica) && !turn.client.network.is_suspected(*replica));
     let Some(leader) = cluster.leader(&partition.topic, partition.partition).map(|leader| leader.id) else {
         turn.client.metadata.add_topic(&partition.topic, turn.now);
-        turn.state.subscription.retry_later(partition, turn.now);
+        retry_later(partition, turn);
         return None;
     };
     if turn.state.subscription.is_leader_replaced(partition, leader_epoch, turn.now) {
         turn.client.metadata.request_update(RefreshReason::OlderEpoch);
-        turn.state.subscription.retry_later(partition, turn.now);
+        retry_later(partition, turn);
         return None;
     }
     if turn.state.subscription.await_validation(partition, leader_epoch) {
@@ -467,7 +463,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         tracing::debug!(node = id, %error, "a fetch failed and will be retried");
         // Request a new session at once, but use the backoff if that fails again.
         if !is_session_lost || node.failures > 0 {
-            node.retry_at = turn.now + self.backoff.after(node.failures, &mut self.rng);
+            node.retry_at = turn.now + turn.client.backoff().after(node.failures);
             turn.client.metadata.request_update(RefreshReason::Requested);
         }
         node.failures = node.failures.saturating_add(1);

@@ -149,7 +149,7 @@ impl ConsumerEngine {
         let config = Arc::new(config);
         let buffer = Arc::new(FetchBuffer::new(&config));
         buffer.randomize_ids(seed);
-        let subscription = SubscriptionState::new(&config.client, seed ^ 4);
+        let subscription = SubscriptionState::new(&config.client);
         let GroupMetadata { group_id, instance_id, .. } = group.member.clone();
         let state = ConsumerState { subscription, buffer: Arc::clone(&buffer), group };
         let (engine, client) =
@@ -161,10 +161,10 @@ impl ConsumerEngine {
             client.metrics().lock().describe_client(name, value);
         }
         let (calls, new_calls) = CallQueue::new(client.signal());
-        let offsets = OffsetsManager::new(&config, new_calls, clock, seed ^ 5);
+        let offsets = OffsetsManager::new(&config, new_calls, clock);
         let (engine, handle) =
             add_group(engine, ConsumerHandle { client, calls, buffer: Arc::clone(&buffer) });
-        let engine = engine.with(offsets).with(Fetcher::new(&config, seed ^ 6));
+        let engine = engine.with(offsets).with(Fetcher::new(&config));
         let role = if group_id.is_empty() { MetricsRole::Consumer } else { MetricsRole::GroupMember };
         let probe = move |sensors: &mut _| fetch_metrics::probe_positions(&buffer, sensors);
         (engine.with_metrics(role, &config.client, seed, probe), handle)

@@ -9,8 +9,8 @@ use milena_protocol::messages::{
     ListOffsetsRequest, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 
-use super::subscription_state::RETRY_MIN;
 use super::{FetchId, IsolationLevel, errors};
+use crate::backoff::RetrySchedule;
 use crate::client::{ClientCore, Completion, Target};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
@@ -77,9 +77,7 @@ struct QueriedPartition {
     question: OffsetQuestion,
     id: FetchId,
     asked: Option<Asked>,
-    failures: u32,
-    /// Earliest time of the next request.
-    retry_at: Instant,
+    retry: RetrySchedule,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,7 +98,7 @@ pub(super) struct OffsetQuery {
 impl OffsetQuery {
     /// Adds a partition.
     pub(super) fn insert(&mut self, partition: TopicPartition, id: FetchId, question: OffsetQuestion) {
-        let queried = QueriedPartition { question, id, asked: None, failures: 0, retry_at: Instant::ORIGIN };
+        let queried = QueriedPartition { question, id, asked: None, retry: RetrySchedule::default() };
         self.partitions.insert(partition, queried);
     }
 
@@ -119,7 +117,7 @@ impl OffsetQuery {
         &mut self,
         isolation_level: IsolationLevel,
         request_timeout: Duration,
-        backoff: &mut impl FnMut(u32) -> Duration,
+
         client: &mut ClientCore,
         now: Instant,
     ) -> Instant {
@@ -127,8 +125,8 @@ impl OffsetQuery {
         let mut by_leader: BTreeMap<NodeId, Vec<LeaderQuestion>> = BTreeMap::new();
         for (partition, queried) in self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
         {
-            if now < queried.retry_at {
-                check_again_at = check_again_at.min(queried.retry_at);
+            if now < queried.retry.next_at {
+                check_again_at = check_again_at.min(queried.retry.next_at);
                 continue;
             }
             let cluster = client.metadata.cluster();
@@ -138,9 +136,8 @@ impl OffsetQuery {
                     self.last_error = Some(target.missing_in(cluster).into());
                 }
                 client.metadata.add_topic(&partition.topic, now);
-                queried.retry_at = now + backoff(queried.failures).max(RETRY_MIN);
-                queried.failures = queried.failures.saturating_add(1);
-                check_again_at = check_again_at.min(queried.retry_at);
+                queried.retry.back_off(client.backoff(), now);
+                check_again_at = check_again_at.min(queried.retry.next_at);
                 continue;
             };
             let known = cluster.partition(&partition.topic, partition.partition);
@@ -168,7 +165,7 @@ impl OffsetQuery {
     pub(super) fn handle_completion(
         &mut self,
         completion: &Completion,
-        backoff: &mut impl FnMut(u32) -> Duration,
+
         client: &mut ClientCore,
         now: Instant,
     ) -> Vec<QueriedOffset> {
@@ -222,8 +219,7 @@ impl OffsetQuery {
                 }
             };
             self.last_error = Some(error.to_string().into());
-            queried.retry_at = now + backoff(queried.failures).max(RETRY_MIN);
-            queried.failures = queried.failures.saturating_add(1);
+            queried.retry.back_off(client.backoff(), now);
         }
         for queried in &ended {
             self.partitions.remove(&queried.partition);
@@ -240,7 +236,7 @@ impl OffsetQuery {
         for (partition, queried) in of_topic {
             let leader = client.metadata.cluster().leader(topic, partition.partition).map(|leader| leader.id);
             queried.asked = queried.asked.filter(|asked| Some(asked.node) == leader);
-            queried.retry_at = Instant::ORIGIN;
+            queried.retry.next_at = Instant::ORIGIN;
         }
     }
 

@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::consumer_handle::OffsetsCall;
 use super::offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset, QueryOutcome};
@@ -14,7 +12,6 @@ use super::start_at::{LookupStep, OffsetLookup};
 use super::{
     ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, OffsetAndTimestamp, Offsets, errors,
 };
-use crate::backoff::ExponentialBackoff;
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, Turn};
 use crate::cluster::TopicPartition;
 use crate::error::Error;
@@ -65,8 +62,6 @@ pub(super) struct OffsetsManager {
     /// At most one query for each waiting call, and one for each turn in which partitions have lost their
     /// position.
     queries: Vec<Query>,
-    backoff: ExponentialBackoff,
-    rng: SmallRng,
 }
 
 impl OffsetsManager {
@@ -74,17 +69,8 @@ impl OffsetsManager {
         config: &Arc<ConsumerConfig>,
         new_calls: CallReceiver<OffsetsCall>,
         clock: WallClock,
-        seed: u64,
     ) -> Self {
-        let client = &config.client;
-        Self {
-            config: Arc::clone(config),
-            new_calls,
-            clock,
-            queries: Vec::new(),
-            backoff: ExponentialBackoff::new(client.retry_backoff, client.retry_backoff_max),
-            rng: SmallRng::seed_from_u64(seed),
-        }
+        Self { config: Arc::clone(config), new_calls, clock, queries: Vec::new() }
     }
 
     fn take_calls(&mut self, turn: &mut Turn<'_, ConsumerState>) {
@@ -151,16 +137,14 @@ impl RequestManager<ConsumerState> for OffsetsManager {
         self.take_calls(turn);
         let unpositioned = turn.state.subscription.take_unpositioned();
         self.query_positions(&unpositioned, turn);
-        let Self { config, queries, backoff, rng, .. } = self;
+        let Self { config, queries, .. } = self;
         let timeout = config.client.request_timeout;
-        let mut pause = |failures| backoff.after(failures, rng);
         let mut poll_at = Instant::FAR_FUTURE;
         queries.retain_mut(|query| {
             if !query.is_wanted(turn) {
                 return false;
             }
-            let check_again_at =
-                query.asked.poll(config.isolation_level, timeout, &mut pause, turn.client, turn.now);
+            let check_again_at = query.asked.poll(config.isolation_level, timeout, turn.client, turn.now);
             poll_at = poll_at.min(check_again_at);
             if let Purpose::Call(call) = &query.purpose {
                 poll_at = poll_at.min(call.deadline);
@@ -171,10 +155,9 @@ impl RequestManager<ConsumerState> for OffsetsManager {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ConsumerState>) {
-        let Self { config, queries, backoff, rng, .. } = self;
-        let mut pause = |failures| backoff.after(failures, rng);
+        let Self { config, queries, .. } = self;
         for query in queries {
-            let ended = query.asked.handle_completion(&completion, &mut pause, turn.client, turn.now);
+            let ended = query.asked.handle_completion(&completion, turn.client, turn.now);
             for QueriedOffset { partition, id, outcome } in ended {
                 match (&mut query.purpose, outcome) {
                     (Purpose::Call(call), QueryOutcome::Ended(Ok(answer))) => {

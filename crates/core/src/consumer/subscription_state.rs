@@ -5,19 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::Uuid;
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::StartAt;
 use super::start_at::{LookupStep, OffsetLookup};
-use crate::backoff::ExponentialBackoff;
+use crate::backoff::{RetryBackoff, RetrySchedule};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::config::ClientConfig;
 use crate::time::Instant;
-
-/// The minimum pause after an error. Otherwise the driver would retry without a pause if retry.backoff.ms is
-/// 0.
-pub(super) const RETRY_MIN: Duration = Duration::from_millis(1);
 
 /// How long the consumer ignores a leader with an older epoch. After that it accepts it, because a cluster that was restored
 /// from a backup never returns to the newer epoch.
@@ -115,10 +109,7 @@ pub(super) struct AssignedPartition {
     older_epoch_since: Option<Instant>,
     /// None if the partition is read from its leader.
     read_replica: Option<ReadReplica>,
-    /// The number of consecutive errors.
-    failures: u32,
-    /// The earliest time of the next fetch.
-    retry_at: Instant,
+    retry: RetrySchedule,
     /// Whether the application has paused the partition.
     is_paused: bool,
     /// Whether the partition was in a full fetch, or in any response, since the assignment or seek.
@@ -127,7 +118,7 @@ pub(super) struct AssignedPartition {
 
 impl AssignedPartition {
     pub(super) fn is_fetchable(&self, now: Instant) -> bool {
-        self.state == FetchState::Fetching && !self.is_paused && now >= self.retry_at
+        self.state == FetchState::Fetching && !self.is_paused && now >= self.retry.next_at
     }
 
     fn last_topic_id(&self) -> Uuid {
@@ -151,22 +142,18 @@ pub(super) struct SubscriptionState {
     unpositioned: BTreeSet<TopicPartition>,
     /// When to process partitions again that had an error, or are read from a follower.
     retries: BTreeSet<(Instant, TopicPartition)>,
-    backoff: ExponentialBackoff,
     /// After this time without an error, the backoff starts again with its first value.
     backoff_max: Duration,
-    rng: SmallRng,
 }
 
 impl SubscriptionState {
-    pub(super) fn new(config: &ClientConfig, seed: u64) -> Self {
+    pub(super) fn new(config: &ClientConfig) -> Self {
         Self {
             partitions: BTreeMap::new(),
             changed: BTreeSet::new(),
             unpositioned: BTreeSet::new(),
             retries: BTreeSet::new(),
-            backoff: ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max),
             backoff_max: config.retry_backoff_max,
-            rng: SmallRng::seed_from_u64(seed),
         }
     }
 
@@ -188,8 +175,7 @@ impl SubscriptionState {
             assigned_topic_id: before.map_or(Uuid::ZERO, AssignedPartition::last_topic_id),
             older_epoch_since: None,
             read_replica: None,
-            failures: 0,
-            retry_at: Instant::ORIGIN,
+            retry: RetrySchedule::default(),
             is_paused,
             is_reported: false,
         };
@@ -250,19 +236,23 @@ impl SubscriptionState {
     pub(super) fn advance(&mut self, partition: &TopicPartition, position: FetchPosition) {
         let Some(known) = self.partitions.get_mut(partition) else { return };
         known.position = position;
-        known.failures = 0;
+        known.retry.failures = 0;
         self.changed.insert(partition.clone());
     }
 
     /// Fetches a partition again after the retry backoff, which grows with each consecutive error.
-    pub(super) fn retry_later(&mut self, partition: &TopicPartition, now: Instant) {
+    pub(super) fn retry_later(
+        &mut self,
+        partition: &TopicPartition,
+        backoff: &mut RetryBackoff,
+        now: Instant,
+    ) {
         let Some(known) = self.partitions.get_mut(partition) else { return };
-        if now > known.retry_at + self.backoff_max {
-            known.failures = 0;
+        if now > known.retry.next_at + self.backoff_max {
+            known.retry.failures = 0;
         }
-        known.retry_at = now + self.backoff.after(known.failures, &mut self.rng).max(RETRY_MIN);
-        known.failures = known.failures.saturating_add(1);
-        self.retries.insert((known.retry_at, partition.clone()));
+        known.retry.back_off(backoff, now);
+        self.retries.insert((known.retry.next_at, partition.clone()));
         self.changed.insert(partition.clone());
     }
 
@@ -273,7 +263,7 @@ impl SubscriptionState {
             if partition.topic != *topic {
                 break;
             }
-            known.retry_at = Instant::ORIGIN;
+            known.retry.next_at = Instant::ORIGIN;
             self.changed.insert(partition.clone());
         }
     }
@@ -373,7 +363,7 @@ impl SubscriptionState {
         if let Some(known) = self.partitions.get_mut(partition) {
             known.position = position;
             known.leader_epoch = leader_epoch.max(known.leader_epoch);
-            known.failures = 0;
+            known.retry.failures = 0;
         }
         self.set_state(partition, FetchState::Fetching);
     }
@@ -416,7 +406,7 @@ mod tests {
 
     /// A subscription with partition 0 of topic `t`, at offset 5.
     fn subscription() -> (SubscriptionState, TopicPartition) {
-        let mut subscription = SubscriptionState::new(&ClientConfig::default(), 1);
+        let mut subscription = SubscriptionState::new(&ClientConfig::default());
         let partition = TopicPartition::new("t", 0);
         let start = FetchStart::At(StartAt::Offset(5));
         subscription.apply(&partition, WantedFetch { id: FetchId::default(), start, is_paused: false });
@@ -447,12 +437,13 @@ mod tests {
     fn backoff_of_a_partition_grows_until_records_come() {
         let (mut subscription, partition) = subscription();
         let mut now = Instant::from_millis(10_000);
+        let mut backoff = RetryBackoff::new(Duration::from_millis(100), Duration::from_secs(1), 1);
         let mut pauses = Vec::new();
         for attempt in 0..6 {
             if attempt == 4 {
                 subscription.advance(&partition, FetchPosition::new(6));
             }
-            subscription.retry_later(&partition, now);
+            subscription.retry_later(&partition, &mut backoff, now);
             assert!(!subscription.get(&partition).expect("assigned").is_fetchable(now));
             subscription.take_changed(now);
             let retry_at = subscription.next_retry_at();

@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
-
 use super::{PlannedRequest, RefreshReason, WantedTopics};
-use crate::backoff::ExponentialBackoff;
+use crate::backoff::RetryBackoff;
 use crate::config::ClientConfig;
 use crate::time::Instant;
 
@@ -22,8 +19,7 @@ const NEW_TOPIC_BACKOFFS: [Duration; 4] = [
 /// The times of metadata requests (Kafka: `Metadata.timeToNextUpdate`).
 #[derive(Debug)]
 pub(super) struct RefreshSchedule {
-    backoff: ExponentialBackoff,
-    rng: SmallRng,
+    backoff: RetryBackoff,
     max_age: Duration,
     /// Consecutive failures.
     failures: u32,
@@ -48,8 +44,7 @@ impl RefreshSchedule {
     /// Creates a schedule. The first refresh is due immediately.
     pub(super) fn new(config: &ClientConfig, seed: u64, now: Instant) -> Self {
         Self {
-            backoff: ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max),
-            rng: SmallRng::seed_from_u64(seed),
+            backoff: RetryBackoff::new(config.retry_backoff, config.retry_backoff_max, seed),
             max_age: config.metadata_max_age,
             failures: 0,
             equivalent: 0,
@@ -203,7 +198,7 @@ impl RefreshSchedule {
 
     /// The backoff after `attempts` consecutive failures.
     pub(super) fn backoff_after(&mut self, attempts: u32) -> Duration {
-        self.backoff.after(attempts, &mut self.rng)
+        self.backoff.after(attempts)
     }
 
     /// Allows the next request at this time.

@@ -123,15 +123,10 @@ impl ProducerEngine {
         if config.idempotence && transactions.is_none() {
             engine = engine.with(IdempotenceManager::default());
         }
-        let engine = engine.with(Sender::new(&config, Arc::clone(&accumulator), seed ^ 2));
+        let engine = engine.with(Sender::new(&config, Arc::clone(&accumulator)));
         let engine = match &transactions {
             Some(handle) => engine
-                .with(TransactionManager::new(
-                    &config,
-                    Arc::clone(handle),
-                    Arc::clone(&accumulator),
-                    seed ^ 4,
-                ))
+                .with(TransactionManager::new(&config, Arc::clone(handle), Arc::clone(&accumulator)))
                 .with(MarkerWatch::new(Arc::clone(&accumulator))),
             // Without transactions, no commit reports the failed records.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),

@@ -71,9 +71,9 @@ pub(super) struct ClassicMembership {
 
 /// The requests of a rebalance.
 impl ClassicMembership {
-    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>) -> Self {
         Self {
-            lifecycle: MemberLifecycle::new(config, channel, seed),
+            lifecycle: MemberLifecycle::new(config, channel),
             phase: ClassicPhase::Stable,
             rejoin: None,
             join_reason: "",
@@ -317,10 +317,10 @@ impl ClassicMembership {
     }
 
     /// Sends JoinGroup again. It replaces a failed SyncGroup, too, because a new coordinator may not know the generation.
-    fn repeat_join(&mut self, reason: &'static str, turn: &ConsumerTurn<'_>) {
+    fn repeat_join(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
         self.lifecycle.rebalance.fail(reason, turn);
         self.lifecycle.rebalance.begin(reason, turn);
-        self.lifecycle.retry.back_off_if_repeated(turn.now);
+        self.lifecycle.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
         (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
     }
 

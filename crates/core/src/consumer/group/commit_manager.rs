@@ -10,12 +10,11 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::group_channel::GroupChannel;
 use super::group_requests::is_temporary;
 use super::offset_calls::{CommitCall, OffsetsToCommit, to_commit};
-use super::retry_schedule::RetrySchedule;
 use super::{CommitMode, ConsumerTurn, GroupConfig, GroupMetadata, GroupProtocol};
+use crate::backoff::{RETRY_MIN, RetrySchedule};
 use crate::client::calls::queue_full;
 use crate::client::{CallReceiver, Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
-use crate::consumer::subscription_state::RETRY_MIN;
 use crate::consumer::{ConsumerState, errors};
 use crate::error::Error;
 use crate::invariant::bug;
@@ -87,7 +86,6 @@ impl CommitManager {
         config: &Arc<GroupConfig>,
         channel: &Arc<GroupChannel>,
         new_calls: CallReceiver<CommitCall>,
-        seed: u64,
     ) -> Self {
         Self {
             config: Arc::clone(config),
@@ -95,7 +93,7 @@ impl CommitManager {
             new_calls,
             calls: VecDeque::new(),
             in_flight: None,
-            retry: RetrySchedule::new(&config.consumer.client, seed),
+            retry: RetrySchedule::default(),
             last_error: None,
             auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
             has_requested_metadata: false,
@@ -314,7 +312,7 @@ impl CommitManager {
         failed.for_each(|mut call| call.slot.complete(Err(error.clone())));
         commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
         if is_retriable {
-            self.retry.back_off(turn.now);
+            self.retry.back_off(turn.client.backoff(), turn.now);
             if commit.is_automatic {
                 self.auto_commit_at = turn.now;
             }

@@ -71,7 +71,7 @@ pub(super) struct ConsumerMembership {
 impl ConsumerMembership {
     pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
         Self {
-            lifecycle: MemberLifecycle::new(config, channel, seed),
+            lifecycle: MemberLifecycle::new(config, channel),
             member_id: Uuid(SmallRng::seed_from_u64(seed).random()).to_string(),
             reconciliation: Reconciliation::default(),
             unsent: UnsentFields::ALL,
@@ -179,14 +179,14 @@ impl ConsumerMembership {
             }
             code if code.is_retriable() => {
                 turn.client.note_coordinator_error(&self.lifecycle.coordinator, code);
-                self.repeat_heartbeat(code.is_stale_coordinator(), turn.now);
+                self.repeat_heartbeat(code.is_stale_coordinator(), turn);
             }
             // One topic makes the whole heartbeat fail. The metadata shows which one, and the next heartbeat leaves it out.
             code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED
                 if self.lifecycle.retry.failures < DENIED_HEARTBEATS_MAX =>
             {
                 turn.client.metadata.request_update(RefreshReason::Stale(code));
-                self.repeat_heartbeat(false, turn.now);
+                self.repeat_heartbeat(false, turn);
             }
             code => {
                 self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn)
@@ -194,12 +194,12 @@ impl ConsumerMembership {
         }
     }
 
-    fn repeat_heartbeat(&mut self, may_have_moved: bool, now: Instant) {
+    fn repeat_heartbeat(&mut self, may_have_moved: bool, turn: &mut ConsumerTurn<'_>) {
         self.unsent = UnsentFields::ALL;
         if may_have_moved {
-            self.lifecycle.retry.back_off_if_repeated(now);
+            self.lifecycle.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
         } else {
-            self.lifecycle.retry.back_off(now);
+            self.lifecycle.retry.back_off(turn.client.backoff(), turn.now);
         }
     }
 }
@@ -258,7 +258,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
             Err(failure) if is_temporary(&failure) => {
                 tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer to a heartbeat");
                 self.sends_all_until = turn.now + LATE_HEARTBEAT_TIMEOUT;
-                self.repeat_heartbeat(true, turn.now);
+                self.repeat_heartbeat(true, turn);
             }
             Err(failure) => self.lifecycle.fail(self.lifecycle.failure(failure), turn),
         }

@@ -73,11 +73,11 @@ impl ConsumerEngine {
             let (commits, new_commits) = CallQueue::new(consumer.client().signal());
             let (lookups, new_lookups) = CallQueue::new(consumer.client().signal());
             let engine = engine
-                .with(CommitManager::new(&config, &channel, new_commits, seed ^ 8))
-                .with(OffsetFetchManager::new(&config, new_lookups, seed ^ 9));
+                .with(CommitManager::new(&config, &channel, new_commits))
+                .with(OffsetFetchManager::new(&config, new_lookups));
             let engine = match config.protocol {
-                GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel, seed ^ 7)),
-                GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed ^ 7)),
+                GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel)),
+                GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed)),
             };
             (engine, GroupHandle { consumer, channel, commits, lookups, config: Arc::clone(&config) })
         })

@@ -8,9 +8,9 @@ use super::group_channel::GroupChannel;
 use super::member_session::MemberSession;
 use super::owned_partitions::OwnedPartitions;
 use super::rebalance_metrics::RebalanceMetrics;
-use super::retry_schedule::RetrySchedule;
 use super::subscribed_topics::SubscribedTopics;
 use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation};
+use crate::backoff::RetrySchedule;
 use crate::client::{Completion, Target, UnsentRequest};
 use crate::consumer::errors;
 use crate::error::Error;
@@ -62,14 +62,14 @@ pub(super) struct MemberLifecycle {
 }
 
 impl MemberLifecycle {
-    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>, seed: u64) -> Self {
+    pub(super) fn new(config: &Arc<GroupConfig>, channel: &Arc<GroupChannel>) -> Self {
         Self {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
             coordinator: config.coordinator(),
             topics: SubscribedTopics::new(config, channel),
             owned: OwnedPartitions::new(config, channel),
-            retry: RetrySchedule::new(&config.consumer.client, seed),
+            retry: RetrySchedule::default(),
             rebalance: RebalanceMetrics::default(),
             presence: MemberPresence::Outside,
             session: MemberSession::default(),
@@ -209,7 +209,7 @@ impl MemberLifecycle {
     /// Ends the membership, and returns the error from the next poll.
     pub(super) fn fail(&mut self, error: Error, turn: &mut ConsumerTurn<'_>) {
         self.end(turn);
-        self.retry.back_off(turn.now);
+        self.retry.back_off(turn.client.backoff(), turn.now);
         if error.is_fatal() {
             self.presence = MemberPresence::Ended;
         }

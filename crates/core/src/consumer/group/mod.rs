@@ -24,7 +24,6 @@
 //! | `commit_manager.rs` | `CommitManager`: the manager that commits offsets |
 //! | `offset_fetch_manager.rs` | `OffsetFetchManager`: the manager that fetches committed offsets |
 //! | `transact_loop.rs` | [`TransactLoop`]: commits offsets in the transactions of a producer |
-//! | `retry_schedule.rs` | `RetrySchedule`: the backoff of a manager |
 //! | `consumer_protocol.rs` | the messages that members exchange through the coordinator |
 //! | `group_requests.rs` | requests whose fields depend on their version |
 //! | `group_config.rs` | settings |
@@ -49,7 +48,6 @@ mod owned_partitions;
 mod partition_readers;
 mod rebalance_metrics;
 mod reconciliation;
-mod retry_schedule;
 mod subscribed_topics;
 mod topic_selection;
 mod transact_loop;
@@ -63,7 +61,6 @@ pub(super) use group_requests::{is_temporary, to_millis};
 pub use member_state::GroupMetadata;
 pub(super) use member_state::MemberState;
 pub use offset_calls::{CommitMode, CommitScope, OffsetsByPartition, RecordOffsets};
-pub(super) use retry_schedule::RetrySchedule;
 pub use topic_selection::{TopicFilter, TopicSelection};
 pub use transact_loop::TransactLoop;
 

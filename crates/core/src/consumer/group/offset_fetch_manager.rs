@@ -7,8 +7,8 @@ use milena_protocol::messages::OffsetFetchRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::offset_calls::CommittedCall;
-use super::retry_schedule::RetrySchedule;
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
+use crate::backoff::RetrySchedule;
 use crate::client::{CallReceiver, Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
 use crate::consumer::{ConsumerState, FetchId, FetchState, errors};
@@ -40,13 +40,13 @@ pub(super) struct OffsetFetchManager {
 }
 
 impl OffsetFetchManager {
-    pub(super) fn new(config: &Arc<GroupConfig>, new_calls: CallReceiver<CommittedCall>, seed: u64) -> Self {
+    pub(super) fn new(config: &Arc<GroupConfig>, new_calls: CallReceiver<CommittedCall>) -> Self {
         Self {
             config: Arc::clone(config),
             new_calls,
             lookup: None,
             failed: BTreeSet::new(),
-            retry: RetrySchedule::new(&config.consumer.client, seed),
+            retry: RetrySchedule::default(),
             calls: BTreeMap::new(),
         }
     }
@@ -110,7 +110,7 @@ impl OffsetFetchManager {
         if self.failed.is_empty() {
             self.retry.reset();
         } else {
-            self.retry.back_off(turn.now);
+            self.retry.back_off(turn.client.backoff(), turn.now);
         }
     }
 

@@ -8,8 +8,6 @@ use bytes::Bytes;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::share_fetch_response::PartitionData;
 use milena_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
-use rand::rngs::SmallRng;
-use rand::{RngExt, SeedableRng};
 
 use super::acknowledgements::Acknowledgement;
 use super::acquired_batches::AcquiredBatches;
@@ -18,10 +16,10 @@ use super::locked_record::{LockPeriod, PartitionKey};
 use super::share_buffer::{ShareState, ShareTurn};
 use super::share_response::{ShareResponse, ends_locks, ends_session};
 use super::share_session::{SessionRequest, ShareSession};
+use crate::backoff::RetrySchedule;
 use crate::client::{Completion, RequestManager};
 use crate::cluster::{Node, NodeId, TopicPartition};
 use crate::consumer::errors;
-use crate::consumer::group::RetrySchedule;
 use crate::consumer::offset_query::is_retriable_failure;
 use crate::consumer::shared_response::COPIED_SLICE_MAX;
 use crate::error::Error;
@@ -47,18 +45,16 @@ pub(super) struct ShareFetcher {
     retry_timers: BTreeSet<(Instant, PartitionKey)>,
     lock_timeout: Duration,
     is_closing: bool,
-    rng: SmallRng,
 }
 
 impl ShareFetcher {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             sessions: BTreeMap::new(),
             retries: BTreeMap::new(),
             retry_timers: BTreeSet::new(),
             lock_timeout: ASSUMED_LOCK_TIMEOUT,
             is_closing: false,
-            rng: SmallRng::seed_from_u64(seed),
         }
     }
 
@@ -72,8 +68,7 @@ impl ShareFetcher {
             leader =
                 cluster.topic_name(key.0).and_then(|topic| cluster.leader(topic, key.1)).map(|node| node.id);
             if let Some(id) = leader {
-                let config = &turn.state.config.consumer.client;
-                self.sessions.entry(id).or_insert_with(|| ShareSession::new(id, config, self.rng.random()));
+                self.sessions.entry(id).or_insert_with(|| ShareSession::new(id));
             } else {
                 turn.client.metadata.request_update(RefreshReason::Missing);
                 self.back_off(key, turn);
@@ -82,10 +77,9 @@ impl ShareFetcher {
         self.sessions.iter_mut().for_each(|(id, session)| session.set_wanted(key, leader == Some(*id)));
     }
 
-    fn back_off(&mut self, key: PartitionKey, turn: &ShareTurn<'_>) {
-        let config = &turn.state.config.consumer.client;
-        let retry = self.retries.entry(key).or_insert_with(|| RetrySchedule::new(config, self.rng.random()));
-        retry.back_off(turn.now);
+    fn back_off(&mut self, key: PartitionKey, turn: &mut ShareTurn<'_>) {
+        let retry = self.retries.entry(key).or_default();
+        retry.back_off(turn.client.backoff(), turn.now);
         self.retry_timers.insert((retry.next_at, key));
     }
 
@@ -219,12 +213,12 @@ fn handle_failure(
 ) {
     let is_fetch = request.changes.is_some();
     if is_fetch {
-        session.fetch_retry.back_off(turn.now);
+        session.fetch_retry.back_off(turn.client.backoff(), turn.now);
     }
     let may_pass = match &result {
         Ok(code) if code.is_retriable() && session.is_open() && !ends_session(*code) => {
             session.advance(request.changes);
-            session.acknowledge_retry.back_off(turn.now);
+            session.acknowledge_retry.back_off(turn.client.backoff(), turn.now);
             session.queue.splice(..0, request.acknowledgements);
             return;
         }
@@ -255,7 +249,7 @@ fn handle_acknowledged(
     acknowledgements: Vec<Acknowledgement>,
     code_of: impl Fn(PartitionKey) -> Option<ErrorCode>,
     period: LockPeriod,
-    turn: &ShareTurn<'_>,
+    turn: &mut ShareTurn<'_>,
 ) {
     let (mut ends, mut repeated) = (Vec::new(), Vec::new());
     for one in acknowledgements {
@@ -270,7 +264,7 @@ fn handle_acknowledged(
         }
     }
     if !repeated.is_empty() {
-        session.acknowledge_retry.back_off(turn.now);
+        session.acknowledge_retry.back_off(turn.client.backoff(), turn.now);
         session.queue.splice(..0, repeated);
     } else if !ends.is_empty() {
         session.acknowledge_retry.reset();

@@ -49,10 +49,12 @@ impl ShareEngine {
         ] {
             client.metrics().lock().describe_client(name, value);
         }
-        let engine = engine
-            .with(ShareFetcher::new(seed ^ 5))
-            .with(ShareMembership::new(&config, seed ^ 6))
-            .with_metrics(MetricsRole::ShareConsumer, common, seed, |_| {});
+        let engine = engine.with(ShareFetcher::new()).with(ShareMembership::new(&config)).with_metrics(
+            MetricsRole::ShareConsumer,
+            common,
+            seed,
+            |_| {},
+        );
         (engine, ShareHandle { client, config, buffer })
     }
 }

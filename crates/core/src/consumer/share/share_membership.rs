@@ -12,9 +12,10 @@ use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatR
 use super::locked_record::PartitionKey;
 use super::share_buffer::{SharePhase, ShareState, ShareTurn};
 use super::share_config::ShareConfig;
+use crate::backoff::RetrySchedule;
 use crate::client::{Completion, RequestManager, Target, UnsentRequest};
 use crate::consumer::errors;
-use crate::consumer::group::{RetrySchedule, is_temporary};
+use crate::consumer::group::is_temporary;
 use crate::consumer::missing_topics::{MissingTopics, refused_topics};
 use crate::error::Error;
 use crate::metrics::SensorId;
@@ -51,7 +52,7 @@ pub(super) struct ShareMembership {
 }
 
 impl ShareMembership {
-    pub(super) fn new(config: &ShareConfig, seed: u64) -> Self {
+    pub(super) fn new(config: &ShareConfig) -> Self {
         Self {
             coordinator: Target::group_coordinator(&config.group_id),
             epoch: None,
@@ -62,7 +63,7 @@ impl ShareMembership {
             heartbeat_at: Instant::ORIGIN,
             interval: FIRST_INTERVAL,
             leaving: None,
-            retry: RetrySchedule::new(&config.consumer.client, seed),
+            retry: RetrySchedule::default(),
         }
     }
 
@@ -146,19 +147,19 @@ impl ShareMembership {
             }
             code if code.is_retriable() => {
                 turn.client.note_coordinator_error(&self.coordinator, code);
-                self.retry.back_off_if_repeated(turn.now);
+                self.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
             }
             code => self.refuse(code, response.error_message.as_deref(), turn),
         }
     }
 
-    fn refuse(&mut self, code: ErrorCode, message: Option<&str>, turn: &ShareTurn<'_>) {
+    fn refuse(&mut self, code: ErrorCode, message: Option<&str>, turn: &mut ShareTurn<'_>) {
         self.fail(errors::share_member_refused(&turn.state.config.group_id, code, message), turn);
     }
 
     /// Ends the membership until the next poll.
-    fn fail(&mut self, error: Error, turn: &ShareTurn<'_>) {
-        self.retry.back_off(turn.now);
+    fn fail(&mut self, error: Error, turn: &mut ShareTurn<'_>) {
+        self.retry.back_off(turn.client.backoff(), turn.now);
         turn.state.publish(|buffer| {
             buffer.report(error);
             buffer.enter(SharePhase::Idle);
@@ -241,7 +242,7 @@ impl RequestManager<ShareState> for ShareMembership {
                 Ok(response) => self.handle_heartbeat(response, turn),
                 Err(failure) if is_temporary(&failure) => {
                     tracing::warn!(group = turn.state.config.group_id, %failure, "no answer to a heartbeat");
-                    self.retry.back_off_if_repeated(turn.now);
+                    self.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
                 }
                 Err(failure @ RequestFailure::UnsupportedVersion { .. }) => {
                     self.refuse(ErrorCode::UNSUPPORTED_VERSION, Some(&failure.to_string()), turn);

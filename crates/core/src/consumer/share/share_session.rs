@@ -14,9 +14,9 @@ use super::acknowledgements::Acknowledgement;
 use super::locked_record::{LockSource, PartitionKey};
 use super::share_buffer::ShareTurn;
 use super::share_config::AcquireMode;
+use crate::backoff::RetrySchedule;
 use crate::cluster::{Cluster, NodeId, TopicPartition};
-use crate::config::ClientConfig;
-use crate::consumer::group::{RetrySchedule, to_millis};
+use crate::consumer::group::to_millis;
 use crate::error::Error;
 use crate::metrics::SensorId;
 use crate::network::{ClientRequest, Lane, NodeLane, RequestFailure, RequestToken, Versioned};
@@ -73,7 +73,7 @@ pub(super) struct ShareSession {
 }
 
 impl ShareSession {
-    pub(super) fn new(node: NodeId, config: &ClientConfig, seed: u64) -> Self {
+    pub(super) fn new(node: NodeId) -> Self {
         Self {
             lane: (node, Lane::Share).into(),
             epoch: OPENING,
@@ -83,8 +83,8 @@ impl ShareSession {
             queue: Vec::new(),
             in_flight: None,
             last_fetch: LastFetch::default(),
-            fetch_retry: RetrySchedule::new(config, seed),
-            acknowledge_retry: RetrySchedule::new(config, !seed),
+            fetch_retry: RetrySchedule::default(),
+            acknowledge_retry: RetrySchedule::default(),
         }
     }
 

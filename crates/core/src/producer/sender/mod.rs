@@ -17,8 +17,6 @@ use std::time::Duration;
 
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::buffer_pool::QueueId;
 use super::completion::Outcome;
@@ -29,7 +27,6 @@ use super::producer_state::ProducerState;
 use super::size_limits::SizeLimits;
 use super::{AppendError, ProduceError, RecordAccumulator};
 use crate::authentication::AuthenticationFailure;
-use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::config::{Acks, ProducerConfig};
 use crate::engine::Job;
@@ -107,8 +104,6 @@ struct SentTopic {
 pub struct Sender {
     settings: Settings,
     accumulator: Arc<RecordAccumulator>,
-    backoff: ExponentialBackoff,
-    rng: SmallRng,
     partitions: Partitions,
     /// The partitions with batches that are queued, waiting, being compressed or in flight, in the order in which they became active.
     active: Vec<QueueId>,
@@ -136,10 +131,9 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Creates a sender for the batches of `accumulator`. `seed` determines the jitter.
-    pub fn new(config: &ProducerConfig, accumulator: Arc<RecordAccumulator>, seed: u64) -> Self {
+    /// Creates a sender for the batches of `accumulator`.
+    pub fn new(config: &ProducerConfig, accumulator: Arc<RecordAccumulator>) -> Self {
         let client = &config.client;
-        let backoff = ExponentialBackoff::new(client.retry_backoff, client.retry_backoff_max);
         Self {
             settings: Settings {
                 acks: config.acks,
@@ -163,8 +157,6 @@ impl Sender {
                 availability_timeout: config.partitioner_availability_timeout,
             },
             accumulator,
-            backoff,
-            rng: SmallRng::seed_from_u64(seed),
             partitions: Partitions::default(),
             active: Vec::new(),
             arrivals: Vec::new(),

@@ -8,8 +8,6 @@ use foldhash::fast::FixedState;
 use milena_protocol::messages::produce_response::NodeEndpoint;
 use milena_protocol::messages::{PartitionProduceResponse, ProduceRequest};
 use milena_protocol::{ErrorCode, Uuid};
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic};
 use crate::cluster::Node;
@@ -100,7 +98,7 @@ impl Sender {
         turn: &mut ProducerTurn<'_>,
     ) {
         // Use the same jitter for all batches of the request, so that they are sent again in one request.
-        self.rng = SmallRng::from_rng(&mut self.rng);
+        turn.client.backoff().change_jitter();
         let answer = match result {
             Ok(_) if self.settings.acks == Acks::None => {
                 Answer::Written { base_offset: None, log_append_time: None }
@@ -422,18 +420,18 @@ impl Sender {
         let now = turn.now;
         let Some(partition) = self.partitions.expected_mut(id) else { return };
         // The clone gives all batches of a request the same jitter, see `handle_produce`.
-        let mut rng = self.rng.clone();
+        let mut backoff = turn.client.backoff().clone();
         match verdict {
             // `expire` enforces delivery.timeout.ms (accumulator_27).
             Verdict::Retry => {
-                let wait = self.backoff.after(batch.attempts.saturating_sub(1), &mut rng);
+                let wait = backoff.after(batch.attempts.saturating_sub(1));
                 batch.retry_at = now + wait;
                 partition.requeue(batch);
             }
             Verdict::RetryNewPartition => {
                 let retries = batch.attempts.saturating_sub(1);
                 let early = NEW_PARTITION_BACKOFF * 2_u32.saturating_pow(retries);
-                batch.retry_at = now + self.backoff.after(retries, &mut rng).min(early);
+                batch.retry_at = now + backoff.after(retries).min(early);
                 partition.requeue(batch);
             }
             Verdict::RetrySoon => {
@@ -447,7 +445,7 @@ impl Sender {
             Verdict::Renumber => {
                 // The first time without backoff. Then with backoff, to protect a broker that rejects every sequence.
                 let again = batch.attempts.checked_sub(2);
-                let wait = again.map(|attempts| self.backoff.after(attempts, &mut rng));
+                let wait = again.map(|attempts| backoff.after(attempts));
                 batch.retry_at = now + wait.unwrap_or_default();
                 partition.sequence.break_off();
                 partition.requeue(batch);

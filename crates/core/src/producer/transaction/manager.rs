@@ -5,14 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::{ApiKey, ErrorCode};
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
 
 use super::error::is_always_fatal;
 use super::requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported};
 use super::state::{TransactionCalls, TransactionPhase as Phase};
 use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
-use crate::backoff::ExponentialBackoff;
 use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
 use crate::config::ProducerConfig;
 use crate::network::{
@@ -55,8 +52,6 @@ pub(in crate::producer) struct TransactionManager {
     accepted_offsets: Vec<Arc<TransactionOffsets>>,
     request: Option<(RequestToken, TxnRequest)>,
     failed: FailedAttempts,
-    backoff: ExponentialBackoff,
-    rng: SmallRng,
 }
 
 impl TransactionManager {
@@ -64,7 +59,6 @@ impl TransactionManager {
         config: &ProducerConfig,
         handle: Arc<TransactionHandle>,
         accumulator: Arc<RecordAccumulator>,
-        seed: u64,
     ) -> Self {
         Self {
             handle,
@@ -76,8 +70,6 @@ impl TransactionManager {
             accepted_offsets: Vec::new(),
             request: None,
             failed: FailedAttempts::default(),
-            backoff: ExponentialBackoff::new(config.client.retry_backoff, config.client.retry_backoff_max),
-            rng: SmallRng::seed_from_u64(seed),
         }
     }
 
@@ -301,7 +293,7 @@ impl TransactionManager {
                 turn.client.note_coordinator_error(&request.target(settings), code);
                 let is_busy =
                     code == ErrorCode::CONCURRENT_TRANSACTIONS && self.failed.count < CONCURRENT_RETRIES;
-                self.retry(is_busy.then_some(CONCURRENT_BACKOFF), failure.text, turn.now);
+                self.retry(is_busy.then_some(CONCURRENT_BACKOFF), failure.text, turn);
             }
             ErrorEffect::Abortable => self.fail_transaction(failure, turn),
             ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => self.handle.update(|calls| {
@@ -342,15 +334,15 @@ impl TransactionManager {
                 }
             }
         };
-        self.retry(pause, failure.to_string().into(), turn.now);
+        self.retry(pause, failure.to_string().into(), turn);
     }
 
     /// Delays the next request by `pause`, or else by the usual backoff.
-    fn retry(&mut self, pause: Option<Duration>, error: Arc<str>, now: Instant) {
+    fn retry(&mut self, pause: Option<Duration>, error: Arc<str>, turn: &mut ProducerTurn<'_>) {
         tracing::debug!(%error, "repeating a request of the transaction");
-        let pause = pause.unwrap_or_else(|| self.backoff.after(self.failed.count, &mut self.rng));
+        let pause = pause.unwrap_or_else(|| turn.client.backoff().after(self.failed.count));
         let count = self.failed.count.saturating_add(1);
-        self.failed = FailedAttempts { count, retry_at: now + pause, last_error: Some(error) };
+        self.failed = FailedAttempts { count, retry_at: turn.now + pause, last_error: Some(error) };
     }
 
     /// Describes the coordinator that the manager waits for.
