@@ -1,7 +1,11 @@
-//! The records of a partition in a fetch response.
+//! [`FetchedBatches`]: the records of a partition in a fetch response, the poll that returned them, and the memory that they hold.
+//!
+//! Batches are slices of their response, which is freed with the last of them. The limits for memory count only the slices. So small
+//! slices are copied at once, and the [`ResponseCompactor`] copies the others when most of their response has been read. At full speed,
+//! the large ones are not copied (consumer_94).
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use milena_protocol::Uuid;
@@ -11,9 +15,8 @@ use milena_protocol::records::{
 };
 use parking_lot::Mutex;
 
-use super::shared_response::{COPIED_SLICE_MAX, SharedResponse};
-use super::{BatchOrigin, ConsumerConfig, FetchPosition, FetchStart, RecordOrigin};
-use crate::cluster::TopicPartition;
+use super::{ConsumerConfig, FetchId, FetchPosition, FetchStart};
+use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
 
 /// The maximum size of a decompressed batch in bytes.
@@ -320,6 +323,116 @@ fn is_visible(batch: &RecordBatch, aborted: &mut BTreeSet<i64>) -> bool {
         return false;
     }
     !(header.attributes.is_transactional() && aborted.contains(&header.producer_id))
+}
+
+/// The poll that has returned some batches. The application decodes records only after the poll has moved the position.
+#[derive(Clone, Debug, Default)]
+pub struct BatchOrigin {
+    pub(super) buffer: Option<Weak<dyn StopPartition>>,
+    pub(super) id: FetchId,
+}
+
+/// The topic and the assignment from which a record was read. The default is that of an offset without a record.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RecordOrigin {
+    pub(super) topic_id: Uuid,
+    pub(super) id: FetchId,
+}
+
+impl RecordOrigin {
+    pub(super) fn is_known(self) -> bool {
+        self.id != FetchId::default()
+    }
+}
+
+/// All origins are equal, so that a record equals the same record from another poll or consumer.
+impl PartialEq for RecordOrigin {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for RecordOrigin {}
+
+/// The consumer's buffer. It holds the batches, so they know it only by this trait.
+pub(super) trait StopPartition: Send + Sync {
+    fn stop_at(&self, id: FetchId, partition: &TopicPartition, offset: i64);
+}
+
+impl BatchOrigin {
+    /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (consumer_27).
+    ///
+    /// Does nothing if the partition has had a seek or a new assignment since the poll.
+    pub fn stop_at(&self, partition: &TopicPartition, offset: i64) {
+        if let Some(buffer) = self.buffer.as_ref().and_then(Weak::upgrade) {
+            buffer.stop_at(self.id, partition, offset);
+        }
+    }
+}
+
+/// The batches of a partition are copied at once up to this size. That costs little beside the other work for a partition.
+pub(super) const COPIED_SLICE_MAX: usize = 4 << 10;
+
+/// A fetch response whose memory the batches of its partitions share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SharedResponse {
+    /// Counts the responses of a consumer, from 1.
+    pub(super) number: u64,
+    pub(super) node: NodeId,
+    pub(super) size: usize,
+}
+
+/// A search visits all partitions. So it waits until this many bytes for each partition were received.
+const SEARCH_BYTES_PER_PARTITION: usize = 1 << 10;
+
+/// Decides when a holder of unread batches searches for [`SparseResponses`].
+#[derive(Debug, Default)]
+pub struct ResponseCompactor {
+    newest_number: u64,
+    /// The size of the responses since the last search.
+    received_bytes: usize,
+}
+
+impl ResponseCompactor {
+    /// Returns whether to search before `next` is queued. A search in the middle of a response would take that for a sparse one.
+    pub fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
+        let Some(response) = next.response.filter(|response| response.number > self.newest_number) else {
+            return false;
+        };
+        self.newest_number = response.number;
+        self.received_bytes += response.size;
+        let is_due = self.received_bytes / SEARCH_BYTES_PER_PARTITION >= partitions;
+        if is_due {
+            self.received_bytes = 0;
+        }
+        is_due
+    }
+}
+
+/// The responses of which less than half is still needed.
+#[derive(Debug)]
+pub struct SparseResponses(BTreeSet<SharedResponse>);
+
+impl SparseResponses {
+    /// Searches all batches of a holder. Leaves out the newest such response of each broker: the application may be reading it.
+    pub fn find<'a>(held: impl Iterator<Item = &'a FetchedBatches>) -> Self {
+        let mut needed: BTreeMap<SharedResponse, usize> = BTreeMap::new();
+        for (response, size) in held.filter_map(|fetched| Some((fetched.response?, fetched.size))) {
+            *needed.entry(response).or_default() += size;
+        }
+        let sparse = needed.into_iter().rev().filter(|(response, bytes)| *bytes < response.size / 2);
+        let mut nodes = BTreeSet::new();
+        Self(sparse.map(|(response, _)| response).filter(|response| !nodes.insert(response.node)).collect())
+    }
+
+    /// Copies batches if they are part of such a response. Returns whether they were.
+    pub fn release(&self, fetched: &mut FetchedBatches) -> bool {
+        let is_sparse = fetched.response.is_some_and(|response| self.0.contains(&response));
+        if is_sparse {
+            fetched.leave_response();
+        }
+        is_sparse
+    }
 }
 
 #[cfg(test)]

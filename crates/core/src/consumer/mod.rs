@@ -2,26 +2,10 @@
 //!
 //! Kafka: `AsyncKafkaConsumer` with its request managers. Members of a group have additional managers, see [`group`].
 //!
-//! | file | what it is |
-//! |---|---|
-//! | `consumer_handle.rs` | [`ConsumerHandle`]: the application's handle |
-//! | `fetch_buffer/` | `FetchBuffer`: the application's partitions, with their unread records and positions |
-//! | `fetched_batches.rs` | [`FetchedBatches`]: the batches of one partition from one fetch |
-//! | `batch_origin.rs` | [`BatchOrigin`]: the way back from polled batches to their consumer |
-//! | `response_compactor.rs` | [`ResponseCompactor`]: frees responses of which little is unread |
-//! | `start_at.rs` | [`StartAt`]: where to start reading a partition, and how to look up that offset |
-//! | `subscription_state.rs` | `SubscriptionState`: the assigned partitions and their positions |
-//! | `fetcher.rs` | `Fetcher`: the manager that sends Fetch |
-//! | `fetch_metrics.rs` | the metrics of fetches and polls |
-//! | `missing_topics.rs` | `MissingTopics`: assigned topics that do not exist |
-//! | `fetch_session_handler.rs` | `FetchSessionHandler`: fetch sessions (KIP-227) |
-//! | `offsets_manager.rs` | `OffsetsManager`: the manager that sends ListOffsets and OffsetForLeaderEpoch |
-//! | `offset_query.rs` | `OffsetQuery`: looks up offsets with one request per leader, and retries |
-//! | `group/` | members of consumer groups |
-//! | `share/` | members of share groups |
-//! | `config.rs`, `errors.rs` | settings and errors |
+//! Start with [`ConsumerHandle`]. The application changes its partitions in the `FetchBuffer`, and takes its records from there. The
+//! driver follows in the `SubscriptionState`: the `OffsetsManager` finds and validates the position of each partition, and the `Fetcher`
+//! then fills the buffer. Members of share groups have a buffer and managers of their own, see [`share`].
 
-mod batch_origin;
 mod config;
 mod consumer_handle;
 pub(crate) mod errors;
@@ -34,21 +18,20 @@ pub mod group;
 mod missing_topics;
 mod offset_query;
 mod offsets_manager;
-mod response_compactor;
 pub mod share;
-mod shared_response;
 mod start_at;
 mod subscription_state;
 
 use std::sync::Arc;
 
 pub use crate::requests::OffsetAndTimestamp;
-pub use batch_origin::{BatchOrigin, RecordOrigin};
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use fetch_buffer::FetchOutcome;
-pub use fetched_batches::{Bookmark, DECOMPRESSED_MAX, FetchedBatches, leader_epoch_of};
-pub use response_compactor::{ResponseCompactor, SparseResponses};
+pub use fetched_batches::{
+    BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, ResponseCompactor,
+    SparseResponses, leader_epoch_of,
+};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
 use crate::client::{CallQueue, ClientEngine};

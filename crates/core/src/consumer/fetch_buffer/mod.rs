@@ -3,14 +3,8 @@
 //! The application changes its partitions here, so a seek or a pause takes effect at once. The driver follows with
 //! [`FetchBuffer::take_changes`].
 //!
-//! | file | what it is |
-//! |---|---|
-//! | `buffered_partition.rs` | `BufferedPartition`: the state of one partition |
-//! | `assignment.rs` | assign, revoke, seek and pause |
-//! | `filling.rs` | the driver adds records, within the limits for memory |
-//! | `reading.rs` | the application takes records |
-//! | `positions.rs` | the positions, and which records are handled |
-//! | `unsaved_starts.rs` | the start positions that a transaction must commit |
+//! Start with `BufferedPartition`. The driver adds records to it (`filling`), the application takes them (`reading`), and commits ask
+//! which of them are handled (`positions`).
 
 mod assignment;
 mod buffered_partition;
@@ -19,7 +13,6 @@ mod positions;
 mod reading;
 #[cfg(test)]
 mod tests;
-mod unsaved_starts;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

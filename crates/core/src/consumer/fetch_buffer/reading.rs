@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, Received, UnreadRecords};
 use super::{BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED};
 use crate::cluster::{NodeId, TopicPartition};
-use crate::consumer::batch_origin::StopPartition;
+use crate::consumer::fetched_batches::StopPartition;
 use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchedBatches};
 use crate::error::Error;
 use crate::invariant::bug;

@@ -6,8 +6,8 @@ use milena_protocol::Uuid;
 use milena_protocol::messages::fetch_response::PartitionData;
 
 use super::*;
+use crate::consumer::fetched_batches::SharedResponse;
 use crate::consumer::fetched_batches::tests::batch_at;
-use crate::consumer::shared_response::SharedResponse;
 use crate::consumer::{BatchOrigin, FetchPosition, RecordOrigin, StartAt, errors};
 use crate::error::ErrorKind;
 use crate::signal::Signal;

@@ -2,28 +2,31 @@
 //!
 //! Kafka: `ConsumerCoordinator`, `AbstractCoordinator`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::ErrorCode;
+use bytes::Bytes;
+use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
 use milena_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
+use milena_protocol::{DecodeError, EncodeError, ErrorCode};
 
 use super::group_channel::GroupChannel;
-use super::group_leader::GroupLeader;
-use super::group_requests::{LeaveGroup, is_temporary, reason, to_millis};
-use super::heartbeats::Heartbeats;
+use super::group_requests::{Heartbeats, LeaveGroup, is_temporary, reason, to_millis};
 use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
-use super::{Assignor, ConsumerTurn, GroupConfig, GroupMember, decode_assignment, encode_subscription};
+use super::{
+    AssignableTopics, Assignor, ConsumerTurn, GroupConfig, GroupMember, decode_assignment,
+    decode_subscription, encode_assignment, encode_subscription,
+};
 use crate::client::{Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
 use crate::consumer::ConsumerState;
 use crate::error::Error;
 use crate::invariant::bug;
-use crate::metadata::MetadataChange;
+use crate::metadata::{Metadata, MetadataChange};
 use crate::network::{Lane, OutboundRequest, RequestFailure, RequestToken};
 use crate::time::Instant;
 
@@ -469,5 +472,74 @@ impl RequestManager<ConsumerState> for ClassicMembership {
             self.leave("the consumer is closed", turn);
         }
         self.lifecycle.leaving.is_none()
+    }
+}
+
+/// The members of a generation, as its leader sees them.
+#[derive(Debug)]
+struct GroupLeader {
+    assignor: Assignor,
+    members: Vec<GroupMember>,
+    topics: BTreeSet<Arc<str>>,
+    /// Whether the coordinator keeps the old assignment, because a static leader has joined again (KIP-814). The
+    /// leader then only watches for changed topics.
+    skips_assignment: bool,
+    /// The partitions and racks that the assignment is based on. When they change, the group must rebalance.
+    assigned_for: AssignableTopics,
+}
+
+impl GroupLeader {
+    /// Reads the members' subscriptions.
+    fn new(assignor: Assignor, response: JoinGroupResponse) -> Result<Self, DecodeError> {
+        let member = |member: JoinGroupResponseMember| {
+            decode_subscription(member.member_id, member.group_instance_id, &member.metadata, assignor)
+        };
+        let members = response.members.into_iter().map(member).collect::<Result<Vec<_>, _>>()?;
+        let topics = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();
+        let assigned_for = AssignableTopics::default();
+        Ok(Self { assignor, members, topics, skips_assignment: response.skip_assignment, assigned_for })
+    }
+
+    /// Requests the metadata of all topics of the group. Returns false while the metadata of a topic is missing.
+    fn want_topics(&self, metadata: &mut Metadata, now: Instant) -> bool {
+        let mut are_known = true;
+        for topic in &self.topics {
+            if let Some(known) = metadata.cluster().topic(topic) {
+                known.touch(now);
+            } else if metadata.topic_error(topic).is_none() {
+                metadata.add_topic(topic, now);
+                are_known = false;
+            }
+        }
+        are_known
+    }
+
+    /// Assigns the partitions that are in the metadata now.
+    fn assign(&mut self, metadata: &Metadata) -> Result<Vec<SyncGroupRequestAssignment>, EncodeError> {
+        self.assigned_for = AssignableTopics::of(&self.topics, metadata.cluster());
+        if self.skips_assignment {
+            return Ok(Vec::new());
+        }
+        let assigned: BTreeMap<_, _> = self.assignor.assign(&self.members, &self.assigned_for);
+        let encode = |(member_id, partitions): (String, Vec<_>)| {
+            let assignment: Bytes = encode_assignment(&partitions)?;
+            Ok(SyncGroupRequestAssignment { member_id, assignment })
+        };
+        assigned.into_iter().map(encode).collect()
+    }
+
+    /// Whether partitions, or the racks of their replicas, have changed since the assignment (KIP-881). Racks count only if a
+    /// member has one.
+    fn is_outdated(&self, metadata: &Metadata) -> bool {
+        // During a rebootstrap, the brokers and their racks are unknown.
+        if metadata.cluster().is_bootstrap() {
+            return false;
+        }
+        let current = AssignableTopics::of(&self.topics, metadata.cluster());
+        if self.members.iter().any(|member| member.rack.is_some()) {
+            current != self.assigned_for
+        } else {
+            !current.partitions().eq(self.assigned_for.partitions())
+        }
     }
 }

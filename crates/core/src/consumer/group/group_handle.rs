@@ -6,12 +6,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::classic_membership::ClassicMembership;
-use super::commit_manager::CommitManager;
+use super::commit_manager::{CommitCall, CommitManager, OffsetsToCommit, to_commit};
 use super::consumer_membership::ConsumerMembership;
-use super::group_channel::{ChannelState, GroupChannel, StreamPoll};
-use super::offset_calls::{CommitCall, CommittedCall, OffsetsToCommit, to_commit};
-use super::offset_fetch_manager::OffsetFetchManager;
-use super::partition_readers::{PartitionReaders, ReaderRight};
+use super::group_channel::{ChannelState, GroupChannel, PartitionReaders, ReaderRight, StreamPoll};
+use super::offset_fetch_manager::{CommittedCall, OffsetFetchManager};
 use super::{
     CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata, GroupProtocol,
     MemberState, OffsetsByPartition, RebalanceEvent, RecordOffsets, TopicSelection,

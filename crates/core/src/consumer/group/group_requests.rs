@@ -1,13 +1,15 @@
-//! Parts of the requests to a coordinator.
+//! The requests of a member to its coordinator: heartbeats, LeaveGroup, and the parts that others share.
 
 use std::time::Duration;
 
-use milena_protocol::messages::{LeaveGroupRequest, MemberIdentity};
+use milena_protocol::messages::{HeartbeatRequest, LeaveGroupRequest, MemberIdentity};
 use milena_protocol::{ApiKey, EncodeError, Frame, Message, Request, VersionRange, encode_request};
 
 use super::GroupMetadata;
+use crate::client::{ClientCore, Target, UnsentRequest};
 use crate::consumer::offset_query::is_retriable_failure;
-use crate::network::{OutboundRequest, RequestFailure};
+use crate::network::{OutboundRequest, RequestFailure, RequestToken};
+use crate::time::Instant;
 
 /// From this version, LeaveGroup has a list of members.
 const LEAVE_WITH_MEMBERS: i16 = 3;
@@ -56,6 +58,78 @@ pub(crate) fn to_millis(duration: Duration) -> i32 {
 /// Whether a new request may succeed after this failure.
 pub(crate) fn is_temporary(failure: &RequestFailure) -> bool {
     is_retriable_failure(failure) || matches!(failure, RequestFailure::DeadlinePassed { .. })
+}
+
+/// The heartbeats of a member, one at a time. They continue while the application does not poll, and during a rebalance.
+#[derive(Debug)]
+pub(super) struct Heartbeats {
+    interval: Duration,
+    session_timeout: Duration,
+    next_at: Instant,
+    in_flight: Option<(RequestToken, GroupMetadata)>,
+}
+
+impl Heartbeats {
+    pub(super) fn new(interval: Duration, session_timeout: Duration) -> Self {
+        Self { interval, session_timeout, next_at: Instant::ORIGIN, in_flight: None }
+    }
+
+    /// Starts the interval again, because another request has shown the coordinator that the member is alive.
+    pub(super) fn restart(&mut self, now: Instant) {
+        self.next_at = now + self.interval;
+    }
+
+    /// Sends a heartbeat if one is due. Returns when the next one is due.
+    pub(super) fn poll(
+        &mut self,
+        coordinator: &Target,
+        member: &GroupMetadata,
+        client: &mut ClientCore,
+        now: Instant,
+    ) -> Instant {
+        if self.in_flight.is_some() {
+            return Instant::FAR_FUTURE;
+        }
+        if now < self.next_at {
+            return self.next_at;
+        }
+        let request = HeartbeatRequest {
+            group_id: member.group_id.to_string(),
+            generation_id: member.generation,
+            member_id: member.member_id.clone(),
+            group_instance_id: member.instance_id.clone(),
+        };
+        let request = UnsentRequest {
+            retries_lost: true,
+            may_repeat: true,
+            ..UnsentRequest::new(request, now + self.session_timeout)
+        };
+        let token = client.submit(coordinator.clone(), request, now);
+        self.in_flight = Some((token, member.clone()));
+        self.restart(now);
+        Instant::FAR_FUTURE
+    }
+
+    pub(super) fn awaits_response(&self) -> bool {
+        self.in_flight.is_some()
+    }
+
+    /// Whether this request is the heartbeat in flight.
+    pub(super) fn is_in_flight(&self, token: RequestToken) -> bool {
+        self.in_flight.as_ref().is_some_and(|(in_flight, _)| *in_flight == token)
+    }
+
+    /// Ends the heartbeat in flight. Returns the membership that it was sent for.
+    pub(super) fn end(&mut self) -> Option<GroupMetadata> {
+        self.in_flight.take().map(|(_, member)| member)
+    }
+
+    /// Cancels the heartbeat in flight, because its membership has ended.
+    pub(super) fn cancel(&mut self, client: &mut ClientCore) {
+        if let Some((token, _)) = self.in_flight.take() {
+            client.cancel(token);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use milena_protocol::{ErrorCode, Request};
+use tracing::Span;
 
 use super::group_channel::GroupChannel;
-use super::member_session::MemberSession;
 use super::owned_partitions::OwnedPartitions;
-use super::rebalance_metrics::RebalanceMetrics;
 use super::subscribed_topics::SubscribedTopics;
 use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation};
 use crate::backoff::RetrySchedule;
 use crate::client::{Completion, Target, UnsentRequest};
 use crate::consumer::errors;
 use crate::error::Error;
+use crate::metrics::SensorId;
 use crate::network::{OutboundRequest, RequestFailure, RequestToken};
 use crate::time::Instant;
 
@@ -229,5 +229,56 @@ impl MemberLifecycle {
 
     pub(super) fn failure(&self, failure: RequestFailure) -> Error {
         errors::join_failed(&self.config.group_id, failure)
+    }
+}
+
+/// The end of the session, while heartbeats have no response (consumer_39).
+///
+/// It counts from the first such heartbeat, so that a shorter move of the coordinator costs no partitions (consumer_35). With
+/// KIP-848 the broker does not report its timeout. The default of session.timeout.ms is the broker's default too.
+#[derive(Debug, Default)]
+pub(super) struct MemberSession(Option<Instant>);
+
+impl MemberSession {
+    /// Notes that a heartbeat waits for its response.
+    pub(super) fn await_response(&mut self, config: &GroupConfig, now: Instant) {
+        self.0.get_or_insert(now + config.session_timeout);
+    }
+
+    /// Notes that the coordinator has responded, or that the membership has ended.
+    pub(super) fn stop_timeout(&mut self) {
+        self.0 = None;
+    }
+
+    pub(super) fn next_timeout(&self) -> Instant {
+        self.0.unwrap_or(Instant::FAR_FUTURE)
+    }
+}
+
+/// The start and the span of the rebalance in progress. Kafka: `RebalanceMetricsManager`.
+#[derive(Debug, Default)]
+pub(super) struct RebalanceMetrics(Option<(Instant, Span)>);
+
+impl RebalanceMetrics {
+    /// Does nothing during a rebalance.
+    pub(super) fn begin(&mut self, reason: &str, turn: &ConsumerTurn<'_>) {
+        let group = &*turn.state.group.member.group_id;
+        self.0
+            .get_or_insert_with(|| (turn.now, tracing::info_span!(parent: None, "rebalance", group, reason)));
+    }
+
+    pub(super) fn complete(&mut self, turn: &ConsumerTurn<'_>) {
+        let Some((began_at, span)) = self.0.take() else { return };
+        let member = &turn.state.group.member;
+        tracing::debug!(parent: &span, generation = member.generation, "the rebalance is complete");
+        let mut sensors = turn.client.network.metrics().lock();
+        sensors.client().time(SensorId::Rebalances, turn.now - began_at);
+        sensors.describe_client("group_member_id", &member.member_id);
+    }
+
+    pub(super) fn fail(&mut self, reason: &str, turn: &ConsumerTurn<'_>) {
+        let Some((_, span)) = self.0.take() else { return };
+        tracing::debug!(parent: &span, reason, "the rebalance has failed");
+        turn.client.network.metrics().lock().client().record(SensorId::FailedRebalances, 1.0);
     }
 }

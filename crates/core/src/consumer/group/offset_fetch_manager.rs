@@ -6,10 +6,9 @@ use std::sync::Arc;
 use milena_protocol::messages::OffsetFetchRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::offset_calls::CommittedCall;
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
 use crate::backoff::RetrySchedule;
-use crate::client::{CallReceiver, Completion, RequestManager, UnsentRequest};
+use crate::client::{CallReceiver, Completion, RequestManager, Slot, UnsentRequest};
 use crate::cluster::TopicPartition;
 use crate::consumer::{ConsumerState, FetchId, FetchState, errors};
 use crate::error::Error;
@@ -17,6 +16,14 @@ use crate::metadata::RefreshReason;
 use crate::network::RequestToken;
 use crate::requests::{FetchOffsets, OffsetAndMetadata, TopicIds, committed_offsets};
 use crate::time::Instant;
+
+/// A look-up of committed offsets that the application waits for.
+#[derive(Debug)]
+pub(super) struct CommittedCall {
+    pub(super) partitions: BTreeSet<TopicPartition>,
+    pub(super) deadline: Instant,
+    pub(super) slot: Slot<OffsetsByPartition>,
+}
 
 /// The request for the start positions of partitions. There is only one at a time.
 #[derive(Debug)]

@@ -2,32 +2,18 @@
 //!
 //! Kafka: `ShareConsumerImpl` with its request managers.
 //!
-//! | file | what it is |
-//! |---|---|
-//! | `share_handle.rs` | [`ShareHandle`]: the application's handle |
-//! | `share_buffer.rs` | `ShareBuffer`: the state that the application and the driver share |
-//! | `poll_pace.rs` | `PollPace`: when the application polls, and how fast it handles records |
-//! | `acquired_batches.rs` | `AcquiredBatches`: the locked offsets of a partition in a response |
-//! | `locked_record.rs` | [`LockedRecord`]: a record with its lock |
-//! | `acknowledgements.rs` | `Acknowledgements`: from the application's decision to the broker's answer |
-//! | `share_membership.rs` | `ShareMembership`: the manager that sends ShareGroupHeartbeat |
-//! | `share_fetcher.rs` | `ShareFetcher`: the manager that sends ShareFetch and ShareAcknowledge |
-//! | `fetch_demand.rs` | `FetchDemand`: decides whether a session fetches |
-//! | `share_session.rs` | `ShareSession`: the session with one broker, and its requests |
-//! | `share_response.rs` | `ShareResponse`: one form for the responses of both APIs |
-//! | `share_config.rs` | settings |
+//! Start with [`ShareHandle`], which shares the `ShareBuffer` with the driver. The `ShareMembership` gets the assignment, and the
+//! `ShareFetcher` keeps a `ShareSession` with each leader. `AcquiredBatches` become [`LockedRecord`]s in the application's thread, and
+//! their `Acknowledgements` return through the session that has locked them.
 
 mod acknowledgements;
 mod acquired_batches;
-mod fetch_demand;
 mod locked_record;
-mod poll_pace;
 mod share_buffer;
 mod share_config;
 mod share_fetcher;
 mod share_handle;
 mod share_membership;
-mod share_response;
 mod share_session;
 
 pub use acknowledgements::{AcknowledgementResults, UnconfirmedOffsets};

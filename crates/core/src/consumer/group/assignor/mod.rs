@@ -3,21 +3,12 @@
 //! They return exactly the same assignments as Kafka's. Otherwise partitions would move when the group leader changes from a Java client to
 //! this one. The exceptions are rare groups in which Kafka's sticky assignors never end, or return to an unbalanced assignment.
 //!
-//! | file | Kafka's class |
-//! |---|---|
-//! | `range.rs` | `RangeAssignor` |
-//! | `round_robin.rs` | `RoundRobinAssignor` |
-//! | `sticky.rs` | `AbstractStickyAssignor`, if all members have the same topics |
-//! | `sticky_general.rs` | `AbstractStickyAssignor`, if the members have different topics |
-//! | `claims.rs` | `AbstractStickyAssignor`, for members with contradicting claims |
-//! | `partition_movements.rs` | `AbstractStickyAssignor.PartitionMovements` |
-//! | `rack_match.rs` | `AbstractStickyAssignor.RackInfo` (KIP-881) |
-//! | `java_order.rs` | the iteration order of Java's hash tables |
+//! Start with [`Assignor`]. `sticky` is for members with the same topics, and `sticky_general` for all other groups.
+//!
+//! Kafka: `RangeAssignor`, `RoundRobinAssignor`, `AbstractStickyAssignor`.
 
 mod claims;
 mod java_order;
-mod partition_movements;
-mod rack_match;
 mod range;
 mod round_robin;
 mod sticky;

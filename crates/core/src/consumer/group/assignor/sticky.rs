@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::claims::Claims;
+use super::claims::{Claims, RackMatch};
 use super::java_order::iteration_order;
-use super::rack_match::RackMatch;
 use super::{AssignableTopics, GroupMember, sticky_general};
 use crate::cluster::TopicPartition;
 use crate::invariant::bug;
