@@ -16,8 +16,7 @@ use milena_metrics::Metrics;
 use milena_protocol::records::Headers;
 
 use super::delivery::{Deliveries, Delivery};
-use super::interceptor::Interceptors;
-use super::partitioner::Partitioner;
+use super::extensions::{Interceptors, Partitioner};
 use crate::clock::Clock;
 use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Fault, Result};

@@ -12,18 +12,16 @@
 pub(crate) mod builder;
 pub(crate) mod client;
 pub(crate) mod delivery;
-mod interceptor;
-mod partitioner;
+mod extensions;
 mod transact_session;
 pub(crate) mod transactional;
 mod typed;
 
 pub use delivery::Deliveries;
-pub use interceptor::{HeaderSink, ProducerInterceptor, RecordInfo};
+pub use extensions::{HeaderSink, Partitioner, ProducerInterceptor, RecordInfo};
 pub use milena_core::config::{Acks, KeyPartitioner};
 pub use milena_core::record::RecordMetadata;
 pub use milena_protocol::records::Compression;
-pub use partitioner::Partitioner;
 pub use transact_session::{TransactBatch, TransactSession, TransactionOutcome};
 pub use transactional::{PreparedOutcome, PreparedTransaction, Transaction};
 pub use typed::{Serializer, TypedProducer};

@@ -1,8 +1,5 @@
 //! The transport of a client's connections (Kafka: `TransportLayer` and `ChannelBuilder`). A [`Connector`] opens streams, and connections
 //! work with any stream.
-//!
-//! - `tcp`: plain TCP sockets (`security.protocol=PLAINTEXT`).
-//! - `tls`: TLS on top of such a stream.
 
 mod progress;
 mod tcp;

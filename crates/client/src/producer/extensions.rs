@@ -1,9 +1,10 @@
-//! [`ProducerInterceptor`]: code of the program that is called for every record.
+//! [`ProducerInterceptor`] and [`Partitioner`]: code of the program that is called for every record.
 
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use milena_core::cluster::TopicInfo;
 use milena_core::producer::{BatchObserver, CompletedBatch};
 use milena_core::record::{Record, RecordMetadata};
 use milena_protocol::records::{Header, Headers};
@@ -96,4 +97,33 @@ impl BatchObserver for Interceptors {
             }
         }
     }
+}
+
+/// Chooses the partitions of records. For the partitioners of Kafka and librdkafka, use
+/// [`ProducerBuilder::key_partitioner`](crate::ProducerBuilder::key_partitioner) instead.
+///
+/// ```
+/// use milena::metadata::TopicInfo;
+/// use milena::producer::Partitioner;
+/// use milena::{Producer, Record};
+///
+/// /// All records of the topic go to its first partition, but those of the largest customer.
+/// #[derive(Debug)]
+/// struct Fair;
+///
+/// impl Partitioner for Fair {
+///     fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32> {
+///         Some(if record.key == Some(b"acme") && topic.partitions.len() > 1 { 1 } else { 0 })
+///     }
+/// }
+///
+/// let producer = Producer::builder("localhost:9092").partitioner(Fair).build()?;
+/// # Ok::<_, milena::Error>(())
+/// ```
+pub trait Partitioner: Send + Sync + Debug {
+    /// Returns the partition of a record that has none, or [`None`] to let the producer choose. If the topic does not have this
+    /// partition, also after a refresh, `send` fails with [`ErrorKind::UnknownPartition`](crate::ErrorKind::UnknownPartition).
+    ///
+    /// `send` and `try_send` call this at most once, on the caller's thread. The topic has at least one partition.
+    fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32>;
 }
