@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
 use milena_interop::RealKafka;
-use milena_security::server::CertificateAuthority;
+use milena_broker::CertificateAuthority;
 use tempfile::TempDir;
 
 use crate::WORKSPACE;

@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use milena_security::jwt::Jwt;
-use milena_security::server::JsonWebKeySet;
+use milena_server_security::JsonWebKeySet;
 
 fuzz_target!(|text: &str| {
     let Some((token, keys)) = text.split_once('\n') else { return };

@@ -14,7 +14,7 @@ use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use milena_security::SecretBytes;
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::ScramKeys;
-use milena_security::server::*;
+use milena_server_security::*;
 
 static LISTENER: LazyLock<Arc<SaslServerConfig>> = LazyLock::new(|| {
     let mut settings = ListenerSettings::default();

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use milena_security::server::SslPrincipalMapper;
+use milena_server_security::SslPrincipalMapper;
 
 fuzz_target!(|text: &str| {
     let Some((rules, subject)) = text.split_once('\n') else { return };

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use milena_security::server::subject_of;
+use milena_server_security::subject_of;
 use milena_security::tls::SslSettings;
 
 fuzz_target!(|data: &[u8]| {

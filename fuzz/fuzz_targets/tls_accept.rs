@@ -7,7 +7,7 @@
 use std::sync::{Arc, LazyLock};
 
 use libfuzzer_sys::fuzz_target;
-use milena_security::server::{CertificateAuthority, ListenerSettings, ServerTls};
+use milena_server_security::{CertificateAuthority, ListenerSettings, ServerTls};
 use milena_security::tls::{SslSettings, server_name};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 

@@ -78,6 +78,6 @@ pub use milena_metrics::otlp::PayloadError;
 pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 pub use milena_protocol as protocol;
 pub use milena_security::ClientProperties;
-pub use milena_security::server::{CertificateAuthority, IssuedCertificate};
+pub use milena_server_security::{CertificateAuthority, IssuedCertificate};
 pub use milena_storage::{FsyncPolicy, LogConfig};
 pub use node::{DataDirState, RunningBroker, running};

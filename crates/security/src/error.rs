@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-pub(crate) type Result<T> = std::result::Result<T, SecurityError>;
+/// A value or a [`SecurityError`].
+pub type Result<T> = std::result::Result<T, SecurityError>;
 
 /// A setting, a key or a message is invalid, or a login has failed. The text never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +37,8 @@ impl SecurityError {
 }
 
 /// Returns a [`SecurityError`] with a formatted text.
+#[macro_export]
 macro_rules! bail {
-    ($($text:tt)*) => { return Err($crate::error::SecurityError::new(format!($($text)*))) };
+    ($($text:tt)*) => { return Err($crate::SecurityError::new(format!($($text)*))) };
 }
 pub(crate) use bail;

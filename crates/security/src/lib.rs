@@ -10,7 +10,6 @@
 //! | [`jwt`] | JSON Web Tokens |
 //! | [`login`] | where a client gets its tokens and tickets |
 //! | [`sasl`] | the messages and steps of each mechanism |
-//! | `server` | the broker's side, with the feature `server` |
 //!
 //! Passwords, keys and tokens are [`Secret`]s. No error text contains a part of one.
 
@@ -25,11 +24,9 @@ pub mod login;
 pub mod sasl;
 mod secret;
 mod security_protocol;
-#[cfg(feature = "server")]
-pub mod server;
 pub mod tls;
 
 pub use client_properties::ClientProperties;
-pub use error::SecurityError;
+pub use error::{Result, SecurityError};
 pub use secret::{Secret, SecretBytes};
 pub use security_protocol::SecurityProtocol;

@@ -9,14 +9,18 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 11] = [
+const LAYERS: [(&str, &[&str]); 12] = [
     ("milena-protocol", &[]),
     ("milena-metrics", &[]),
-    ("milena-security", &["milena-protocol"]),
+    ("milena-security", &[]),
+    ("milena-server-security", &["milena-protocol", "milena-security"]),
     ("milena-core", &["milena-metrics", "milena-protocol"]),
     ("milena", &["milena-core", "milena-metrics", "milena-protocol", "milena-security"]),
     ("milena-storage", &["milena-protocol"]),
-    ("milena-broker", &["milena-metrics", "milena-protocol", "milena-security", "milena-storage"]),
+    (
+        "milena-broker",
+        &["milena-metrics", "milena-protocol", "milena-security", "milena-server-security", "milena-storage"],
+    ),
     ("milena-incident", &["milena", "milena-broker", "milena-protocol", "milena-ui"]),
     ("milena-ui", &["milena"]),
     ("milena-rdkafka", &["milena", "milena-broker", "milena-core", "milena-protocol"]),

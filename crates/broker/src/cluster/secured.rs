@@ -5,8 +5,8 @@ use std::path::Path;
 
 use milena_security::acl::{AclBinding, AclOperation, ResourcePattern, ResourceType};
 use milena_security::hash::{Hash, random_text};
-use milena_security::server::{CertificateAuthority, IssuedCertificate, ScramCredential};
 use milena_security::{ClientProperties, Secret, SecretBytes};
+use milena_server_security::{CertificateAuthority, IssuedCertificate, ScramCredential};
 use milena_storage::fs::{OpenMode, read_file, write_copies_atomically};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -3,7 +3,7 @@
 use milena_security::SecretBytes;
 use milena_security::hash::{Hash, random_text};
 use milena_security::sasl::Mechanism;
-use milena_security::server::{CredentialStore, ScramCredential};
+use milena_server_security::{CredentialStore, ScramCredential};
 
 use super::dynamic_settings::{DynamicSettings, SettingResource};
 

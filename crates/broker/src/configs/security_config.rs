@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use milena_security::hash::random_bytes;
 use milena_security::sasl::Mechanism;
-use milena_security::server::ListenerSettings;
 use milena_security::{Secret, SecretBytes, SecurityError, SecurityProtocol};
+use milena_server_security::ListenerSettings;
 
 use crate::BrokerError;
 

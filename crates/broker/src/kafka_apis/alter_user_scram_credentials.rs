@@ -11,7 +11,7 @@ use milena_protocol::messages::{
 };
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::{MECHANISM_CODES, ScramKeys};
-use milena_security::server::{CredentialStore, ScramCredential};
+use milena_server_security::{CredentialStore, ScramCredential};
 use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};

@@ -6,7 +6,7 @@ use milena_protocol::messages::{
     DescribeUserScramCredentialsResult,
 };
 use milena_security::sasl::scram::MECHANISM_CODES;
-use milena_security::server::CredentialStore;
+use milena_server_security::CredentialStore;
 use milena_storage::collections::SortedMap;
 
 use super::{ApiRow, RequestContext, row};

@@ -7,10 +7,10 @@ use milena_security::hash::Hash;
 use milena_security::sasl::Mechanism;
 use milena_security::sasl::plain::PlainMessage;
 use milena_security::sasl::scram::{DEFAULT_ITERATIONS, ScramKeys};
-use milena_security::server::{
+use milena_security::{SecretBytes, SecurityError};
+use milena_server_security::{
     CredentialStore, ListenerSettings, SaslServerConfig, ScramCredential, ServerTls,
 };
-use milena_security::{SecretBytes, SecurityError};
 use tokio_rustls::rustls::ClientConfig;
 
 use crate::BrokerError;

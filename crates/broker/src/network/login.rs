@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use milena_protocol::{Frame, FrameReader};
-use milena_security::server::{
+use milena_server_security::{
     LoginContext, LoginStep, SMALL_FRAME_BYTES, SaslServerAuthenticator, SlowCheck,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

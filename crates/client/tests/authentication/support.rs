@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use milena::security::{Sasl, Tls};
 use milena::{ClientConfig, Error, ErrorKind, Producer, Record};
-use milena_broker::{Broker, BrokerConfig};
-use milena_security::server::CertificateAuthority;
+use milena_broker::{Broker, BrokerConfig, CertificateAuthority};
 use tempfile::TempDir;
 
 use crate::MARKER;

@@ -29,7 +29,7 @@ pub fn random_salt() -> Vec<u8> {
 }
 
 /// Writes 130 bits in base 36, like Kafka's tools. So the form of a salt does not reveal whether its user exists.
-pub(crate) fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
+pub fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
     number[0] &= 0b11;
     let mut salt = Vec::new();
     while number != [0; 17] {

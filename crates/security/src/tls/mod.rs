@@ -25,9 +25,6 @@ mod verifier;
 
 pub use client::{explain, server_name};
 pub use pem::Pem;
-#[cfg(feature = "server")]
-pub(crate) use provider::PROVIDERS;
-pub use provider::{provider, signing_key};
+pub use provider::{PROVIDERS, provider, signing_key};
 pub use settings::{SslSettings, StoreSettings};
-#[cfg(feature = "server")]
-pub(crate) use verifier::is_end_entity;
+pub use verifier::is_end_entity;

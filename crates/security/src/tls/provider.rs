@@ -11,7 +11,7 @@ use rustls::sign::SigningKey;
 use crate::error::{Result, SecurityError};
 
 /// The providers of this build, the preferred one first. A function returns `None` if the CPU cannot run its provider.
-pub(crate) const PROVIDERS: &[fn() -> Option<CryptoProvider>] = &[
+pub const PROVIDERS: &[fn() -> Option<CryptoProvider>] = &[
     #[cfg(feature = "aws-lc-rs")]
     || Some(rustls::crypto::aws_lc_rs::default_provider()),
     #[cfg(feature = "ring")]

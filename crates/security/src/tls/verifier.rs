@@ -128,7 +128,7 @@ pub(super) fn public_key_of(
 /// Whether a certificate is known not to be a CA. Such a certificate must not become a root: rustls lets every root sign for any name.
 ///
 /// Java: `PKIXValidator.verifyTrustAnchor`.
-pub(crate) fn is_end_entity(certificate: &CertificateDer<'_>) -> bool {
+pub fn is_end_entity(certificate: &CertificateDer<'_>) -> bool {
     let Ok(fields) = fields_of(certificate) else { return false };
     if fields.version() == Version::V1 {
         // Version 1 has no extensions, and some old root CAs use it.

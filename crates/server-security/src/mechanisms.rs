@@ -7,16 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use milena_security::hash::{Hash, random_text};
+use milena_security::sasl::Mechanism;
+use milena_security::sasl::oauthbearer::InitialResponse;
+use milena_security::sasl::plain::PlainMessage;
+use milena_security::sasl::scram::{ClientFinal, ClientFirst, ScramKeys, ServerFirst, server_final, xor};
+use milena_security::{Secret, SecurityError};
 
-use super::scram_credential::{CredentialStore, ScramCredential};
-use super::token_validator::TokenValidator;
-use crate::error::SecurityError;
-use crate::hash::{Hash, random_text};
-use crate::sasl::Mechanism;
-use crate::sasl::oauthbearer::InitialResponse;
-use crate::sasl::plain::PlainMessage;
-use crate::sasl::scram::{ClientFinal, ClientFirst, ScramKeys, ServerFirst, server_final, xor};
-use crate::secret::Secret;
+use crate::scram_credential::{CredentialStore, ScramCredential};
+use crate::token_validator::TokenValidator;
 
 /// The broker keeps copies of the first SCRAM message while it waits for the second one.
 const MAX_SCRAM_MESSAGE_BYTES: usize = 4 * 1024;
@@ -38,16 +37,16 @@ pub struct LoginContext<'a> {
 
 /// An enabled mechanism.
 #[derive(Debug)]
-pub(super) struct ServerMechanism {
-    pub(super) mechanism: Mechanism,
+pub(crate) struct ServerMechanism {
+    pub(crate) mechanism: Mechanism,
     /// `connections.max.reauth.ms`.
-    pub(super) max_session: Option<Duration>,
-    pub(super) start: SaslExchange,
+    pub(crate) max_session: Option<Duration>,
+    pub(crate) start: SaslExchange,
 }
 
 /// The message that the broker expects next.
 #[derive(Debug, Clone)]
-pub(super) enum SaslExchange {
+pub(crate) enum SaslExchange {
     /// PLAIN, with the passwords of `sasl.jaas.config`.
     PlainOfJaas(Arc<BTreeMap<String, Secret>>),
     /// PLAIN, with the passwords of the SCRAM users.
@@ -59,21 +58,21 @@ pub(super) enum SaslExchange {
     BearerError(String),
 }
 
-pub(super) type Evaluation = Result<SaslProgress, LoginRefusal>;
+pub(crate) type Evaluation = Result<SaslProgress, LoginRefusal>;
 
 #[derive(Debug)]
-pub(super) enum SaslProgress {
+pub(crate) enum SaslProgress {
     Challenge { token: Bytes, exchange: SaslExchange },
     Check(SlowCheck),
     Done { user: String, token: Bytes, expires_at_ms: Option<i64> },
 }
 
 #[derive(Debug)]
-pub(super) struct LoginRefusal {
+pub(crate) struct LoginRefusal {
     /// For the client.
-    pub(super) message: String,
+    pub(crate) message: String,
     /// For the log.
-    pub(super) reason: String,
+    pub(crate) reason: String,
 }
 
 impl LoginRefusal {
@@ -90,7 +89,7 @@ impl From<SecurityError> for LoginRefusal {
 }
 
 impl SaslExchange {
-    pub(super) fn evaluate(self, message: &[u8], context: &LoginContext<'_>) -> Evaluation {
+    pub(crate) fn evaluate(self, message: &[u8], context: &LoginContext<'_>) -> Evaluation {
         match self {
             Self::PlainOfJaas(passwords) => {
                 let login = PlainMessage::parse(message)?;
@@ -156,7 +155,7 @@ fn finish_bearer(login: &InitialResponse, validator: &TokenValidator, now_ms: i6
 
 /// A SCRAM login between the client's two messages.
 #[derive(Debug, Clone)]
-pub(super) struct ScramServer {
+pub(crate) struct ScramServer {
     hash: Hash,
     client_first: ClientFirst,
     server_first: ServerFirst,
@@ -235,7 +234,7 @@ enum SlowWork {
 
 /// The result of a [`SlowCheck`].
 #[derive(Debug)]
-pub struct CheckOutcome(pub(super) Evaluation);
+pub struct CheckOutcome(pub(crate) Evaluation);
 
 impl SlowCheck {
     /// Whether it waits for the identity provider. Run such checks one at a time, so that they share one request.

@@ -5,17 +5,15 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use milena_security::http::{HttpClient, file_of};
+use milena_security::jwt::Jwt;
+use milena_security::tls::{SslSettings, provider};
+use milena_security::{SecretBytes, SecurityError};
 use parking_lot::Mutex;
 use rustls::SignatureScheme;
 use serde_json::Value;
 use x509_cert::der::Encode;
 use x509_cert::der::asn1::UintRef;
-
-use crate::error::SecurityError;
-use crate::http::{HttpClient, file_of};
-use crate::jwt::Jwt;
-use crate::secret::SecretBytes;
-use crate::tls::{SslSettings, provider};
 
 /// Shortest time between two reads. Any client can cause a read with an unknown key id.
 const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -124,7 +122,7 @@ fn der_integers(numbers: [&[u8]; 2]) -> Vec<u8> {
 
 /// The keys at `sasl.oauthbearer.jwks.endpoint.url`. Kafka: `RefreshingHttpsJwks`.
 #[derive(Debug)]
-pub(super) struct JwksEndpoint {
+pub(crate) struct JwksEndpoint {
     url: String,
     ssl: SslSettings,
     refresh_interval: Duration,
@@ -134,7 +132,7 @@ pub(super) struct JwksEndpoint {
 
 impl JwksEndpoint {
     /// Reads the keys for the first time. Blocking.
-    pub(super) fn open(
+    pub(crate) fn open(
         url: &str,
         ssl: SslSettings,
         refresh_interval: Duration,
@@ -143,19 +141,19 @@ impl JwksEndpoint {
         Ok(Self { url: url.to_owned(), ssl, refresh_interval, latest })
     }
 
-    pub(super) fn keys(&self) -> Arc<JsonWebKeySet> {
+    pub(crate) fn keys(&self) -> Arc<JsonWebKeySet> {
         Arc::clone(&self.latest.lock().0)
     }
 
     /// Whether the keys are too old, or lack the token's key id.
-    pub(super) fn needs_refresh(&self, token: &Jwt<'_>, now: Instant) -> bool {
+    pub(crate) fn needs_refresh(&self, token: &Jwt<'_>, now: Instant) -> bool {
         let (keys, read_at) = self.latest.lock().clone();
         now.saturating_duration_since(read_at) >= self.refresh_interval
             || keys.keys_for(token).next().is_none()
     }
 
     /// Reads the keys again, unless another login has done so since `needed_at`. Blocking.
-    pub(super) fn refresh(&self, needed_at: Instant) {
+    pub(crate) fn refresh(&self, needed_at: Instant) {
         let (old_keys, read_at) = self.latest.lock().clone();
         if read_at > needed_at {
             return;

@@ -2,30 +2,29 @@
 
 use std::time::{Duration, Instant};
 
+use milena_security::jwt::Jwt;
+use milena_security::tls::SslSettings;
+use milena_security::{Secret, SecurityError};
 use serde_json::Value;
 
-use super::jwks::JwksEndpoint;
-use crate::error::SecurityError;
-use crate::jwt::Jwt;
-use crate::secret::Secret;
-use crate::tls::SslSettings;
+use crate::jwks::JwksEndpoint;
 
 /// Enough for a header with a chain of certificates.
 const MAX_HEADER_BYTES: usize = 16 * 1024;
 
 /// The `sasl.oauthbearer.*` settings of a listener.
 #[derive(Debug, Clone)]
-pub(super) struct TokenSettings {
-    pub(super) jwks_url: Option<String>,
-    pub(super) jwks_refresh_interval: Duration,
+pub(crate) struct TokenSettings {
+    pub(crate) jwks_url: Option<String>,
+    pub(crate) jwks_refresh_interval: Duration,
     /// Whether the listener takes tokens without a signature instead of signed ones.
-    pub(super) is_unsecured: bool,
-    pub(super) audiences: Vec<String>,
-    pub(super) allows_unverified_audience: bool,
-    pub(super) issuer: Option<String>,
-    pub(super) allows_unverified_issuer: bool,
-    pub(super) subject_claim: String,
-    pub(super) clock_skew_seconds: u32,
+    pub(crate) is_unsecured: bool,
+    pub(crate) audiences: Vec<String>,
+    pub(crate) allows_unverified_audience: bool,
+    pub(crate) issuer: Option<String>,
+    pub(crate) allows_unverified_issuer: bool,
+    pub(crate) subject_claim: String,
+    pub(crate) clock_skew_seconds: u32,
 }
 
 impl Default for TokenSettings {
@@ -46,7 +45,7 @@ impl Default for TokenSettings {
 
 /// Checks tokens. Kafka: `BrokerJwtValidator`.
 #[derive(Debug)]
-pub(super) struct TokenValidator {
+pub(crate) struct TokenValidator {
     settings: TokenSettings,
     /// `None` for unsecured tokens.
     endpoint: Option<JwksEndpoint>,
@@ -54,7 +53,7 @@ pub(super) struct TokenValidator {
 
 impl TokenValidator {
     /// Checks the settings and reads the keys. `ssl` is for the connection to the identity provider. Blocking.
-    pub(super) fn open(settings: TokenSettings, ssl: SslSettings) -> Result<Self, SecurityError> {
+    pub(crate) fn open(settings: TokenSettings, ssl: SslSettings) -> Result<Self, SecurityError> {
         let unverified = |claim: &str| {
             Err(SecurityError::new(format!(
                 "OAUTHBEARER needs sasl.oauthbearer.expected.{claim}, or sasl.oauthbearer.allow.unverified.{claim}=true"
@@ -80,21 +79,21 @@ impl TokenValidator {
     }
 
     /// Whether [`refresh_keys`](Self::refresh_keys) must run before this token is checked.
-    pub(super) fn needs_new_keys(&self, token: &Secret, now: Instant) -> bool {
+    pub(crate) fn needs_new_keys(&self, token: &Secret, now: Instant) -> bool {
         self.endpoint.as_ref().is_some_and(|endpoint| {
             without_claims(token).is_ok_and(|token| endpoint.needs_refresh(&token, now))
         })
     }
 
     /// Blocking.
-    pub(super) fn refresh_keys(&self, needed_at: Instant) {
+    pub(crate) fn refresh_keys(&self, needed_at: Instant) {
         if let Some(endpoint) = &self.endpoint {
             endpoint.refresh(needed_at);
         }
     }
 
     /// Returns the user of a token, and its end in milliseconds since the Unix epoch. Errors contain no part of the token.
-    pub(super) fn validate(&self, text: &Secret, now_ms: i64) -> Result<(String, i64), SecurityError> {
+    pub(crate) fn validate(&self, text: &Secret, now_ms: i64) -> Result<(String, i64), SecurityError> {
         let require =
             |is_valid: bool, reason: &str| if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) };
         let token = without_claims(text)?;

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use milena_security::tls::SslSettings;
+use milena_security::{Result, SecurityError, bail};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, ServerConnection};
 
-use super::client_verifier::ClientVerifier;
-use super::principal_mapper::{SslPrincipalMapper, subject_of};
-use crate::error::{Result, SecurityError, bail};
-use crate::tls::SslSettings;
+use crate::client_verifier::ClientVerifier;
+use crate::principal_mapper::{SslPrincipalMapper, subject_of};
 
 /// The values of `ssl.client.auth`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum SslClientAuth {
+pub(crate) enum SslClientAuth {
     #[default]
     None,
     Requested,
@@ -30,7 +30,7 @@ pub struct ServerTls {
 
 impl ServerTls {
     /// Reads the key store and the trust store. Blocking.
-    pub(super) fn open(
+    pub(crate) fn open(
         ssl: &SslSettings,
         client_auth: SslClientAuth,
         mapper: SslPrincipalMapper,
@@ -79,6 +79,6 @@ impl ServerTls {
     }
 }
 
-pub(super) fn invalid(error: impl std::fmt::Display) -> SecurityError {
+pub(crate) fn invalid(error: impl std::fmt::Display) -> SecurityError {
     SecurityError::new(format!("invalid TLS settings: {error}"))
 }

@@ -6,17 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use milena_security::tls::{Pem, signing_key};
+use milena_security::{Result, Secret, jwt};
 use rustls::sign::SigningKey;
 use rustls::{ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::authenticator_tests::{NOW, TestConnection, listener};
-use super::{CertificateAuthority, ListenerSettings, SaslServerConfig};
-use crate::error::Result;
-use crate::jwt;
-use crate::secret::Secret;
-use crate::tls::{Pem, signing_key};
+use crate::authenticator_tests::{NOW, TestConnection, listener};
+use crate::{CertificateAuthority, ListenerSettings, SaslServerConfig};
 
 /// An RSA key, and tokens that OpenSSL has signed with it: RS256 and PS256.
 const OPENSSL_JWKS: &str = include_str!("openssl_jwks.json");

@@ -4,6 +4,9 @@ use std::ops::Range;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use milena_security::hash::random_bytes;
+use milena_security::tls::{PROVIDERS, provider};
+use milena_security::{Result, Secret, SecurityError, bail};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyIdMethod, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
@@ -11,11 +14,6 @@ use rcgen::{
 use rustls::SignatureScheme;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::Signer;
-
-use crate::error::{Result, SecurityError, bail};
-use crate::hash::random_bytes;
-use crate::secret::Secret;
-use crate::tls::{PROVIDERS, provider};
 
 const DAY: Duration = Duration::from_hours(24);
 const VALID_DAYS: u32 = 3_650;

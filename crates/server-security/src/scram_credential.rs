@@ -1,10 +1,9 @@
 //! [`ScramCredential`]: what a broker stores instead of a password.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-
-use crate::hash::{Hash, random_bytes};
-use crate::sasl::scram::{DEFAULT_ITERATIONS, ScramKeys, random_salt, salt_from};
-use crate::secret::{Secret, SecretBytes};
+use milena_security::hash::{Hash, random_bytes};
+use milena_security::sasl::scram::{DEFAULT_ITERATIONS, ScramKeys, random_salt, salt_from};
+use milena_security::{Secret, SecretBytes};
 
 /// The users of a broker.
 pub trait CredentialStore {
@@ -20,9 +19,9 @@ pub trait CredentialStore {
 pub struct ScramCredential {
     /// The iterations of PBKDF2.
     pub iterations: u32,
-    pub(super) salt: Vec<u8>,
-    pub(super) stored_key: SecretBytes,
-    pub(super) server_key: SecretBytes,
+    pub(crate) salt: Vec<u8>,
+    pub(crate) stored_key: SecretBytes,
+    pub(crate) server_key: SecretBytes,
 }
 
 impl ScramCredential {
@@ -42,7 +41,7 @@ impl ScramCredential {
     }
 
     /// Creates the credential of an unknown user: it looks real, and no password fits it (security_38).
-    pub(super) fn decoy(store: &dyn CredentialStore, user: &str, hash: Hash) -> Self {
+    pub(crate) fn decoy(store: &dyn CredentialStore, user: &str, hash: Hash) -> Self {
         let seed = hash.hmac(store.decoy_key().expose(), user.as_bytes());
         let salt = salt_from(seed.expose().first_chunk().copied().unwrap_or_default());
         Self::new(ScramKeys::from_salted_password(hash, &random_bytes::<32>()), &salt, DEFAULT_ITERATIONS)

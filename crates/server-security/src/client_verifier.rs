@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use milena_security::SecurityError;
+use milena_security::tls::is_end_entity;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -11,13 +13,11 @@ use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
 };
 
-use super::server_tls::invalid;
-use crate::error::SecurityError;
-use crate::tls::is_end_entity;
+use crate::server_tls::invalid;
 
 /// Lets only CAs sign certificates. With rustls alone, a client whose own certificate is in the trust store could log in as any user.
 #[derive(Debug)]
-pub(super) struct ClientVerifier {
+pub(crate) struct ClientVerifier {
     truststore: Vec<CertificateDer<'static>>,
     /// Has the whole trust store as its roots.
     with_all_roots: Arc<dyn ClientCertVerifier>,
@@ -27,7 +27,7 @@ pub(super) struct ClientVerifier {
 }
 
 impl ClientVerifier {
-    pub(super) fn new(
+    pub(crate) fn new(
         truststore: Vec<CertificateDer<'static>>,
         provider: &Arc<CryptoProvider>,
         is_required: bool,
@@ -101,11 +101,12 @@ impl ClientCertVerifier for ClientVerifier {
 mod tests {
     use std::time::Duration;
 
+    use milena_security::tls::{Pem, provider};
+
     use super::*;
-    use crate::tls::{Pem, provider};
 
     fn certificate(name: &str) -> CertificateDer<'static> {
-        let path = format!("{}/tests/it/certificates/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../security/tests/it/certificates/{name}.pem", env!("CARGO_MANIFEST_DIR"));
         Pem::parse(&std::fs::read(path).unwrap()).unwrap().certificates[0].clone()
     }
 

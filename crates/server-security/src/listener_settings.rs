@@ -5,16 +5,16 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::authenticator::SaslServerConfig;
-use super::mechanisms::{SaslExchange, ServerMechanism};
-use super::principal_mapper::SslPrincipalMapper;
-use super::server_tls::{ServerTls, SslClientAuth};
-use super::token_validator::{TokenSettings, TokenValidator};
-use crate::error::{Result, SecurityError, bail};
-use crate::jaas::LoginModule;
-use crate::sasl::Mechanism;
-use crate::secret::Secret;
-use crate::tls::SslSettings;
+use milena_security::jaas::LoginModule;
+use milena_security::sasl::Mechanism;
+use milena_security::tls::SslSettings;
+use milena_security::{Result, Secret, SecurityError, bail};
+
+use crate::authenticator::SaslServerConfig;
+use crate::mechanisms::{SaslExchange, ServerMechanism};
+use crate::principal_mapper::SslPrincipalMapper;
+use crate::server_tls::{ServerTls, SslClientAuth};
+use crate::token_validator::{TokenSettings, TokenValidator};
 
 const DEFAULT_MAX_RECEIVE_BYTES: usize = 512 * 1024;
 const SUPPORTED_MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";

@@ -10,11 +10,11 @@ use milena_protocol::messages::{
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, Frame, Message, RequestHead, decode_request_head, encode_response,
 };
+use milena_security::sasl::Mechanism;
 
-use super::mechanisms::{
+use crate::mechanisms::{
     CheckOutcome, Evaluation, LoginContext, SaslExchange, SaslProgress, ServerMechanism, SlowCheck,
 };
-use crate::sasl::Mechanism;
 
 /// Maximum size of a frame during a login. Only an OAUTHBEARER token may be larger.
 pub const SMALL_FRAME_BYTES: usize = 16 * 1024;
@@ -22,9 +22,9 @@ pub const SMALL_FRAME_BYTES: usize = 16 * 1024;
 /// How clients log in on one listener.
 #[derive(Debug)]
 pub struct SaslServerConfig {
-    pub(super) mechanisms: Vec<ServerMechanism>,
+    pub(crate) mechanisms: Vec<ServerMechanism>,
     /// `sasl.server.max.receive.size`.
-    pub(super) max_receive_bytes: usize,
+    pub(crate) max_receive_bytes: usize,
 }
 
 /// What the connection must do with a frame.

@@ -2,12 +2,11 @@
 
 use std::str::FromStr;
 
+use milena_security::SecurityError;
 use regex_lite::{Captures, Regex};
 use x509_cert::Certificate;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der::{Decode, Encode};
-
-use crate::error::SecurityError;
 
 /// The attributes that have a keyword in RFC 2253. Java writes all others as numbers, and ACLs must work in Kafka and Milena.
 const KEYWORDS: [&str; 9] = ["CN", "L", "ST", "O", "OU", "C", "STREET", "DC", "UID"];

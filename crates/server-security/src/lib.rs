@@ -1,14 +1,9 @@
-//! The broker's side of TLS and SASL (feature `server`).
+//! The broker's side of TLS and SASL.
 //!
-//! - `certificate_authority`: a throw-away CA for tests.
-//! - `client_verifier`: checks the certificate of a client.
-//! - `principal_mapper`: the user name of a certificate.
-//! - `jwks`, `token_validator`: the keys of an identity provider, and the check of its tokens.
-//! - `scram_credential`: what a broker stores instead of a password.
-//! - `mechanisms`: PLAIN, SCRAM and OAUTHBEARER.
-//! - `authenticator`: the login of one connection.
-//! - `server_tls`: the TLS configuration of a listener.
-//! - `listener_settings`: the settings of a listener, with Kafka's names.
+//! Start with [`ListenerSettings`]. It opens a listener's [`ServerTls`], and the [`SaslServerConfig`] with which a
+//! [`SaslServerAuthenticator`] runs the login of one connection.
+//!
+//! This is a crate and not a feature of `milena-security`, so that a program that adds the broker does not compile the client again.
 
 mod authenticator;
 #[cfg(test)]

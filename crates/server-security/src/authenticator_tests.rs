@@ -9,20 +9,18 @@ use milena_protocol::messages::{
     SaslHandshakeRequest,
 };
 use milena_protocol::{Decoder, ErrorCode, Message, Request, decode_response_header, encode_request};
+use milena_security::hash::Hash;
+use milena_security::sasl::scram::{ScramChallenge, ScramClient, ScramKeys, salt_from};
+use milena_security::{Result, Secret, SecretBytes, jwt};
 use serde_json::json;
 
-use super::{
+use crate::{
     CredentialStore, ListenerSettings, LoginContext, LoginStep, SMALL_FRAME_BYTES, SaslServerAuthenticator,
     SaslServerConfig, ScramCredential,
 };
-use crate::error::Result;
-use crate::hash::Hash;
-use crate::jwt;
-use crate::sasl::scram::{ScramChallenge, ScramClient, ScramKeys, salt_from};
-use crate::secret::{Secret, SecretBytes};
 
 /// The wall clock when a test starts, in seconds.
-pub(super) const NOW: i64 = 1_800_000_000;
+pub(crate) const NOW: i64 = 1_800_000_000;
 const FAILED: ErrorCode = ErrorCode::SASL_AUTHENTICATION_FAILED;
 
 fn keys(password: &str) -> ScramKeys {
@@ -42,7 +40,7 @@ impl CredentialStore for OnlyAda {
     }
 }
 
-pub(super) fn listener(settings: &[(&str, &str)]) -> Result<Arc<SaslServerConfig>> {
+pub(crate) fn listener(settings: &[(&str, &str)]) -> Result<Arc<SaslServerConfig>> {
     let mut listener = ListenerSettings::default();
     for (name, value) in settings {
         assert!(listener.set(name, value)?, "{name}");
@@ -50,14 +48,14 @@ pub(super) fn listener(settings: &[(&str, &str)]) -> Result<Arc<SaslServerConfig
     listener.open_sasl().map(Arc::new)
 }
 
-pub(super) struct TestConnection {
-    pub(super) authenticator: SaslServerAuthenticator,
+pub(crate) struct TestConnection {
+    pub(crate) authenticator: SaslServerAuthenticator,
     opened_at: Instant,
-    pub(super) elapsed: Duration,
+    pub(crate) elapsed: Duration,
 }
 
 impl TestConnection {
-    pub(super) fn to(listener: &Arc<SaslServerConfig>) -> Self {
+    pub(crate) fn to(listener: &Arc<SaslServerConfig>) -> Self {
         Self {
             authenticator: SaslServerAuthenticator::new(Arc::clone(listener)),
             opened_at: Instant::now(),
@@ -112,7 +110,7 @@ impl TestConnection {
     }
 
     /// Returns the lifetime of the session, or the reason in the broker's log.
-    pub(super) fn bearer(&mut self, token: &Secret) -> std::result::Result<i64, String> {
+    pub(crate) fn bearer(&mut self, token: &Secret) -> std::result::Result<i64, String> {
         let response =
             self.choose("OAUTHBEARER").token(format!("n,,\x01auth=Bearer {}\x01\x01", token.expose()));
         assert_eq!(response.error_code, ErrorCode::NONE);
