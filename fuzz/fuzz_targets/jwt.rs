@@ -3,12 +3,12 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use milena_security::jwt::Jwt;
-use milena_server_security::JsonWebKeySet;
+use milena_server_security::{JsonWebKeySet, Jwt};
 
 fuzz_target!(|text: &str| {
     let Some((token, keys)) = text.split_once('\n') else { return };
     if let (Ok(token), Ok(keys)) = (Jwt::parse(token), JsonWebKeySet::parse(keys.as_bytes())) {
         assert!(keys.verify(&token).is_err() || !token.signature.is_empty());
+        let _ = token.claims();
     }
 });

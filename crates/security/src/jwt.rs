@@ -1,43 +1,15 @@
-//! JSON Web Tokens (RFC 7519).
+//! Writes JSON Web Tokens (RFC 7519).
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::error::{Result, SecurityError, bail};
+use crate::error::{Result, bail};
 use crate::secret::Secret;
 
-/// The parts of a token. Its signature is not checked.
-pub struct Jwt<'a> {
-    /// The header, with `alg` and `kid`.
-    pub header: Map<String, Value>,
-    /// The claims, such as `sub` and `exp`.
-    pub claims: Map<String, Value>,
-    /// The text that the signature covers.
-    pub signed: &'a str,
-    /// Empty in an unsecured token.
-    pub signature: Vec<u8>,
-}
-
-impl<'a> Jwt<'a> {
-    /// Parses `header.claims.signature`.
-    ///
-    /// # Errors
-    /// The text is not a JWT.
-    pub fn parse(text: &'a str) -> Result<Self> {
-        let (signed, signature) = text.rsplit_once('.').unwrap_or_default();
-        let Some((header, claims)) = signed.split_once('.') else {
-            bail!("the token is not a JWT: it does not have three parts");
-        };
-        let invalid = |part| SecurityError::new(format!("the token is not a JWT: cannot decode its {part}"));
-        let decode = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part.trim_end_matches('=')).ok();
-        let object = |part| serde_json::from_slice(&decode(part)?).ok();
-        Ok(Self {
-            header: object(header).ok_or_else(|| invalid("header"))?,
-            claims: object(claims).ok_or_else(|| invalid("claims"))?,
-            signed,
-            signature: decode(signature).ok_or_else(|| invalid("signature"))?,
-        })
-    }
+/// Returns the claims of a token, without a check of its signature. Returns `None` if the token is not a JWT.
+pub fn unverified_claims(token: &Secret) -> Option<Value> {
+    let (_, claims) = token.expose().rsplit_once('.')?.0.split_once('.')?;
+    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims.trim_end_matches('=')).ok()?).ok()
 }
 
 /// Returns a token without a signature (`alg: none`). It proves nothing, so it is only for tests.

@@ -3,10 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use milena_security::http::{HttpClient, file_of};
-use milena_security::jwt::Jwt;
 use milena_security::tls::{SslSettings, provider};
 use milena_security::{SecretBytes, SecurityError};
 use parking_lot::Mutex;
@@ -14,6 +11,8 @@ use rustls::SignatureScheme;
 use serde_json::Value;
 use x509_cert::der::Encode;
 use x509_cert::der::asn1::UintRef;
+
+use crate::jwt::{Jwt, decode_base64};
 
 /// Shortest time between two reads. Any client can cause a read with an unknown key id.
 const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -100,7 +99,7 @@ impl JsonWebKeySet {
 impl JsonWebKey {
     fn parse(key: &Value) -> Option<Self> {
         let text = |name: &str| key[name].as_str();
-        let bytes = |name| URL_SAFE_NO_PAD.decode(text(name)?.trim_end_matches('=')).ok();
+        let bytes = |name| decode_base64(text(name)?);
         let (kind, public_key) = match (text("use").unwrap_or("sig"), text("kty")?) {
             ("sig", "RSA") => ("RSA", der_integers([&bytes("n")?, &bytes("e")?])),
             // 4 marks an uncompressed point (SEC 1).

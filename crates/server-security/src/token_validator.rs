@@ -2,15 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use milena_security::jwt::Jwt;
 use milena_security::tls::SslSettings;
 use milena_security::{Secret, SecurityError};
 use serde_json::Value;
 
 use crate::jwks::JwksEndpoint;
-
-/// Enough for a header with a chain of certificates.
-const MAX_HEADER_BYTES: usize = 16 * 1024;
+use crate::jwt::Jwt;
 
 /// The `sasl.oauthbearer.*` settings of a listener.
 #[derive(Debug, Clone)]
@@ -81,7 +78,7 @@ impl TokenValidator {
     /// Whether [`refresh_keys`](Self::refresh_keys) must run before this token is checked.
     pub(crate) fn needs_new_keys(&self, token: &Secret, now: Instant) -> bool {
         self.endpoint.as_ref().is_some_and(|endpoint| {
-            without_claims(token).is_ok_and(|token| endpoint.needs_refresh(&token, now))
+            Jwt::parse(token.expose()).is_ok_and(|token| endpoint.needs_refresh(&token, now))
         })
     }
 
@@ -96,7 +93,7 @@ impl TokenValidator {
     pub(crate) fn validate(&self, text: &Secret, now_ms: i64) -> Result<(String, i64), SecurityError> {
         let require =
             |is_valid: bool, reason: &str| if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) };
-        let token = without_claims(text)?;
+        let token = Jwt::parse(text.expose())?;
         match &self.endpoint {
             Some(endpoint) => endpoint.keys().verify(&token)?,
             None => require(
@@ -109,9 +106,9 @@ impl TokenValidator {
             "the token has critical extensions, which are not supported",
         )?;
 
-        let token = Jwt::parse(text.expose())?;
+        let claims = token.claims()?;
         let TokenSettings { audiences, issuer, subject_claim, clock_skew_seconds, .. } = &self.settings;
-        let claim = |name: &str| token.claims.get(name).unwrap_or(&Value::Null);
+        let claim = |name: &str| claims.get(name).unwrap_or(&Value::Null);
         let missing = |name: &str| SecurityError::new(format!("the token has no valid claim `{name}`"));
         let time_ms =
             |name| claim(name).as_f64().map(|seconds| (seconds * 1e3) as i64).ok_or_else(|| missing(name));
@@ -139,15 +136,4 @@ impl TokenValidator {
         let user = claim(subject_claim).as_str().filter(|user| !user.trim().is_empty());
         Ok((user.ok_or_else(|| missing(subject_claim))?.to_owned(), expires_at_ms))
     }
-}
-
-/// Parses the header and the signature. Parsed JSON can be 100 times its text, so the claims wait for the check of the signature.
-fn without_claims(token: &Secret) -> Result<Jwt<'_>, SecurityError> {
-    let (signed, signature) = token.expose().rsplit_once('.').unwrap_or_default();
-    let (header, _) =
-        signed.split_once('.').filter(|(header, _)| header.len() <= MAX_HEADER_BYTES).unwrap_or_default();
-    // `e30` is an empty object.
-    let shortened = Secret::new([header, "e30", signature].join("."));
-    let Jwt { header, claims, signature, .. } = Jwt::parse(shortened.expose())?;
-    Ok(Jwt { header, claims, signed, signature })
 }

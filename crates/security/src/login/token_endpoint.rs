@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::assertion::{Assertion, read_token};
 use crate::error::{Result, SecurityError, bail};
 use crate::http::{HttpClient, HttpResponse, url_encode};
-use crate::jwt::{self, Jwt};
+use crate::jwt;
 use crate::secret::Secret;
 
 /// The assumed lifetime of a token that has neither `exp` nor `expires_in`.
@@ -50,9 +50,8 @@ impl BearerToken {
             start.checked_add(Duration::try_from_secs_f64(seconds).ok()?)
         };
         let now = SystemTime::now();
-        let claimed = Jwt::parse(value.expose())
-            .ok()
-            .and_then(|jwt| after(SystemTime::UNIX_EPOCH, jwt.claims.get("exp")?));
+        let claimed =
+            jwt::unverified_claims(&value).and_then(|claims| after(SystemTime::UNIX_EPOCH, &claims["exp"]));
         Self {
             value,
             expires_at: claimed.or_else(|| after(now, expires_in)).unwrap_or(now + DEFAULT_LIFETIME),

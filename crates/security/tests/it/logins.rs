@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use milena_security::Secret;
 use milena_security::hash::Hash;
 use milena_security::jaas::LoginModule;
-use milena_security::jwt::Jwt;
 use milena_security::login::{Assertion, AssertionSigner};
 use milena_security::sasl::oauthbearer::InitialResponse;
 use milena_security::sasl::plain::PlainMessage;
@@ -93,12 +93,16 @@ fn security_24_assertion_has_template_claims_and_times() {
     };
     for (algorithm, key, signature_size) in [("RS256", "rsa-2048.key", 256), ("ES256", "aes.key", 64)] {
         let assertion = create(algorithm, key).unwrap();
-        let Jwt { header, mut claims, signature, .. } = Jwt::parse(assertion.expose()).unwrap();
-        assert_eq!(Value::from(header), json!({ "alg": algorithm, "typ": "JWT", "kid": "k" }));
-        assert!(claims.remove("jti").is_some());
+        let parts: Vec<_> =
+            assertion.expose().split('.').map(|part| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap()).collect();
+        let [header, claims, signature] = &parts[..] else { panic!("{} parts", parts.len()) };
+        let [header, mut claims] =
+            [header, claims].map(|part| serde_json::from_slice::<Value>(part).unwrap());
+        assert_eq!(header, json!({ "alg": algorithm, "typ": "JWT", "kid": "k" }));
+        assert!(claims.as_object_mut().unwrap().remove("jti").is_some());
         let now = claims["iat"].as_u64().unwrap();
         assert_eq!(
-            Value::from(claims),
+            claims,
             json!({ "iss": "billing", "team": 7, "iat": now, "exp": now + 300, "nbf": now - 60 })
         );
         assert_eq!(signature.len(), signature_size);
