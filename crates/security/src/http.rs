@@ -1,42 +1,40 @@
-//! A blocking HTTP/1.1 client for token endpoints and key sets: one request per connection, no redirects.
+//! The HTTP/1.1 client, on hyper: one request per connection, no redirects, and the proxy of `HTTPS_PROXY`.
 //!
-//! General HTTP clients log the bytes of requests at TRACE and do not zero their buffers. These requests contain secrets.
+//! Requests and responses contain secrets. hyper logs none of their bytes; ureq logs all of them at TRACE.
 
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, TcpStream, ToSocketAddrs};
-use std::path::PathBuf;
+use std::env;
+use std::error::Error;
+use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use httparse::Status;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use zeroize::Zeroizing;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper::header::{self, HeaderMap, HeaderValue};
+use hyper::{Method, Request, Response, Uri};
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 use crate::error::{Result, SecurityError, bail};
 use crate::secret::{Secret, SecretBytes};
 use crate::tls::{self, SslSettings};
+use crate::url::encode_form;
 
 const MAX_RESPONSE_SIZE: usize = 1 << 20;
 const MAX_HEADERS: usize = 128;
 
-/// Returns the path of a `file:` URL, or `None` for other URLs.
-pub fn file_of(url: &str) -> Option<PathBuf> {
-    let path = url.trim().strip_prefix("file:")?;
-    Some(percent_decode_str(path.strip_prefix("//").unwrap_or(path)).decode_utf8_lossy().as_ref().into())
-}
+type HttpResult<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Escapes all but the unreserved characters of RFC 3986.
-pub fn url_encode(text: &str) -> Secret {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-    Secret::new(utf8_percent_encode(text, ESCAPED).collect::<Vec<_>>().concat())
-}
+/// A socket, a tunnel through a proxy, or TLS on one of them.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-/// Returns `key=value&key=value` with escaped values.
-pub fn encode_form(fields: &[(&str, &str)]) -> Secret {
-    let values: Vec<_> = fields.iter().map(|(key, value)| (key, url_encode(value))).collect();
-    let parts = values.iter().flat_map(|(key, value)| ["&", key, "=", value.expose()]);
-    Secret::new(parts.skip(1).collect::<Vec<_>>().concat())
-}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// The response to a request.
 #[derive(Debug)]
@@ -57,15 +55,17 @@ pub struct HttpClient {
     /// The path with the query, which can contain a key.
     target: Secret,
     tls: Option<Arc<rustls::ClientConfig>>,
+    proxy: Option<Intercept>,
     connect_timeout: Duration,
+    /// One limit for all steps after the connect, so that a server cannot hold the caller by sending single bytes.
     read_timeout: Duration,
 }
 
 impl HttpClient {
-    /// Parses the URL. For `https:` it reads the certificates of `ssl`.
+    /// Parses the URL. For `https:` it reads the certificates of `ssl`, and the variables `HTTPS_PROXY` and `NO_PROXY`.
     ///
     /// # Errors
-    /// The URL or a certificate is invalid.
+    /// The URL, the proxy or a certificate is invalid.
     pub fn new(
         url: &str,
         ssl: &SslSettings,
@@ -74,23 +74,24 @@ impl HttpClient {
     ) -> Result<Self> {
         let invalid =
             || SecurityError::new("invalid URL: expected https://HOST/PATH, http://HOST/PATH or file:PATH");
-        let (scheme, rest) = url.trim().split_once("://").ok_or_else(invalid)?;
-        let (tls, default_port) = match scheme.to_ascii_lowercase().as_str() {
-            "https" => (Some(ssl.client_config()?), 443),
-            "http" => (None, 80),
+        let url: Uri = url.trim().parse().map_err(|_| invalid())?;
+        let (tls, default_port) = match url.scheme_str() {
+            Some("https") => (Some(ssl.client_config()?), 443),
+            Some("http") => (None, 80),
             _ => return Err(invalid()),
         };
-        let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().map_err(|_| invalid())?),
-            None => (authority, default_port),
-        };
-        if host.is_empty() || host.contains('@') || !rest.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(invalid());
-        }
-        let host = host.trim_matches(['[', ']']).to_owned();
-        let target = Secret::new(["/", target.strip_prefix('/').unwrap_or(target)].concat());
-        Ok(Self { authority: authority.to_owned(), host, port, target, tls, connect_timeout, read_timeout })
+        let (host, port) = host_and_port(&url, default_port).ok_or_else(invalid)?;
+        let query = url.query().map_or(["", ""], |query| ["?", query]);
+        Ok(Self {
+            authority: url.authority().ok_or_else(invalid)?.to_string(),
+            host: host.to_owned(),
+            port,
+            target: Secret::new([url.path(), query[0], query[1]].concat()),
+            tls,
+            proxy: if is_loopback(host) { None } else { proxy_for(&url)? },
+            connect_timeout,
+            read_timeout,
+        })
     }
 
     /// Returns the host and the port of the URL.
@@ -100,9 +101,7 @@ impl HttpClient {
 
     /// Whether others in the network can read and change the requests: the URL has `http:`, and the host is not on loopback.
     pub fn is_exposed(&self) -> bool {
-        let is_loopback = self.host.eq_ignore_ascii_case("localhost")
-            || self.host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-        self.tls.is_none() && !is_loopback
+        self.tls.is_none() && !is_loopback(&self.host)
     }
 
     /// Sends a GET request. Blocks.
@@ -110,7 +109,7 @@ impl HttpClient {
     /// # Errors
     /// There is no valid response. Errors of the network are retriable.
     pub fn get(&self) -> Result<HttpResponse> {
-        self.send("GET ", &["\r\n"])
+        self.send_blocking(Method::GET, HeaderMap::new(), Bytes::new())
     }
 
     /// Posts a form, with this value of the header `Authorization`. Blocks.
@@ -118,146 +117,162 @@ impl HttpClient {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn post_form(&self, fields: &[(&str, &str)], authorization: Option<&Secret>) -> Result<HttpResponse> {
-        let body = encode_form(fields);
-        let length = format!("Content-Length: {}\r\n", body.expose().len());
-        let mut rest = vec!["Content-Type: application/x-www-form-urlencoded\r\n", &length];
-        rest.extend(authorization.into_iter().flat_map(|value| ["Authorization: ", value.expose(), "\r\n"]));
-        rest.extend(["\r\n", body.expose()]);
-        self.send("POST ", &rest)
+        let mut headers = HeaderMap::new();
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
+        if let Some(value) = authorization {
+            let Ok(value) = HeaderValue::from_maybe_shared(Bytes::from_owner(value.clone())) else {
+                bail!("the credentials have a control character");
+            };
+            headers.insert(header::AUTHORIZATION, value);
+        }
+        self.send_blocking(Method::POST, headers, Bytes::from_owner(encode_form(fields)))
     }
 
-    fn send(&self, method: &str, rest: &[&str]) -> Result<HttpResponse> {
-        let headers = "\r\nAccept: application/json\r\nUser-Agent: milena\r\nConnection: close\r\n";
-        let start = [method, self.target.expose(), " HTTP/1.1\r\nHost: ", &self.authority, headers];
-        let request = Secret::new([&start, rest].concat().concat());
-        let response = self.connect().and_then(|socket| match &self.tls {
-            None => exchange(socket, &request),
-            Some(config) => {
-                let name = tls::server_name(&self.host).map_err(io::Error::other)?;
-                let session =
-                    rustls::ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
-                exchange(rustls::StreamOwned::new(session, socket), &request)
-            }
+    /// Uses a new thread, because tokio cannot start a runtime on a thread that runs one.
+    fn send_blocking(&self, method: Method, headers: HeaderMap, body: Bytes) -> Result<HttpResponse> {
+        let run = || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(self.send(method, headers, body))
+        };
+        let response = std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().spawn_scoped(scope, run)?;
+            thread.join().map_err(|_| "its thread has panicked")?
         });
         response.map_err(|error| {
-            let error = tls::explain(&error).unwrap_or_else(|| SecurityError::retriable(error.to_string()));
-            error.context(format_args!("the request to {} failed", self.authority))
+            let route = if self.proxy.is_some() { " through HTTPS_PROXY" } else { "" };
+            explain(&*error).context(format_args!("the request to {}{route} failed", self.authority))
         })
     }
 
-    fn connect(&self) -> io::Result<SocketWithDeadline> {
+    async fn send(&self, method: Method, headers: HeaderMap, body: Bytes) -> HttpResult<HttpResponse> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(self.target.expose())
+            .header(header::HOST, &self.authority)
+            .header(header::ACCEPT, "application/json")
+            .header(header::USER_AGENT, "milena")
+            .header(header::CONNECTION, "close")
+            .body(Full::new(body))?;
+        request.headers_mut().extend(headers);
+        let mut stream = self.connect().await?;
+        let response = async {
+            if let Some(proxy) = &self.proxy {
+                stream = self.open_tunnel(stream, proxy).await?;
+            }
+            if let Some(config) = &self.tls {
+                let connector = TlsConnector::from(Arc::clone(config));
+                stream = Box::new(connector.connect(tls::server_name(&self.host)?, stream).await?);
+            }
+            read_body(exchange(stream, request).await?).await
+        };
+        timeout(self.read_timeout, response).await.map_err(|_| "timed out")?
+    }
+
+    /// Connects to the proxy, or else to the host. Each address has its own timeout.
+    async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+        let proxy = self.proxy.as_ref().and_then(|proxy| host_and_port(proxy.uri(), 80));
         let mut last_error = io::Error::other("the host has no address");
-        for address in (self.host.as_str(), self.port).to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, self.connect_timeout) {
-                Ok(socket) => {
+        for address in lookup_host(proxy.unwrap_or((&self.host, self.port))).await? {
+            match timeout(self.connect_timeout, TcpStream::connect(address)).await {
+                Ok(Ok(socket)) => {
                     socket.set_nodelay(true)?;
-                    socket.set_write_timeout(Some(self.read_timeout))?;
-                    return Ok(SocketWithDeadline { socket, deadline: Instant::now() + self.read_timeout });
+                    return Ok(Box::new(socket));
                 }
-                Err(error) => last_error = error,
+                Ok(Err(error)) => last_error = error,
+                Err(elapsed) => last_error = elapsed.into(),
             }
         }
         Err(last_error)
     }
-}
 
-/// One deadline for all reads, so that a server cannot hold the thread by sending single bytes.
-struct SocketWithDeadline {
-    socket: TcpStream,
-    deadline: Instant,
-}
-
-impl Read for SocketWithDeadline {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let timeout = self.deadline.saturating_duration_since(Instant::now());
-            if timeout.is_zero() {
-                return Err(io::ErrorKind::TimedOut.into());
-            }
-            self.socket.set_read_timeout(Some(timeout))?;
-            match self.socket.read(buffer) {
-                Err(error)
-                    if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
-                result => return result,
-            }
+    async fn open_tunnel(&self, stream: Box<dyn Stream>, proxy: &Intercept) -> HttpResult<Box<dyn Stream>> {
+        let host = if self.host.contains(':') { &format!("[{}]", self.host) } else { &self.host };
+        let address = format!("{host}:{}", self.port);
+        let mut request = Request::connect(&address).header(header::HOST, &address);
+        if let Some(credentials) = proxy.basic_auth() {
+            request = request.header(header::PROXY_AUTHORIZATION, credentials);
         }
+        let response = exchange(stream, request.body(Full::default())?).await?;
+        if !response.status().is_success() {
+            return Err(
+                format!("the proxy has refused the connection with HTTP {}", response.status()).into()
+            );
+        }
+        Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await?)))
     }
 }
 
-impl Write for SocketWithDeadline {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.socket.write(bytes)
-    }
+/// Returns `None` if the URL has no host, an invalid port, or a user.
+fn host_and_port(url: &Uri, default_port: u16) -> Option<(&str, u16)> {
+    let host = url.host().filter(|host| !host.is_empty())?;
+    let port = match url.authority()?.as_str().strip_prefix(host)? {
+        "" => default_port,
+        rest => rest.strip_prefix(':')?.parse().ok()?,
+    };
+    Some((host.trim_matches(['[', ']']), port))
+}
 
-    fn flush(&mut self) -> io::Result<()> {
-        self.socket.flush()
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// Only `https:` URLs use a proxy: it could read the credentials in the others. The error omits the value, which can have a password.
+fn proxy_for(url: &Uri) -> Result<Option<Intercept>> {
+    let variable = |name: &str| env::var(name).or_else(|_| env::var(name.to_lowercase())).unwrap_or_default();
+    let matcher = Matcher::builder().https(variable("HTTPS_PROXY")).no(variable("NO_PROXY")).build();
+    match matcher.intercept(url) {
+        Some(proxy)
+            if proxy.uri().scheme_str() != Some("http") || host_and_port(proxy.uri(), 80).is_none() =>
+        {
+            bail!(
+                "HTTPS_PROXY is not supported: use http://HOST:PORT, or add the host of this URL to NO_PROXY"
+            )
+        }
+        proxy => Ok(proxy),
     }
 }
 
-fn exchange(mut stream: impl Read + Write, request: &Secret) -> io::Result<HttpResponse> {
-    stream.write_all(request.as_ref())?;
-    stream.flush()?;
-    let mut buffer = Zeroizing::new(vec![0; 16 << 10]);
-    let mut received = SecretBytes::default();
-    while received.expose().len() <= MAX_RESPONSE_SIZE {
-        let count = match stream.read(&mut buffer) {
+async fn exchange(
+    stream: Box<dyn Stream>,
+    request: Request<Full<Bytes>>,
+) -> hyper::Result<Response<Incoming>> {
+    let mut builder = http1::Builder::new();
+    builder.title_case_headers(true).max_headers(MAX_HEADERS);
+    let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection.with_upgrades());
+    sender.send_request(request).await
+}
+
+async fn read_body(mut response: Response<Incoming>) -> HttpResult<HttpResponse> {
+    let has_length = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING]
+        .iter()
+        .any(|name| response.headers().contains_key(name));
+    let is_end = |error: &io::Error| !has_length && error.kind() == io::ErrorKind::UnexpectedEof;
+    // A buffer that grows would leave copies of a token behind.
+    let mut body = SecretBytes::default();
+    while let Some(frame) = response.frame().await {
+        let data = match frame {
             // Many servers close without close_notify.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => 0,
-            result => result?,
+            Err(error) if causes(&error).filter_map(<dyn Error>::downcast_ref).any(is_end) => break,
+            frame => frame?.into_data().unwrap_or_default(),
         };
-        received = SecretBytes::new([received.as_ref(), &buffer[..count]].concat());
-        match parse_response(received.as_ref(), count == 0).map_err(io::Error::other)? {
-            Some(response) => return Ok(response),
-            None if count == 0 => {
-                return Err(io::Error::other("the connection closed before the response was complete"));
-            }
-            None => {}
+        if body.expose().len() + data.len() > MAX_RESPONSE_SIZE {
+            return Err(format!("the response has more than {MAX_RESPONSE_SIZE} bytes").into());
         }
+        body = SecretBytes::new([body.as_ref(), &data].concat());
     }
-    Err(io::Error::other(format!("the response has more than {MAX_RESPONSE_SIZE} bytes")))
+    Ok(HttpResponse { status: response.status().as_u16(), body })
 }
 
-/// Parses the bytes that were received so far. Returns `None` if the response is not complete.
-///
-/// # Errors
-/// The bytes are not HTTP.
-pub fn parse_response(bytes: &[u8], is_closed: bool) -> Result<Option<HttpResponse>> {
-    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
-    let mut head = httparse::Response::new(&mut headers);
-    let content = match head.parse(bytes) {
-        Ok(Status::Complete(size)) => &bytes[size..],
-        Ok(Status::Partial) => return Ok(None),
-        Err(error) => bail!("the response is not HTTP: {error}"),
-    };
-    let header = |name| head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
-    let body = if header("transfer-encoding").is_some() {
-        join_chunks(content)?
-    } else if let Some(length) = header("content-length") {
-        let Ok(length) = String::from_utf8_lossy(length.value).trim().parse::<usize>() else {
-            bail!("the response has an invalid Content-Length");
-        };
-        content.get(..length).map(<[u8]>::to_vec)
-    } else {
-        is_closed.then(|| content.to_vec())
-    };
-    Ok(body.zip(head.code).map(|(body, status)| HttpResponse { status, body: body.into() }))
+/// An error of TLS is final. All others are retriable.
+fn explain(error: &(dyn Error + 'static)) -> SecurityError {
+    causes(error).find_map(|cause| tls::explain(cause.downcast_ref()?)).unwrap_or_else(|| {
+        SecurityError::retriable(causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": "))
+    })
 }
 
-fn join_chunks(mut content: &[u8]) -> Result<Option<Vec<u8>>> {
-    let mut chunks: Vec<&[u8]> = Vec::new();
-    loop {
-        let (start, size) = match httparse::parse_chunk_size(content) {
-            Ok(Status::Complete((_, 0))) => return Ok(Some(chunks.concat())),
-            Ok(Status::Complete((start, size))) => (start, usize::try_from(size).unwrap_or(usize::MAX)),
-            Ok(Status::Partial) => return Ok(None),
-            Err(_) => bail!("the response has an invalid chunk size"),
-        };
-        let Some((chunk, [_, _, rest @ ..])) = content[start..].split_at_checked(size) else {
-            return Ok(None);
-        };
-        chunks.push(chunk);
-        content = rest;
-    }
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
 }
 
 #[cfg(test)]
@@ -265,34 +280,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn response_is_complete_only_with_its_last_byte() {
-        for rest in [
-            "Content-Length: 5\r\n\r\nhello",
-            "transfer-encoding: chunked\r\n\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n",
-        ] {
-            let bytes = format!("HTTP/1.1 200 OK\r\n{rest}").into_bytes();
-            assert!((0..bytes.len()).all(|end| parse_response(&bytes[..end], true).unwrap().is_none()));
-            assert_eq!(parse_response(&bytes, false).unwrap().unwrap().body.expose(), b"hello");
-        }
-    }
-
-    #[test]
-    fn response_without_a_length_ends_with_the_connection() {
-        let bytes = b"HTTP/1.0 401 Unauthorized\r\n\r\nno";
-        assert!(parse_response(bytes, false).unwrap().is_none());
-        assert_eq!(parse_response(bytes, true).unwrap().unwrap().status, 401);
-    }
-
-    #[test]
     fn urls_are_parsed() {
         let parse = |url| HttpClient::new(url, &SslSettings::default(), Duration::ZERO, Duration::ZERO);
-        for (url, parts) in [("http://a", ("a", 80, "/")), ("http://[::1]:8/t?x=1", ("::1", 8, "/t?x=1"))] {
+        for (url, parts) in [
+            ("http://a", ("a", 80, "/")),
+            ("HTTP://a?x=1", ("a", 80, "/?x=1")),
+            ("http://[::1]:8/t?x=1", ("::1", 8, "/t?x=1")),
+        ] {
             let client = parse(url).unwrap();
             assert_eq!((client.host.as_str(), client.port, client.target.expose().as_str()), parts);
         }
-        for url in ["a/b", "ftp://a", "http://", "http://u:p@a", "http://a/b\r\nc"] {
+        for url in
+            ["a/b", "ftp://a", "http://", "http://u:p@a", "http://a:1@a", "http://a:99999", "http://a/b\r\nc"]
+        {
             assert!(parse(url).is_err(), "{url}");
         }
-        assert_eq!(file_of("file:///a%20b"), Some("/a b".into()));
     }
 }

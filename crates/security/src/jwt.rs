@@ -1,7 +1,7 @@
-//! Writes JSON Web Tokens (RFC 7519).
+//! JSON Web Tokens (RFC 7519) as a client needs them: it signs its assertions, and reads the expiry of its tokens.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::error::{Result, bail};
 use crate::secret::Secret;
@@ -10,11 +10,6 @@ use crate::secret::Secret;
 pub fn unverified_claims(token: &Secret) -> Option<Value> {
     let (_, claims) = token.expose().rsplit_once('.')?.0.split_once('.')?;
     serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims.trim_end_matches('=')).ok()?).ok()
-}
-
-/// Returns a token without a signature (`alg: none`). It proves nothing, so it is only for tests.
-pub fn unsecured(claims: &Value) -> Secret {
-    Secret::new(signing_input(&json!({ "alg": "none" }), claims) + ".")
 }
 
 /// Returns a token that is signed with the `alg` of its header: RS256 or ES256.
@@ -27,7 +22,7 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
         Some("ES256") => (rustls::SignatureScheme::ECDSA_NISTP256_SHA256, "ES256 needs a P-256 key"),
         _ => bail!("cannot sign the JWT: use the algorithm RS256 or ES256"),
     };
-    let input = signing_input(header, claims);
+    let input = [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     let mut signature = key.choose_scheme(&[scheme]).and_then(|signer| signer.sign(input.as_bytes()).ok());
     if header["alg"] == "ES256" {
         signature = signature.as_deref().and_then(fixed_size_signature);
@@ -35,10 +30,6 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
     let Some(signature) = signature else { bail!("cannot sign the JWT: {needed}") };
     let signature = Secret::new(BASE64_URL_SAFE_NO_PAD.encode(Secret::new(signature)));
     Ok(Secret::new([&input, ".", signature.expose()].concat()))
-}
-
-fn signing_input(header: &Value, claims: &Value) -> String {
-    [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".")
 }
 
 /// TLS writes the two numbers of an ECDSA signature in DER. A JWT has them in 32 bytes each (RFC 7518).

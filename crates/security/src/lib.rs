@@ -1,15 +1,7 @@
-//! TLS, SASL and ACLs for Milena's client and broker. This crate needs no async runtime.
+//! TLS, SASL and ACLs for Milena's client and broker. The callers need no async runtime.
 //!
-//! | module | content |
-//! |---|---|
-//! | [`acl`] | access control lists |
-//! | [`hash`] | SHA-2, HMAC, PBKDF2 and random bytes |
-//! | [`jaas`] | parses sasl.jaas.config |
-//! | [`tls`] | the `ssl.*` settings, keys and certificates |
-//! | [`http`] | requests to an identity provider |
-//! | [`jwt`] | JSON Web Tokens |
-//! | [`login`] | where a client gets its tokens and tickets |
-//! | [`sasl`] | the messages and steps of each mechanism |
+//! Start with [`tls`] for the `ssl.*` settings, [`sasl`] for the messages of each mechanism, and [`login`] for the sources of a
+//! client's tokens. What only a broker needs is in `milena-server-security`.
 //!
 //! Passwords, keys and tokens are [`Secret`]s. No error text contains a part of one.
 
@@ -17,14 +9,17 @@ pub mod acl;
 mod client_properties;
 mod error;
 pub mod hash;
+#[cfg(feature = "oidc")]
 pub mod http;
 pub mod jaas;
+#[cfg(feature = "oidc")]
 pub mod jwt;
 pub mod login;
 pub mod sasl;
 mod secret;
 mod security_protocol;
 pub mod tls;
+pub mod url;
 
 pub use client_properties::ClientProperties;
 pub use error::{Result, SecurityError};

@@ -10,8 +10,9 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{Decoder, ErrorCode, Message, Request, decode_response_header, encode_request};
 use milena_security::hash::Hash;
+use milena_security::login::unsecured_jwt;
 use milena_security::sasl::scram::{ScramChallenge, ScramClient, ScramKeys, salt_from};
-use milena_security::{Result, Secret, SecretBytes, jwt};
+use milena_security::{Result, Secret, SecretBytes};
 use serde_json::json;
 
 use crate::{
@@ -221,7 +222,7 @@ fn security_40_session_ends_with_the_earlier_limit() {
     for (token_seconds, lifetime_ms) in [(10, 10_000), (600, 60_000)] {
         let mut connection = TestConnection::new();
         assert_eq!(
-            connection.bearer(&jwt::unsecured(&json!({ "sub": "ada", "exp": NOW + token_seconds }))),
+            connection.bearer(&unsecured_jwt(&json!({ "sub": "ada", "exp": NOW + token_seconds }))),
             Ok(lifetime_ms)
         );
         connection.elapsed = Duration::from_millis(lifetime_ms as u64 - 1);
@@ -244,7 +245,7 @@ fn security_40_session_of_version_0_ends_too() {
 fn security_40_expired_token_ends_the_session_at_once() {
     let mut connection = TestConnection::new();
     assert_eq!(
-        connection.bearer(&jwt::unsecured(&json!({ "sub": "ada", "exp": NOW - 5 }))),
+        connection.bearer(&unsecured_jwt(&json!({ "sub": "ada", "exp": NOW - 5 }))),
         Ok(1),
         "within the clock skew"
     );

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milena_security::http::{HttpClient, file_of};
 use milena_security::tls::{SslSettings, provider};
+use milena_security::url::file_of;
 use milena_security::{SecretBytes, SecurityError};
 use parking_lot::Mutex;
 use rustls::SignatureScheme;
@@ -16,7 +16,6 @@ use crate::jwt::{Jwt, decode_base64};
 
 /// Shortest time between two reads. Any client can cause a read with an unknown key id.
 const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
-const HTTP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The algorithms of RFC 7518 and RFC 8037, each with its key type or curve. HMAC is missing on purpose: the keys are public.
 const ALGORITHMS: [(&str, &str, SignatureScheme); 10] = [
@@ -166,14 +165,22 @@ impl JwksEndpoint {
 }
 
 fn read(url: &str, ssl: &SslSettings) -> Result<JsonWebKeySet, SecurityError> {
-    let fetch = || match file_of(url) {
-        Some(path) => JsonWebKeySet::parse(SecretBytes::read(&path)?.expose()),
-        None => match HttpClient::new(url, ssl, HTTP_TIMEOUT, HTTP_TIMEOUT)?.get()? {
-            response if response.status == 200 => JsonWebKeySet::parse(response.body.expose()),
-            response => Err(SecurityError::new(format!("HTTP status {}", response.status))),
-        },
-    };
-    fetch().map_err(|error| {
+    let json = file_of(url).map_or_else(|| download(url, ssl), |path| SecretBytes::read(&path));
+    json.and_then(|json| JsonWebKeySet::parse(json.expose())).map_err(|error| {
         SecurityError::new(format!("cannot read the keys at sasl.oauthbearer.jwks.endpoint.url: {error}"))
     })
+}
+
+#[cfg(feature = "oidc")]
+fn download(url: &str, ssl: &SslSettings) -> Result<SecretBytes, SecurityError> {
+    const TIMEOUT: Duration = Duration::from_secs(4);
+    match milena_security::http::HttpClient::new(url, ssl, TIMEOUT, TIMEOUT)?.get()? {
+        response if response.status == 200 => Ok(response.body),
+        response => Err(SecurityError::new(format!("HTTP status {}", response.status))),
+    }
+}
+
+#[cfg(not(feature = "oidc"))]
+fn download(_url: &str, _ssl: &SslSettings) -> Result<SecretBytes, SecurityError> {
+    Err(SecurityError::new("HTTP needs the feature `oidc` of milena-broker: enable it, or use a `file:` URL"))
 }

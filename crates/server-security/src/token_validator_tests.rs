@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use milena_security::login::unsecured_jwt;
 use milena_security::tls::{Pem, signing_key};
 use milena_security::{Result, Secret, jwt};
 use rustls::sign::SigningKey;
@@ -100,7 +101,7 @@ fn security_39_forged_tokens_are_refused() {
         Secret::new(parts.join("."))
     };
     for (token, expected) in [
-        (jwt::unsecured(&claims()), "supported algorithm"),
+        (unsecured_jwt(&claims()), "supported algorithm"),
         (with_part(0, r#"{"alg":"HS256","kid":"first"}"#), "supported algorithm"),
         (with_part(1, &claims().to_string().replace("ada", "admin")), "fits no key"),
         (with_part(2, ""), "fits no key"),

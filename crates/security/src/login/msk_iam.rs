@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use x509_cert::der::DateTime;
 
-use super::token_endpoint::BearerToken;
+use super::bearer_token::BearerToken;
 use crate::error::{Result, bail};
 use crate::hash::Hash::Sha256;
-use crate::http::encode_form;
 use crate::secret::{Secret, SecretBytes};
+use crate::url::encode_form;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const LIFETIME: Duration = Duration::from_secs(900);

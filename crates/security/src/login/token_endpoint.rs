@@ -6,25 +6,15 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::assertion::{Assertion, read_token};
+use super::bearer_token::{BearerToken, DEFAULT_LIFETIME};
 use crate::error::{Result, SecurityError, bail};
-use crate::http::{HttpClient, HttpResponse, url_encode};
+use crate::http::{HttpClient, HttpResponse};
 use crate::jwt;
 use crate::secret::Secret;
-
-/// The assumed lifetime of a token that has neither `exp` nor `expires_in`.
-const DEFAULT_LIFETIME: Duration = Duration::from_secs(300);
-
-/// A token for OAUTHBEARER.
-#[derive(Clone, Debug)]
-pub struct BearerToken {
-    /// The text to send.
-    pub value: Secret,
-    /// When brokers stop accepting it.
-    pub expires_at: SystemTime,
-}
+use crate::url::url_encode;
 
 impl BearerToken {
     /// Reads the token in a file.
@@ -33,14 +23,6 @@ impl BearerToken {
     /// The file cannot be read or is empty.
     pub fn read(path: &Path) -> Result<Self> {
         Ok(Self::with_expiry(read_token(path)?, &Value::Null))
-    }
-
-    /// Returns a JWT without a signature. Only for tests.
-    pub fn unsecured(user: &str, lifetime: Duration) -> Self {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let claims =
-            json!({ "sub": user, "iat": now.as_secs(), "exp": now.saturating_add(lifetime).as_secs() });
-        Self::with_expiry(jwt::unsecured(&claims), &Value::Null)
     }
 
     fn with_expiry(value: Secret, expires_in: &Value) -> Self {
@@ -161,7 +143,10 @@ fn token_in(HttpResponse { status, body }: &HttpResponse, secrets: &[&str]) -> R
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::login::unsecured_jwt;
 
     fn respond(status: u16, body: &Value) -> Result<BearerToken> {
         token_in(
@@ -185,8 +170,15 @@ mod tests {
     }
 
     #[test]
+    fn unsecured_token_has_any_user_name() {
+        let user = "a\"b\\c\nž";
+        let claims = jwt::unverified_claims(&BearerToken::unsecured(user, Duration::ZERO).value).unwrap();
+        assert_eq!(claims["sub"], user);
+    }
+
+    #[test]
     fn expiry_comes_from_the_jwt_or_else_from_the_response() {
-        let jwt = jwt::unsecured(&json!({ "exp": 77 }));
+        let jwt = unsecured_jwt(&json!({ "exp": 77 }));
         let expiry = |token: &str| {
             respond(200, &json!({ "access_token": token, "expires_in": "9000" })).unwrap().expires_at
         };

@@ -85,8 +85,7 @@ pub fn validate_extensions(extensions: &BTreeMap<String, String>) -> Result<()> 
     Ok(())
 }
 
-/// Returns the status in the JSON error of a server, such as `invalid_token`.
-pub fn error_status(challenge: &[u8]) -> Option<String> {
-    let error: serde_json::Value = serde_json::from_slice(challenge).ok()?;
-    error["status"].as_str().map(str::to_owned)
+/// Returns the status in the JSON error of a server, such as `invalid_token`. It is only for an error text, so the JSON is not parsed.
+pub fn error_status(challenge: &[u8]) -> Option<&str> {
+    str::from_utf8(challenge).ok()?.split_once(r#""status""#)?.1.split('"').nth(1)
 }

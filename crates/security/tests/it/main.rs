@@ -1,8 +1,9 @@
-//! The client's side of TLS and SASL, without sockets.
+//! The client's side of TLS and SASL.
 
 #![allow(clippy::unwrap_used)]
 
 mod handshakes;
+mod http;
 mod logins;
 mod stores;
 

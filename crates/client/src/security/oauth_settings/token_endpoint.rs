@@ -1,64 +1,31 @@
-//! Makes a token provider of the settings sasl.oauthbearer.* and sasl.login.* (KIP-768, KIP-1139).
+//! Makes a token provider of the settings sasl.oauthbearer.* (KIP-768, KIP-1139).
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use milena_security::http::{HttpClient, file_of};
-use milena_security::login::{Assertion, AssertionSigner, BearerToken, Grant, RefreshPolicy, TokenEndpoint};
+use milena_security::http::HttpClient;
+use milena_security::login::{Assertion, AssertionSigner, BearerToken, Grant, TokenEndpoint};
 use milena_security::sasl::oauthbearer::validate_extensions;
 use milena_security::tls::SslSettings;
+use milena_security::url::file_of;
 use milena_security::{Secret, SecurityError};
 
-use super::token::{AnyProvider, Token};
-use super::token_cache::TokenSchedule;
-use super::values::SettingValues;
-use super::{SecurityResult, unblock};
+use super::{ENDPOINT_URL, JaasOptions};
+use crate::security::token::{AnyProvider, Token};
+use crate::security::values::SettingValues;
+use crate::security::{SecurityResult, unblock};
 
-pub(super) const ENDPOINT_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
 const ASSERTION_FILE: &str = "sasl.oauthbearer.assertion.file";
 const ASSERTION_KEY: &str = "sasl.oauthbearer.assertion.private.key.file";
 const JWT_BEARER: &str = "JwtBearerJwtRetriever";
 
-/// The options of the login module. Each one is removed when it is read.
-pub(super) type JaasOptions = BTreeMap<String, Secret>;
-
-pub(super) fn schedule(values: &SettingValues) -> SecurityResult<TokenSchedule> {
-    let default = RefreshPolicy::default();
-    Ok(TokenSchedule {
-        refresh: RefreshPolicy {
-            window_factor: values.number(
-                "sasl.login.refresh.window.factor",
-                default.window_factor,
-                0.5..=1.0,
-            )?,
-            window_jitter: values.number(
-                "sasl.login.refresh.window.jitter",
-                default.window_jitter,
-                0.0..=0.25,
-            )?,
-            min_period: values.seconds(
-                "sasl.login.refresh.min.period.seconds",
-                default.min_period.as_secs(),
-                900,
-            )?,
-            buffer: values.seconds("sasl.login.refresh.buffer.seconds", default.buffer.as_secs(), 3600)?,
-        },
-        backoff: values.millis("sasl.login.retry.backoff.ms", 100)?,
-        backoff_max: values.millis("sasl.login.retry.backoff.max.ms", 10_000)?,
-    })
-}
-
 pub(super) fn provider(
+    url: &str,
     values: &SettingValues,
     options: &mut JaasOptions,
 ) -> SecurityResult<AnyProvider<Token>> {
-    let url = values.text(ENDPOINT_URL).ok_or_else(|| {
-        SecurityError::new(format!(
-            "OAUTHBEARER needs {ENDPOINT_URL} or `Sasl::oauthbearer`. Unsecured tokens come only from `Token::unsecured_for_tests`"
-        ))
-    })?;
     let extensions = options
         .extract_if(.., |key, _| key.starts_with("extension_"))
         .map(|(key, value)| (key["extension_".len()..].to_owned(), value.expose().clone()))
