@@ -2,17 +2,11 @@
 //!
 //! Kafka: `SslConfigs`, `DefaultSslEngineFactory`.
 //!
-//! | file | content |
-//! |---|---|
-//! | `provider.rs` | chooses the crypto provider |
-//! | `pem.rs` | certificates and keys in PEM |
-//! | `jks.rs`, `pkcs12.rs` | Java's key stores, with the feature `keystores` |
-//! | `store.rs` | recognizes the format of a store by its content |
-//! | `settings.rs` | the settings, and the certificates and keys that they name |
-//! | `verifier.rs` | checks the certificate of a server |
-//! | `client.rs` | the configuration of a client, and the texts of its errors |
+//! Start with [`SslSettings`]. It reads its stores through `store.rs`, which recognizes their format by the content.
 
 mod client;
+#[cfg(feature = "encrypted-keys")]
+mod encrypted_key;
 #[cfg(feature = "keystores")]
 mod jks;
 mod pem;
@@ -28,3 +22,5 @@ pub use pem::Pem;
 pub use provider::{PROVIDERS, provider, signing_key};
 pub use settings::{SslSettings, StoreSettings};
 pub use verifier::is_end_entity;
+
+const CONVERT_KEY: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -in KEY -out NEW_KEY`";
