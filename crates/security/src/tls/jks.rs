@@ -1,4 +1,6 @@
 //! Reads Java's JKS format. As in Java, certificates can be read without the password.
+//!
+//! The crate `jks` 0.3 is not used: it encodes passwords outside of ASCII wrongly, and allocates any length that a file names.
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha1::{Digest, Sha1};

@@ -1,11 +1,13 @@
 //! Reads PKCS#12 stores (RFC 7292).
 
+use std::panic::catch_unwind;
+
 use p12_keystore::error::Error;
 use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::pem::only_key;
-use crate::error::{Result, SecurityError};
+use crate::error::{Result, SecurityError, bail};
 use crate::secret::Secret;
 
 /// Returns the trusted certificates, and the first certificate of each key, as Java does.
@@ -38,7 +40,12 @@ pub(super) fn identity(
 }
 
 fn open(bytes: &[u8], password: Option<&Secret>, policy: Pkcs12ImportPolicy) -> Result<KeyStore> {
-    KeyStore::from_pkcs12(bytes, password.map_or("", |password| password.expose()), policy).map_err(|error| {
+    let text = password.map_or("", |password| password.expose());
+    // pkcs5 0.8.1 panics if the cost of scrypt is 0. The cost cannot be checked before, because it can be in an encrypted part.
+    let Ok(store) = catch_unwind(|| KeyStore::from_pkcs12(bytes, text, policy)) else {
+        bail!("the PKCS#12 store is damaged: it has invalid parameters of encryption");
+    };
+    store.map_err(|error| {
         SecurityError::new(match (error, password) {
             (Error::MacError(_), Some(_)) => "the password of the PKCS#12 store is wrong".to_owned(),
             (Error::MacError(_), None) => "the password of the PKCS#12 store is missing".to_owned(),

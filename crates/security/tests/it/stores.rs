@@ -1,5 +1,6 @@
 //! Key stores and trust stores, as OpenSSL and keytool write them.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use milena_security::Secret;
 use milena_security::tls::{Pem, signing_key};
 
@@ -71,6 +72,16 @@ fn key_with_a_huge_scrypt_cost_is_refused() {
         AAAAAAAAAAAEIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
         -----END ENCRYPTED PRIVATE KEY-----";
     assert_error(load_key(key, Some("password")), "would take too long");
+}
+
+#[test]
+fn pkcs12_store_with_a_scrypt_cost_of_zero_is_refused() {
+    let store = "MIGeAgEDMIGYBgkqhkiG9w0BBwGggYoEgYcwgYQwgYEGCSqGSIb3DQEHBqB0MHICAQAwbQYJKoZIhvcNAQcB\
+        ME4GCSqGSIb3DQEFDTBBMCAGCSsGAQQB2kcECzATBAhzYWx0c2FsdAIBAAIBCAIBATAdBglghkgBZQMEASoE\
+        EAAAAAAAAAAAAAAAAAAAAACAEAAAAAAAAAAAAAAAAAAAAAA=";
+    let mut settings = ssl(&[]);
+    settings.truststore.certificates = Some(BASE64_STANDARD.decode(store).unwrap().into());
+    assert_error(settings.truststore(), "the PKCS#12 store is damaged");
 }
 
 #[test]
