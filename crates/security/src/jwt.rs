@@ -34,8 +34,8 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
 
 /// TLS writes the two numbers of an ECDSA signature in DER. A JWT has them in 32 bytes each (RFC 7518).
 fn fixed_size_signature(der: &[u8]) -> Option<Vec<u8>> {
-    use x509_cert::der::Decode;
-    use x509_cert::der::asn1::UintRef;
+    use der::Decode;
+    use der::asn1::UintRef;
 
     let mut signature = Vec::with_capacity(64);
     for number in Vec::<UintRef<'_>>::from_der(der).ok()? {

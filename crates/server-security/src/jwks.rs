@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use der::Encode;
+use der::asn1::UintRef;
 use milena_security::tls::{SslSettings, provider};
 use milena_security::url::file_of;
 use milena_security::{SecretBytes, SecurityError};
 use parking_lot::Mutex;
 use rustls::SignatureScheme;
 use serde_json::Value;
-use x509_cert::der::Encode;
-use x509_cert::der::asn1::UintRef;
 
 use crate::jwt::{Jwt, decode_base64};
 

@@ -2,40 +2,53 @@
 
 use std::str::FromStr;
 
+use der::Encode;
 use milena_security::SecurityError;
+use milena_security::tls::{CertificateFields, NameAttribute};
 use regex_lite::{Captures, Regex};
-use x509_cert::Certificate;
-use x509_cert::attr::AttributeTypeAndValue;
-use x509_cert::der::{Decode, Encode};
 
 /// The attributes that have a keyword in RFC 2253. Java writes all others as numbers, and ACLs must work in Kafka and Milena.
-const KEYWORDS: [&str; 9] = ["CN", "L", "ST", "O", "OU", "C", "STREET", "DC", "UID"];
+const KEYWORDS: [(&str, &str); 9] = [
+    ("2.5.4.3", "CN"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+];
 
 /// Returns the subject of a DER certificate as in RFC 2253, with the last part first.
 ///
 /// # Errors
 /// If the certificate cannot be decoded.
 pub fn subject_of(certificate: &[u8]) -> Result<String, SecurityError> {
-    let certificate = Certificate::from_der(certificate)
-        .map_err(|error| SecurityError::new(format!("cannot decode the client's certificate: {error}")))?;
-    let parts = certificate.tbs_certificate().subject().iter_rdn();
-    let mut parts: Vec<String> =
-        parts.map(|part| part.iter().map(format_attribute).collect::<Vec<_>>().join("+")).collect();
-    parts.reverse();
-    Ok(parts.join(","))
+    let subject = CertificateFields::parse(certificate).and_then(|fields| fields.subject());
+    let subject = subject.ok_or_else(|| SecurityError::new("cannot decode the client's certificate"))?;
+    let parts =
+        subject.iter().rev().map(|part| part.iter().map(format_attribute).collect::<Vec<_>>().join("+"));
+    Ok(parts.collect::<Vec<_>>().join(","))
 }
 
-fn format_attribute(attribute: &AttributeTypeAndValue) -> String {
-    match attribute.to_string().split_once('=') {
-        Some((keyword, value)) if KEYWORDS.contains(&keyword) => {
-            format!("{keyword}={}", value.replace('=', "\\="))
-        }
-        _ => {
-            let value = attribute.value.to_der().unwrap_or_default();
-            let digits: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("{}=#{digits}", attribute.oid)
-        }
-    }
+fn format_attribute(attribute: &NameAttribute<'_>) -> String {
+    let oid = attribute.oid.to_string();
+    let (Some((_, keyword)), Some(text)) =
+        (KEYWORDS.iter().find(|(known, _)| *known == oid), attribute.text())
+    else {
+        let value = attribute.value.to_der().unwrap_or_default();
+        let digits: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
+        return format!("{oid}=#{digits}");
+    };
+    let escape = |(index, c)| match c {
+        '#' | ' ' if index == 0 => format!("\\{c}"),
+        ' ' if index + 1 == text.len() => format!("\\{c}"),
+        '"' | '+' | ',' | ';' | '<' | '=' | '>' | '\\' => format!("\\{c}"),
+        _ if c.is_ascii_control() => format!("\\{:02x}", u32::from(c)),
+        _ => c.to_string(),
+    };
+    format!("{keyword}={}", text.char_indices().map(escape).collect::<String>())
 }
 
 /// The rules of `ssl.principal.mapping.rules`. Kafka: `SslPrincipalMapper`.
@@ -160,7 +173,26 @@ fn split_reference<'g, 't>(text: &'t str, groups: &Captures<'g>) -> Option<(&'g 
 
 #[cfg(test)]
 mod tests {
+    use x509_cert::attr::AttributeTypeAndValue;
+
     use super::*;
+
+    fn format(attribute: &AttributeTypeAndValue) -> String {
+        format_attribute(&NameAttribute { oid: attribute.oid, value: attribute.value.to_ref() })
+    }
+
+    #[test]
+    fn keywords_and_escapes_are_those_of_x509_cert() {
+        let characters = || (0..=127).map(char::from).chain(['ž']);
+        for (oid, _) in KEYWORDS {
+            for text in characters().flat_map(|c| [c.to_string(), format!("{c}a{c}b{c}")]) {
+                let value = der::Any::new(der::Tag::Utf8String, text.as_bytes()).unwrap();
+                let attribute = AttributeTypeAndValue { oid: oid.parse().unwrap(), value };
+                let expected = attribute.to_string().replace('=', "\\=").replacen("\\=", "=", 1);
+                assert_eq!(format(&attribute), expected);
+            }
+        }
+    }
 
     #[test]
     fn security_41_first_rule_that_matches_the_whole_counts() {
@@ -195,7 +227,7 @@ mod tests {
         for (given, written) in
             [(r"CN=a\,O\=b", r"CN=a\,O\=b"), ("DC=org", "DC=org"), ("2.5.4.12=x", "2.5.4.12=#0c0178")]
         {
-            assert_eq!(format_attribute(&given.parse().unwrap()), written);
+            assert_eq!(format(&given.parse().unwrap()), written);
         }
     }
 }

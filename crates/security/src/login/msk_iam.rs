@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use x509_cert::der::DateTime;
+use der::DateTime;
 
 use super::bearer_token::BearerToken;
 use crate::error::{Result, bail};

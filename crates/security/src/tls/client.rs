@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use der::DateTime;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::sign::SingleCertAndKey;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
-use x509_cert::der::DateTime;
 
 use super::settings::SslSettings;
 use super::verifier::{ServerVerifier, is_end_entity};

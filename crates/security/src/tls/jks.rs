@@ -2,10 +2,10 @@
 //!
 //! The crate `jks` 0.3 is not used: it encodes passwords outside of ASCII wrongly, and allocates any length that a file names.
 
+use der::Decode;
+use der::asn1::AnyRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha1::{Digest, Sha1};
-use x509_cert::der::Decode;
-use x509_cert::der::asn1::AnyRef;
 
 use super::pem::only_key;
 use crate::error::{Result, SecurityError, bail};

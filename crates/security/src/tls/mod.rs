@@ -4,6 +4,7 @@
 //!
 //! Start with [`SslSettings`]. It reads its stores through `store.rs`, which recognizes their format by the content.
 
+mod certificate;
 mod client;
 #[cfg(feature = "encrypted-keys")]
 mod encrypted_key;
@@ -17,6 +18,7 @@ mod settings;
 mod store;
 mod verifier;
 
+pub use certificate::{CertificateFields, NameAttribute};
 pub use client::{explain, server_name};
 pub use pem::Pem;
 pub use provider::{PROVIDERS, provider, signing_key};

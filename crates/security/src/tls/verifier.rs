@@ -12,11 +12,8 @@ use rustls::crypto::{
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
-use x509_cert::der::Decode;
-use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
-use x509_cert::{Certificate, TbsCertificate, Version};
 
+use super::certificate::CertificateFields;
 use crate::error::SecurityError;
 
 /// Checks chain, dates and name.
@@ -47,10 +44,10 @@ impl ServerVerifier {
             )
         });
         result.map_err(|error| match fields_of(certificate) {
-            Ok(fields) if fields.subject() == fields.issuer() => {
+            Ok(fields) if fields.is_self_issued => {
                 refusal("it is self-signed: add this certificate to the trust store (ssl.truststore.location)")
             }
-            Ok(fields) if fields.version() == Version::V1 => refusal(
+            Ok(fields) if fields.is_version_1 => refusal(
                 "it has X.509 version 1: issue it again with a subjectAltName (`openssl x509 -req -extfile`), or add \
                  this certificate itself to the trust store",
             ),
@@ -130,21 +127,19 @@ pub(super) fn public_key_of(
 /// Java: `PKIXValidator.verifyTrustAnchor`.
 pub fn is_end_entity(certificate: &CertificateDer<'_>) -> bool {
     let Ok(fields) = fields_of(certificate) else { return false };
-    if fields.version() == Version::V1 {
+    if fields.is_version_1 {
         // Version 1 has no extensions, and some old root CAs use it.
-        return fields.subject() != fields.issuer();
+        return !fields.is_self_issued;
     }
-    !matches!(fields.get_extension::<BasicConstraints>(), Ok(Some((_, constraints))) if constraints.ca)
+    fields.is_ca() != Some(true)
 }
 
-fn fields_of(certificate: &CertificateDer<'_>) -> Result<TbsCertificate, Error> {
-    let certificate = Certificate::from_der(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    Ok(certificate.tbs_certificate().clone())
+fn fields_of<'a>(certificate: &'a CertificateDer<'_>) -> Result<CertificateFields<'a>, CertificateError> {
+    CertificateFields::parse(certificate).ok_or(CertificateError::BadEncoding)
 }
 
-fn verify_dates(fields: &TbsCertificate, time: UnixTime) -> Result<(), CertificateError> {
-    let [not_before, not_after] = [fields.validity().not_before, fields.validity().not_after]
-        .map(|date| UnixTime::since_unix_epoch(date.to_unix_duration()));
+fn verify_dates(fields: &CertificateFields<'_>, time: UnixTime) -> Result<(), CertificateError> {
+    let [not_before, not_after] = fields.validity().ok_or(CertificateError::BadEncoding)?;
     if time < not_before {
         return Err(CertificateError::NotValidYetContext { time, not_before });
     }
@@ -163,7 +158,10 @@ fn verify_name(
     let result =
         ParsedCertificate::try_from(certificate).and_then(|parsed| verify_server_name(&parsed, name));
     let Err(error) = result else { return Ok(()) };
-    let Some(common_name) = only_common_name(&fields_of(certificate)?) else { return Err(error) };
+    let fields = fields_of(certificate)?;
+    let (Some(common_name), Some(false)) = (fields.common_name(), fields.has_dns_name()) else {
+        return Err(error);
+    };
     if !matches!(name, ServerName::DnsName(host) if matches_host(&common_name, host.as_ref())) {
         let presented = vec![format!("CN={}", common_name.escape_debug())];
         return Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into());
@@ -175,15 +173,6 @@ fn verify_name(
         "it has the host name only in its CN: issue it again with a subjectAltName, or add this certificate itself to \
          the trust store",
     ))
-}
-
-/// Returns the CN if the certificate has no host names in a subjectAltName.
-fn only_common_name(fields: &TbsCertificate) -> Option<String> {
-    let names = fields.get_extension::<SubjectAltName>().ok()?.map(|(_, names)| names.0).unwrap_or_default();
-    if names.iter().any(|name| matches!(name, GeneralName::DnsName(_))) {
-        return None;
-    }
-    Some(fields.subject().common_name().ok()??.value().into_owned())
 }
 
 fn matches_host(pattern: &str, host: &str) -> bool {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod certificate_fields;
 mod handshakes;
 mod http;
 mod logins;

@@ -1,0 +1,59 @@
+//! Compares the fields of certificates with those that `x509-cert` decodes.
+
+use milena_security::tls::{CertificateFields, Pem};
+use x509_cert::der::Decode;
+use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
+use x509_cert::{Certificate, Version};
+
+use crate::read;
+
+fn test_certificates() -> Vec<rustls::pki_types::CertificateDer<'static>> {
+    let names = ["ca", "cn-only", "forged", "intermediate", "leaf", "not-a-ca", "self-signed", "version-1"];
+    Pem::parse(names.map(|name| read(&format!("{name}.pem"))).concat().as_bytes()).unwrap().certificates
+}
+
+#[test]
+fn fields_are_those_of_x509_cert() {
+    for der in test_certificates().into_iter().chain(rustls_native_certs::load_native_certs().certs) {
+        // The system can have a root that x509-cert refuses.
+        let Ok(certificate) = Certificate::from_der(&der) else { continue };
+        let (ours, theirs) = (CertificateFields::parse(&der).unwrap(), certificate.tbs_certificate());
+        assert_eq!(ours.is_version_1, theirs.version() == Version::V1);
+        assert_eq!(ours.is_self_issued, theirs.subject() == theirs.issuer());
+        assert_eq!(
+            ours.validity().unwrap().map(|time| time.as_secs()),
+            [theirs.validity().not_before, theirs.validity().not_after]
+                .map(|time| time.to_unix_duration().as_secs())
+        );
+        let attributes = ours.subject().unwrap().concat().into_iter().map(|part| (part.oid, part.value));
+        assert!(attributes.eq(theirs.subject().iter().map(|part| (part.oid, part.value.to_ref()))));
+        let common_name = theirs.subject().common_name().unwrap();
+        assert_eq!(ours.common_name(), common_name.map(|name| name.value().into_owned()));
+        let constraints = theirs.get_extension::<BasicConstraints>().unwrap();
+        assert_eq!(ours.is_ca(), Some(constraints.is_some_and(|(_, constraints)| constraints.ca)));
+        let names =
+            theirs.get_extension::<SubjectAltName>().unwrap().map(|(_, names)| names.0).unwrap_or_default();
+        assert_eq!(
+            ours.has_dns_name(),
+            Some(names.iter().any(|name| matches!(name, GeneralName::DnsName(_))))
+        );
+    }
+}
+
+/// A certificate whose fields are unknown can become a root, so `parse` must not be the stricter one.
+#[test]
+fn damaged_certificate_is_parsed_if_x509_cert_parses_it() {
+    for der in test_certificates() {
+        for index in 0..der.len() {
+            let mut damaged = der.to_vec();
+            damaged[index] ^= 1 << (index % 8);
+            match CertificateFields::parse(&damaged) {
+                Some(fields) => {
+                    drop((fields.validity(), fields.common_name(), fields.is_ca(), fields.has_dns_name()))
+                }
+                None => assert!(Certificate::from_der(&damaged).is_err(), "byte {index}"),
+            }
+        }
+    }
+}
