@@ -12,9 +12,16 @@ use super::error::{ApiError, ApiResult};
 /// The first segments of the paths that the page shows.
 const PAGES: [&str; 6] = ["", "topics", "groups", "brokers", "faults", "incident"];
 
-#[derive(rust_embed::Embed)]
-#[folder = "assets"]
-struct Assets;
+#[cfg(debug_assertions)]
+fn read(name: &str) -> Option<Vec<u8>> {
+    std::fs::read(format!("{}/assets/{name}", env!("CARGO_MANIFEST_DIR"))).ok()
+}
+
+#[cfg(not(debug_assertions))]
+fn read(name: &str) -> Option<Vec<u8>> {
+    static ASSETS: include_dir::Dir<'_> = include_dir::include_dir!("$CARGO_MANIFEST_DIR/assets");
+    Some(ASSETS.get_file(name)?.contents().to_vec())
+}
 
 pub(crate) async fn serve_asset(State(access): State<Arc<Access>>, uri: Uri) -> ApiResult<Response> {
     find(access.base_path(), uri.path()).ok_or_else(|| ApiError::not_found("such page"))
@@ -23,11 +30,11 @@ pub(crate) async fn serve_asset(State(access): State<Arc<Access>>, uri: Uri) -> 
 fn find(base_path: &str, path: &str) -> Option<Response> {
     let path = if path == base_path { "" } else { path.strip_prefix(base_path)?.strip_prefix('/')? };
     let Some(name) = path.strip_prefix("assets/") else {
-        let index = Assets::get("index.html")
+        let index = read("index.html")
             .filter(|_| path.split('/').next().is_some_and(|page| PAGES.contains(&page)))?;
         let base = format!(r#"<base href="{base_path}/">"#);
         return Some(
-            Html(String::from_utf8_lossy(&index.data).replace(r#"<base href="/">"#, &base)).into_response(),
+            Html(String::from_utf8_lossy(&index).replace(r#"<base href="/">"#, &base)).into_response(),
         );
     };
     let (stem, extension) = name.split_once('.')?;
@@ -41,5 +48,5 @@ fn find(base_path: &str, path: &str) -> Option<Response> {
         "txt" => "text/plain; charset=utf-8",
         _ => return None,
     };
-    Some(([("content-type", content_type)], Assets::get(name)?.data).into_response())
+    Some(([("content-type", content_type)], read(name)?).into_response())
 }
