@@ -1,7 +1,5 @@
 //! The resources of the process that a broker uses: tasks, clock, blocking threads, memory and disk limits.
 //!
-//! Boxed futures and streams.
-//!
 //! Start with [`TaskGate`], through which a broker spawns all of its tasks.
 
 pub(crate) mod client_memory;

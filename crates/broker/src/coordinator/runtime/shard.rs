@@ -1,8 +1,6 @@
 //! [`CoordinatorShard`]: the logic of one internal topic, and [`ShardContext`]: what its operations can read and do.
 //!
 //! [`Responder`] sends the answer to a request, and [`PendingAnswer`] receives it.
-//!
-//! The warning that the state of a shard is at its memory limit.
 
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
