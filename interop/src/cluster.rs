@@ -1,10 +1,7 @@
 //! A cluster of real Kafka brokers.
 
 use std::collections::BTreeMap;
-use std::collections::hash_map::RandomState;
 use std::fmt::Write as _;
-use std::hash::{BuildHasher as _, Hasher as _};
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -16,16 +13,13 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::broker::Broker;
+use crate::ports::{free_ports, random};
 use crate::{jars, jvm, process};
 
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(180);
 /// Another process may take a port before Kafka uses it.
 const ATTEMPTS: usize = 3;
-/// Ports below 10,000 are often used by well-known services.
-const FIRST_PORT: u16 = 10_000;
-/// The default start of the Linux port range for outgoing connections.
-const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
 /// A real Apache Kafka with brokers 1 to N on 127.0.0.1. Each broker is also a controller. The brokers are killed and their data is removed
 /// when this is dropped, and when the test process ends for any reason.
@@ -367,30 +361,4 @@ fn on_each<T: Sync>(items: &[T], act: impl Fn(&T) -> Result<()> + Sync) -> Resul
             .into_iter()
             .try_for_each(|outcome| outcome.unwrap_or_else(|_| anyhow::bail!("a thread panicked")))
     })
-}
-
-/// Free ports outside of the range that the system uses (port 0). A killed broker needs its port again, and an outgoing connection could
-/// get it meanwhile. A connection to the dead broker could even connect to itself.
-pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let range = u64::from(FIRST_EPHEMERAL_PORT - FIRST_PORT);
-    // Keep the sockets until all ports are found, so that all ports are different.
-    let mut held = Vec::new();
-    for _ in 0..100 * count {
-        let port = FIRST_PORT + u16::try_from(random() % range).unwrap_or(0);
-        held.extend(TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
-        if held.len() == count {
-            return held
-                .iter()
-                .map(|socket| Ok(socket.local_addr().context("a socket has no address")?.port()))
-                .collect();
-        }
-    }
-    anyhow::bail!(
-        "cannot find {count} free ports on 127.0.0.1 between {FIRST_PORT} and {FIRST_EPHEMERAL_PORT}"
-    )
-}
-
-/// The hasher of the standard library has a different random seed for each `RandomState`.
-fn random() -> u64 {
-    RandomState::new().build_hasher().finish()
 }

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-use crate::cluster::free_ports;
-use crate::tools::TOOL_TIMEOUT;
+use crate::ports::free_ports;
 use crate::{jars, process};
 
 /// The serial collector, only the first compiler, no verification of Kafka's bytecode, and no notes of the VM in the output.
@@ -21,6 +21,7 @@ const QUICK_START: [&str; 6] = [
 ];
 
 const WARM_UP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/WarmUp.java");
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the options for a quick start with the jars of this version.
 pub(crate) fn quick_start(version: &str) -> Vec<String> {
@@ -47,7 +48,7 @@ fn class_archive() -> Result<PathBuf> {
         java.args(QUICK_START).arg(format!("-XX:ArchiveClassesAtExit={}", written.display()));
         java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &classpath, WARM_UP]);
         java.arg(own.path()).args(free_ports(2)?.iter().map(u16::to_string));
-        process::run(&mut java, b"", TOOL_TIMEOUT)?.text()?;
+        process::run(&mut java, b"", WARM_UP_TIMEOUT)?.text()?;
         std::fs::rename(written, &archive)?;
     }
     Ok(archive)

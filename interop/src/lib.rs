@@ -28,6 +28,7 @@ mod cluster;
 mod jars;
 mod jvm;
 mod milena;
+mod ports;
 mod process;
 mod program;
 pub mod tools;
