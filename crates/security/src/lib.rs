@@ -17,11 +17,10 @@ pub mod jwt;
 pub mod login;
 pub mod sasl;
 mod secret;
-mod security_protocol;
 pub mod tls;
 pub mod url;
 
 pub use client_properties::ClientProperties;
 pub use error::{Result, SecurityError};
+pub use milena_settings::SecurityProtocol;
 pub use secret::{Secret, SecretBytes};
-pub use security_protocol::SecurityProtocol;

@@ -9,17 +9,25 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 12] = [
+const LAYERS: [(&str, &[&str]); 13] = [
     ("milena-protocol", &[]),
     ("milena-metrics", &[]),
-    ("milena-security", &[]),
+    ("milena-settings", &[]),
+    ("milena-security", &["milena-settings"]),
     ("milena-server-security", &["milena-protocol", "milena-security"]),
-    ("milena-core", &["milena-metrics", "milena-protocol"]),
-    ("milena", &["milena-core", "milena-metrics", "milena-protocol", "milena-security"]),
-    ("milena-storage", &["milena-protocol"]),
+    ("milena-core", &["milena-metrics", "milena-protocol", "milena-settings"]),
+    ("milena", &["milena-core", "milena-metrics", "milena-protocol", "milena-security", "milena-settings"]),
+    ("milena-storage", &["milena-protocol", "milena-settings"]),
     (
         "milena-broker",
-        &["milena-metrics", "milena-protocol", "milena-security", "milena-server-security", "milena-storage"],
+        &[
+            "milena-metrics",
+            "milena-protocol",
+            "milena-security",
+            "milena-server-security",
+            "milena-settings",
+            "milena-storage",
+        ],
     ),
     ("milena-incident", &["milena", "milena-broker", "milena-protocol", "milena-ui"]),
     ("milena-ui", &["milena"]),
@@ -257,7 +265,7 @@ mod tests {
             ),
             &mut faults,
         );
-        let wanted = "milena-core depends on milena-storage, but only [\"milena-metrics\", \"milena-protocol\"] are allowed";
+        let wanted = "milena-core depends on milena-storage, but only [\"milena-metrics\", \"milena-protocol\", \"milena-settings\"] are allowed";
         assert_eq!(faults, [wanted]);
     }
 }

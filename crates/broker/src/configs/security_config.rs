@@ -166,5 +166,5 @@ pub(crate) fn is_secret_setting(name: &str) -> bool {
 fn parse_protocol(entry: &str) -> Result<(String, SecurityProtocol), SecurityError> {
     let expected = || SecurityError::new("expected a list such as PUBLIC:SASL_SSL,LOCAL:PLAINTEXT");
     let (listener, protocol) = entry.split_once(':').ok_or_else(expected)?;
-    Ok((listener.trim().to_uppercase(), protocol.trim().parse()?))
+    Ok((listener.trim().to_uppercase(), protocol.parse().map_err(SecurityError::new)?))
 }

@@ -96,7 +96,8 @@ impl SecuritySettings {
     /// Returns security.protocol, or else the protocol that follows from `tls` and `sasl`.
     fn protocol(&self) -> SecurityResult<SecurityProtocol> {
         let implied = SecurityProtocol::of(self.tls.is_some(), self.sasl.is_some());
-        let named = self.values.parse("security.protocol", str::parse)?;
+        let named =
+            self.values.parse("security.protocol", |name| name.parse().map_err(SecurityError::new))?;
         let protocol = named.unwrap_or(implied);
         if (implied.has_tls() && !protocol.has_tls()) || (implied.has_sasl() && !protocol.has_sasl()) {
             let text = format!(

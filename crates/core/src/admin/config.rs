@@ -2,19 +2,32 @@
 
 use std::time::Duration;
 
-use crate::config::ClientConfig;
-use crate::config::setting::settings;
-use crate::config::value::{INT_MAX, between, millis};
+use milena_settings::form::{INT_MAX, int, millis};
+use milena_settings::{Settings as _, settings};
+
+use crate::config::{ClientConfig, ConfigError, check_setting};
 
 settings! {
     /// Settings of the admin client.
-    AdminConfig (
+    #[derive(PartialEq)]
+    pub struct AdminConfig: Default;
+    parts {
         /// The settings that all clients have.
-        client: ClientConfig
-    )
+        pub client: ClientConfig,
+    }
 
     /// The timeout of a call, including retries.
-    "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis;
+    "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// The maximum number of retries of a request. By default only the timeout limits them.
-    "retries" retries: u32 = INT_MAX as u32, between::<0, INT_MAX, _>;
+    "retries" retries: u32 = INT_MAX as u32, int(0..=INT_MAX);
+}
+
+impl AdminConfig {
+    /// Sets a setting by its Kafka name.
+    ///
+    /// # Errors
+    /// [`ConfigError`] has the name, the value and the valid values.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        check_setting(key, value, self.set_value(key, value))
+    }
 }

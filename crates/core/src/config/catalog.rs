@@ -1,5 +1,10 @@
 //! All names of settings that the clients know. Error messages and docs/configuration.md come from these two tables.
 
+use milena_protocol::HostPort;
+use milena_settings::form::list_items;
+
+use super::error::ConfigError;
+
 /// What the clients do with a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Support {
@@ -77,4 +82,83 @@ fn rows<const N: usize>(table: &'static str) -> impl Iterator<Item = [&'static s
         let mut columns = line.split('\t');
         std::array::from_fn(|_| columns.next().unwrap_or_default())
     })
+}
+
+/// Returns the result of `set`. `outcome` is that of the client's table: `None` if it has no row with this name.
+pub(crate) fn check_setting(
+    name: &str,
+    value: &str,
+    outcome: Option<Result<(), String>>,
+) -> Result<(), ConfigError> {
+    let mut value = value.trim();
+    let expected = match outcome {
+        Some(Ok(())) => return Ok(()),
+        Some(Err(expected)) => expected,
+        None => return check_without_row(CatalogEntry::find(name).ok_or_else(|| unknown(name))?, value),
+    };
+    let key = name.to_owned();
+    if name == "partitioner.class" {
+        let advice = "The client cannot load Java classes. Leave it out for Kafka's default, or use `ProducerBuilder::partitioner`.";
+        return Err(ConfigError::Unsupported { key, value: value.to_owned(), advice });
+    }
+    if name == "bootstrap.servers" {
+        value = list_items(value).find(|entry| HostPort::parse(entry).is_none()).unwrap_or(value);
+    }
+    Err(ConfigError::Invalid { key, value: value.to_owned(), expected })
+}
+
+/// Checks a setting for which this kind of client has no field.
+fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError> {
+    let key = entry.name.to_owned();
+    let is_accepted = match entry.support {
+        // In Java, all consumers have these settings.
+        Support::Works if entry.clients == "share" && value.eq_ignore_ascii_case(entry.default) => true,
+        Support::Works => return Err(ConfigError::OfOtherClients { key, clients: entry.describe_clients() }),
+        Support::Accepted => !key.ends_with("serializer") || is_bytes_serializer(value),
+        Support::Refused => value.eq_ignore_ascii_case(entry.default),
+    };
+    if is_accepted || value.is_empty() {
+        return Ok(());
+    }
+    Err(ConfigError::Unsupported { key, value: value.to_owned(), advice: entry.note })
+}
+
+fn unknown(name: &str) -> ConfigError {
+    let key = name.to_owned();
+    match librdkafka_settings().find(|[theirs, ..]| *theirs == name) {
+        Some([_, "", advice]) => ConfigError::OnlyLibrdkafka { key, advice },
+        Some([_, name, advice]) => ConfigError::Renamed { key, name, advice },
+        // In a properties file without `\` at the line ends, the lines of a private key are read as names.
+        None if name.len() > 32 && !name.contains(['.', '_', '-']) => {
+            ConfigError::Unknown { key: "[hidden]".to_owned(), suggestion: None }
+        }
+        None => {
+            let nearest = CatalogEntry::all().map(|entry| (distance(name, entry.name), entry.name)).min();
+            let suggestion = nearest.filter(|(distance, _)| *distance <= 3).map(|(_, name)| name);
+            ConfigError::Unknown { key, suggestion }
+        }
+    }
+}
+
+/// Whether this Java class passes bytes or text on unchanged.
+fn is_bytes_serializer(class: &str) -> bool {
+    let kind = class.strip_prefix("org.apache.kafka.common.serialization.").unwrap_or_default();
+    let kind = kind.strip_suffix("Serializer").or_else(|| kind.strip_suffix("Deserializer"));
+    kind.is_some_and(|kind| ["ByteArray", "ByteBuffer", "Bytes", "String"].contains(&kind))
+}
+
+/// The Levenshtein distance between two strings.
+fn distance(a: &str, b: &str) -> usize {
+    let b: Vec<char> = b.chars().collect();
+    let mut row: Vec<usize> = (0..=b.len()).collect();
+    for (i, x) in a.chars().enumerate() {
+        let mut diagonal = i;
+        row[0] = i + 1;
+        for (j, y) in b.iter().enumerate() {
+            let substituted = diagonal + usize::from(x != *y);
+            diagonal = row[j + 1];
+            row[j + 1] = substituted.min(row[j] + 1).min(diagonal + 1);
+        }
+    }
+    row[b.len()]
 }

@@ -2,86 +2,118 @@
 
 use std::time::Duration;
 
-use super::ConfigError;
-use super::setting::settings;
-use super::value::{
-    INT_MAX, between, boolean, bootstrap, millis, millis_or_never, recovery_strategy, security_protocol, text,
+use milena_protocol::HostPort;
+use milena_settings::form::{
+    BOOLEAN, Choice, Custom, INT_MAX, Number, Optional, TEXT, int, list_items, millis, one_of,
 };
+use milena_settings::{ConfigType, SecurityProtocol, Settings as _, ValueForm as _, settings};
+
+use super::catalog::check_setting;
+use super::error::ConfigError;
 
 settings! {
     /// Settings that every client has: metadata, connections, timeouts.
-    ClientConfig
+    #[derive(PartialEq)]
+    pub struct ClientConfig: Default;
 
     /// The first brokers to connect to, as `host:port`.
-    "bootstrap.servers" bootstrap: Vec<(String, u16)> = Vec::new(), bootstrap;
+    "bootstrap.servers" bootstrap: Vec<(String, u16)> = Vec::new(), BOOTSTRAP;
     /// The name of the client in the logs, metrics and quotas of brokers.
-    "client.id" client_id: String = "milena".to_owned(), text;
+    "client.id" client_id: String = "milena".to_owned(), TEXT;
     /// Whether connections have TLS and a login: `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT` or `SASL_SSL`.
-    "security.protocol" security_protocol: &'static str = "PLAINTEXT", security_protocol;
+    "security.protocol" security_protocol: SecurityProtocol = SecurityProtocol::Plaintext, SecurityProtocol::FORM;
     /// The mechanism of the login: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, `AWS_MSK_IAM` or `GSSAPI`.
-    "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), text;
+    "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), TEXT;
     /// If a request has no answer after this time, the client closes the connection.
-    "request.timeout.ms" request_timeout: Duration = Duration::from_secs(30), millis;
+    "request.timeout.ms" request_timeout: Duration = Duration::from_secs(30), millis(0..);
     /// The first pause before a request is retried.
-    "retry.backoff.ms" retry_backoff: Duration = Duration::from_millis(100), millis;
+    "retry.backoff.ms" retry_backoff: Duration = Duration::from_millis(100), millis(0..);
     /// The maximum pause before a retry. The pause grows with each failure.
-    "retry.backoff.max.ms" retry_backoff_max: Duration = Duration::from_secs(1), millis;
+    "retry.backoff.max.ms" retry_backoff_max: Duration = Duration::from_secs(1), millis(0..);
     /// The first pause before the client connects to a broker again.
-    "reconnect.backoff.ms" reconnect_backoff: Duration = Duration::from_millis(50), millis;
+    "reconnect.backoff.ms" reconnect_backoff: Duration = Duration::from_millis(50), millis(0..);
     /// The maximum pause before a new connection. The pause grows with each failure.
-    "reconnect.backoff.max.ms" reconnect_backoff_max: Duration = Duration::from_secs(1), millis;
+    "reconnect.backoff.max.ms" reconnect_backoff_max: Duration = Duration::from_secs(1), millis(0..);
     /// The timeout for opening a connection.
-    "socket.connection.setup.timeout.ms" connection_setup_timeout: Duration = Duration::from_secs(10), millis;
+    "socket.connection.setup.timeout.ms" connection_setup_timeout: Duration = Duration::from_secs(10), millis(0..);
     /// The maximum timeout for opening a connection. The timeout grows with each failure.
-    "socket.connection.setup.timeout.max.ms" connection_setup_timeout_max: Duration = Duration::from_secs(30), millis;
+    "socket.connection.setup.timeout.max.ms" connection_setup_timeout_max: Duration = Duration::from_secs(30), millis(0..);
     /// The client closes a connection without requests after this time. -1 keeps it open.
-    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_secs(540), millis_or_never;
+    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_secs(540), MILLIS_OR_NEVER;
     /// The size of a socket's send buffer. With -1 the system adapts it to the connection.
-    "send.buffer.bytes" send_buffer: Option<u32> = None, socket_buffer;
+    "send.buffer.bytes" send_buffer: Option<u32> = None, socket_buffer();
     /// The size of a socket's receive buffer. With -1 the system adapts it to the connection.
-    "receive.buffer.bytes" receive_buffer: Option<u32> = None, socket_buffer;
+    "receive.buffer.bytes" receive_buffer: Option<u32> = None, socket_buffer();
     /// The metadata is refreshed at least this often.
-    "metadata.max.age.ms" metadata_max_age: Duration = Duration::from_secs(300), millis;
+    "metadata.max.age.ms" metadata_max_age: Duration = Duration::from_secs(300), millis(0..);
     /// The metadata drops topics that were not used for this time.
-    "metadata.max.idle.ms" metadata_max_idle: Duration = Duration::from_secs(300), millis;
+    "metadata.max.idle.ms" metadata_max_idle: Duration = Duration::from_secs(300), millis(0..);
     /// Whether the client starts again with bootstrap.servers if no known broker answers: `rebootstrap` or `none`.
-    "metadata.recovery.strategy" rebootstrap: bool = true, recovery_strategy;
+    "metadata.recovery.strategy" rebootstrap: bool = true, RECOVERY_STRATEGY;
     /// If the metadata could not be refreshed for this time, the client starts again with bootstrap.servers.
-    "metadata.recovery.rebootstrap.trigger.ms" rebootstrap_trigger: Duration = Duration::from_secs(300), millis;
+    "metadata.recovery.rebootstrap.trigger.ms" rebootstrap_trigger: Duration = Duration::from_secs(300), millis(0..);
     /// Whether to refuse connections to another cluster or broker than the metadata names. As in Kafka, this needs
     /// metadata.recovery.strategy=rebootstrap. Otherwise a client could never use a new cluster at the old addresses.
-    "metadata.cluster.check.enable" metadata_cluster_check: bool = true, boolean;
+    "metadata.cluster.check.enable" metadata_cluster_check: bool = true, BOOLEAN;
     /// Whether a metadata request may create a missing topic. The default is `true` for a producer and `false` for a consumer.
-    "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None, some_boolean;
+    "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None, Optional(BOOLEAN, &[]);
     /// The maximum number of unanswered requests on one connection.
-    "max.in.flight.requests.per.connection" max_in_flight: usize = 5, between::<1, INT_MAX, _>;
+    "max.in.flight.requests.per.connection" max_in_flight: usize = 5, int(1..=INT_MAX);
     /// Whether the client pushes its metrics to brokers that ask for them (KIP-714). By default, all but the admin client do.
-    "enable.metrics.push" metrics_push: Option<bool> = None, some_boolean;
+    "enable.metrics.push" metrics_push: Option<bool> = None, Optional(BOOLEAN, &[]);
     /// The number of samples that rates, averages and maximums cover.
-    "metrics.num.samples" metrics_samples: u32 = 2, between::<1, INT_MAX, _>;
+    "metrics.num.samples" metrics_samples: u32 = 2, int(1..=INT_MAX);
     /// The length of a sample.
-    "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis;
+    "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis(0..);
     /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does not.
-    "metrics.recording.level" has_debug_metrics: bool = false, recording_level;
+    "metrics.recording.level" has_debug_metrics: bool = false, RECORDING_LEVEL;
     /// The minimum time without an answer before the client suspects that a broker is dead. 0 disables this.
-    "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis;
+    "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis(0..);
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. The limit for the
     /// elements in its arrays is a 32nd of this, and at least a million.
-    "milena.response.max.bytes" max_response_size: usize = 100 << 20, between::<1, INT_MAX, _>;
+    "milena.response.max.bytes" max_response_size: usize = 100 << 20, int(1..=INT_MAX);
     /// Which addresses of a host the client uses: `any`, `v4` or `v6`.
-    "milena.address.family" address_family: &'static str = "any", address_family;
+    "milena.address.family" address_family: &'static str = "any", ADDRESS_FAMILY;
 }
 
-fn some_boolean(key: &str, value: &str) -> Result<Option<bool>, ConfigError> {
-    boolean(key, value).map(Some)
-}
+const BOOTSTRAP: Custom<Vec<(String, u16)>> = Custom {
+    config_type: ConfigType::List,
+    parse: |list| list_items(list).map(parse_address).collect(),
+    format: |list| {
+        Vec::from_iter(list.iter().map(|(host, port)| HostPort { host, port: *port }.to_string())).join(",")
+    },
+    expected: "host:port, such as `localhost:9092` or `[::1]:9092`",
+};
+const MILLIS_OR_NEVER: Custom<Duration> = Custom {
+    config_type: ConfigType::Long,
+    parse: |text| if text == "-1" { Some(Duration::MAX) } else { millis(0..).parse(text) },
+    format: |time| if *time == Duration::MAX { "-1".to_owned() } else { time.as_millis().to_string() },
+    expected: "a whole number of milliseconds, 0 or more",
+};
+const RECOVERY_STRATEGY: Choice<bool> = one_of(&[("rebootstrap", true), ("none", false)]).in_any_case();
+const RECORDING_LEVEL: Choice<bool> =
+    one_of(&[("INFO", false), ("DEBUG", true), ("TRACE", true)]).in_any_case();
+const ADDRESS_FAMILY: Choice<&str> = one_of(&[("any", "any"), ("v4", "v4"), ("v6", "v6")]);
 
 /// librdkafka uses 0 for the size that the system chooses.
-fn socket_buffer(key: &str, value: &str) -> Result<Option<u32>, ConfigError> {
-    if matches!(value, "-1" | "0") { Ok(None) } else { between::<1, INT_MAX, _>(key, value).map(Some) }
+fn socket_buffer() -> Optional<Number> {
+    Optional(int(1..=INT_MAX), &["-1", "0"])
+}
+
+/// An IPv6 address needs brackets.
+fn parse_address(entry: &str) -> Option<(String, u16)> {
+    HostPort::parse(entry).map(|HostPort { host, port }| (host.to_owned(), port))
 }
 
 impl ClientConfig {
+    /// Sets a setting by its Kafka name.
+    ///
+    /// # Errors
+    /// [`ConfigError`] has the name, the value and the valid values.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        check_setting(key, value, self.set_value(key, value))
+    }
+
     /// Checks settings that depend on each other.
     ///
     /// # Errors
@@ -98,19 +130,4 @@ impl ClientConfig {
     pub(crate) fn checks_identity(&self) -> bool {
         self.metadata_cluster_check && self.rebootstrap
     }
-}
-
-fn recording_level(key: &str, value: &str) -> Result<bool, ConfigError> {
-    match value.to_ascii_uppercase().as_str() {
-        "INFO" => Ok(false),
-        "DEBUG" | "TRACE" => Ok(true),
-        _ => Err(super::value::invalid(key, value, "`INFO`, `DEBUG` or `TRACE`")),
-    }
-}
-
-fn address_family(key: &str, value: &str) -> Result<&'static str, ConfigError> {
-    ["any", "v4", "v6"]
-        .into_iter()
-        .find(|family| *family == value)
-        .ok_or_else(|| super::value::invalid(key, value, "`any`, `v4` or `v6`"))
 }

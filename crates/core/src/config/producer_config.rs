@@ -5,13 +5,14 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use milena_protocol::records::Compression;
-
-use super::setting::settings;
-use super::value::{
-    INT_MAX, between, boolean, compression, gzip_level, invalid, lz4_level, millis, some_text, text,
-    zstd_level,
+use milena_settings::form::{
+    BOOLEAN, Choice, Custom, INT_MAX, Number, OPTIONAL_TEXT, Optional, TEXT, int, long, millis, one_of,
 };
-use super::{ClientConfig, ConfigError};
+use milena_settings::{ConfigType, Settings as _, ValueForm as _, settings};
+
+use super::catalog::check_setting;
+use super::client_config::ClientConfig;
+use super::error::ConfigError;
 
 /// Which replicas must have a batch before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,26 +36,22 @@ impl Acks {
     }
 }
 
+const ACKS: Choice<Acks> =
+    one_of(&[("0", Acks::None), ("1", Acks::Leader), ("all", Acks::All), ("-1", Acks::All)])
+        .expecting(ACKS_NAMES);
+const ACKS_NAMES: &str = "`all`, `1` or `0`";
+
 impl FromStr for Acks {
     type Err = &'static str;
 
     fn from_str(s: &str) -> Result<Self, Self::Err> {
-        match s {
-            "0" => Ok(Self::None),
-            "1" => Ok(Self::Leader),
-            "all" | "-1" => Ok(Self::All),
-            _ => Err("`all`, `1` or `0`"),
-        }
+        ACKS.parse(s).ok_or(ACKS_NAMES)
     }
 }
 
 impl fmt::Display for Acks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::None => "0",
-            Self::Leader => "1",
-            Self::All => "all",
-        })
+        f.write_str(&ACKS.format(self))
     }
 }
 
@@ -83,120 +80,123 @@ pub enum KeyPartitioner {
     Fnv1aRandom,
 }
 
+const KEY_PARTITIONER: Choice<KeyPartitioner> = one_of(&[
+    ("random", KeyPartitioner::Random),
+    ("consistent", KeyPartitioner::Consistent),
+    ("consistent_random", KeyPartitioner::ConsistentRandom),
+    ("murmur2", KeyPartitioner::Murmur2),
+    ("murmur2_random", KeyPartitioner::Murmur2Random),
+    ("fnv1a", KeyPartitioner::Fnv1a),
+    ("fnv1a_random", KeyPartitioner::Fnv1aRandom),
+])
+.expecting(KEY_PARTITIONER_NAMES);
+const KEY_PARTITIONER_NAMES: &str = "`murmur2_random` (Kafka's), `consistent_random` (librdkafka's), `random`, `consistent`, \
+                                     `murmur2`, `fnv1a` or `fnv1a_random`";
+
 impl FromStr for KeyPartitioner {
     type Err = &'static str;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Ok(match name {
-            "random" => Self::Random,
-            "consistent" => Self::Consistent,
-            "consistent_random" => Self::ConsistentRandom,
-            "murmur2" => Self::Murmur2,
-            "murmur2_random" => Self::Murmur2Random,
-            "fnv1a" => Self::Fnv1a,
-            "fnv1a_random" => Self::Fnv1aRandom,
-            _ => {
-                return Err(
-                    "`murmur2_random` (Kafka's), `consistent_random` (librdkafka's), `random`, `consistent`, \
-                            `murmur2`, `fnv1a` or `fnv1a_random`",
-                );
-            }
-        })
+        KEY_PARTITIONER.parse(name).ok_or(KEY_PARTITIONER_NAMES)
     }
 }
 
 settings! {
     /// Settings of the producer.
-    ProducerConfig (
+    #[derive(PartialEq)]
+    pub struct ProducerConfig: Default;
+    parts {
         /// The settings that all clients have.
-        client: ClientConfig
-    )
+        pub client: ClientConfig,
+    }
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.
-    "acks" acks: Acks = Acks::All, acks;
+    "acks" acks: Acks = Acks::All, ACKS;
     /// Whether brokers write a record only once, even if it is sent again. The default is `false` with acks=0, acks=1 or retries=0.
-    "enable.idempotence" idempotence: bool = true, boolean;
+    "enable.idempotence" idempotence: bool = true, BOOLEAN;
     /// Identifies a transactional producer across restarts. A new producer fences the earlier ones with the same id.
-    "transactional.id" transactional_id: Option<String> = None, some_text;
+    "transactional.id" transactional_id: Option<String> = None, OPTIONAL_TEXT;
     /// The time from the first request of a transaction until the coordinator aborts it.
-    "transaction.timeout.ms" transaction_timeout: Duration = Duration::from_secs(60), millis;
+    "transaction.timeout.ms" transaction_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// Whether transactions are part of an external two-phase commit (KIP-939). They then have no timeout.
-    "transaction.two.phase.commit.enable" two_phase_commit: bool = false, boolean;
+    "transaction.two.phase.commit.enable" two_phase_commit: bool = false, BOOLEAN;
     /// How long a batch waits for more records until it is full.
-    "linger.ms" linger: Duration = Duration::from_millis(5), millis;
+    "linger.ms" linger: Duration = Duration::from_millis(5), millis(0..);
     /// The size at which a batch is sent without waiting for linger.ms. With idempotence, it may grow further while its broker
     /// is busy.
-    "batch.size" batch_size: usize = 16 << 10, between::<0, INT_MAX, _>;
+    "batch.size" batch_size: usize = 16 << 10, int(0..=INT_MAX);
     /// The memory for all unacknowledged batches in bytes.
-    "buffer.memory" buffer_memory: usize = 32 << 20, between::<1, { usize::MAX }, _>;
+    "buffer.memory" buffer_memory: usize = 32 << 20, long(1..);
     /// How long `send` waits for metadata or memory.
-    "max.block.ms" max_block: Duration = Duration::from_secs(60), millis;
+    "max.block.ms" max_block: Duration = Duration::from_secs(60), millis(0..);
     /// The maximum size of a record and of a request.
-    "max.request.size" max_request_size: usize = 1 << 20, between::<1, INT_MAX, _>;
+    "max.request.size" max_request_size: usize = 1 << 20, int(1..=INT_MAX);
     /// The time from `send` until a record is acknowledged or fails, including retries.
-    "delivery.timeout.ms" delivery_timeout: Duration = Duration::from_secs(120), millis;
+    "delivery.timeout.ms" delivery_timeout: Duration = Duration::from_secs(120), millis(0..);
     /// The maximum number of retries. Unlimited by default, because delivery.timeout.ms limits them.
-    "retries" retries: u32 = INT_MAX as u32, between::<0, INT_MAX, _>;
+    "retries" retries: u32 = INT_MAX as u32, int(0..=INT_MAX);
     /// The compression of batches: `none`, `gzip`, `snappy`, `lz4` or `zstd`.
-    "compression.type" compression: Compression = Compression::None, compression;
+    "compression.type" compression: Compression = Compression::None, COMPRESSION;
     /// The level of gzip: 1 to 9, or -1 for its default.
-    "compression.gzip.level" compression_gzip_level: Option<i32> = None, gzip_level;
+    "compression.gzip.level" compression_gzip_level: Option<i32> = None, Optional(levels(Compression::Gzip), &["-1"]);
     /// The level of lz4: 1 to 17.
-    "compression.lz4.level" compression_lz4_level: Option<i32> = None, lz4_level;
+    "compression.lz4.level" compression_lz4_level: Option<i32> = None, Optional(levels(Compression::Lz4), &[]);
     /// The level of zstd, up to 22. Without it, the level is 3.
-    "compression.zstd.level" compression_zstd_level: Option<i32> = None, zstd_level;
+    "compression.zstd.level" compression_zstd_level: Option<i32> = None, Optional(levels(Compression::Zstd), &[]);
     /// How the partition is computed from the key: `murmur2_random` like Kafka, or another partitioner of
     /// librdkafka.
-    "partitioner" key_partitioner: KeyPartitioner = KeyPartitioner::Murmur2Random, key_partitioner;
+    "partitioner" key_partitioner: KeyPartitioner = KeyPartitioner::Murmur2Random, KEY_PARTITIONER;
     /// With Kafka's `RoundRobinPartitioner`, each record goes to the next partition, whatever its key is. Instead of other
     /// classes, use `ProducerBuilder::partitioner`.
-    "partitioner.class" partitioner_round_robin: bool = false, is_round_robin;
+    "partitioner.class" partitioner_round_robin: bool = false, PARTITIONER_CLASS;
     /// Whether records without a key go to leaders in client.rack, if one is available (KIP-1123).
-    "partitioner.rack.aware" partitioner_rack_aware: bool = false, boolean;
+    "partitioner.rack.aware" partitioner_rack_aware: bool = false, BOOLEAN;
     /// The rack of the producer, for partitioner.rack.aware.
-    "client.rack" rack: String = String::new(), text;
+    "client.rack" rack: String = String::new(), TEXT;
     /// Whether the partitioner ignores keys.
-    "partitioner.ignore.keys" partitioner_ignore_keys: bool = false, boolean;
+    "partitioner.ignore.keys" partitioner_ignore_keys: bool = false, BOOLEAN;
     /// Whether faster brokers get more of the records without a key.
-    "partitioner.adaptive.partitioning.enable" partitioner_adaptive: bool = true, boolean;
+    "partitioner.adaptive.partitioning.enable" partitioner_adaptive: bool = true, BOOLEAN;
     /// Records without a key avoid partitions whose broker has accepted no request for this time. 0 disables
     /// this.
-    "partitioner.availability.timeout.ms" partitioner_availability_timeout: Duration = Duration::ZERO, millis;
+    "partitioner.availability.timeout.ms" partitioner_availability_timeout: Duration = Duration::ZERO, millis(0..);
     /// The part of buffer.memory for records to unresponsive brokers and to partitions without a leader. The rest is reserved for
     /// the other partitions.
-    "milena.suspect.memory.percent" suspect_memory_percent: u8 = 50, between::<0, 100, _>;
+    "milena.suspect.memory.percent" suspect_memory_percent: u8 = 50, int(0..=100);
     /// Whether batches in flight are sent to a new leader at once, without waiting for the old one. Without idempotence, both
     /// brokers may write them. With idempotence this is safe and always done.
-    "milena.take.back.duplicates" take_back_duplicates: bool = false, boolean;
+    "milena.take.back.duplicates" take_back_duplicates: bool = false, BOOLEAN;
     /// The size up to which a batch grows, if it is less than max.request.size. A single record may be larger.
-    "milena.batch.max.bytes" batch_max_bytes: usize = INT_MAX, between::<1, INT_MAX, _>;
+    "milena.batch.max.bytes" batch_max_bytes: usize = INT_MAX as usize, int(1..=INT_MAX);
     /// The maximum number of records in a batch.
-    "milena.batch.max.records" batch_max_records: u32 = INT_MAX as u32, between::<1, INT_MAX, _>;
+    "milena.batch.max.records" batch_max_records: u32 = INT_MAX as u32, int(1..=INT_MAX);
     /// How long a leader may wait for its followers. 0 means request.timeout.ms.
-    "milena.replication.timeout.ms" replication_timeout: Duration = Duration::ZERO, millis;
+    "milena.replication.timeout.ms" replication_timeout: Duration = Duration::ZERO, millis(0..);
 }
 
-fn key_partitioner(key: &str, value: &str) -> Result<KeyPartitioner, ConfigError> {
-    value.parse().map_err(|expected: &str| invalid(key, value, expected))
-}
+const COMPRESSION: Custom<Compression> = Custom {
+    config_type: ConfigType::String,
+    parse: |name| name.parse().ok(),
+    format: |codec| codec.name().to_owned(),
+    expected: "`none`, `gzip`, `snappy`, `lz4` or `zstd`",
+};
+const PARTITIONER_CLASS: Choice<bool> =
+    one_of(&[("", false), ("org.apache.kafka.clients.producer.RoundRobinPartitioner", true)]);
 
-fn is_round_robin(key: &str, class: &str) -> Result<bool, ConfigError> {
-    match class {
-        "" => Ok(false),
-        "org.apache.kafka.clients.producer.RoundRobinPartitioner" => Ok(true),
-        _ => Err(ConfigError::Unsupported {
-            key: key.to_owned(),
-            value: class.to_owned(),
-            advice: "The client cannot load Java classes. Leave it out for Kafka's default, or use `ProducerBuilder::partitioner`.",
-        }),
-    }
-}
-
-fn acks(key: &str, value: &str) -> Result<Acks, ConfigError> {
-    value.parse().map_err(|expected: &str| invalid(key, value, expected))
+fn levels(codec: Compression) -> Number {
+    let (min, max) = codec.levels().unwrap_or(0..=0).into_inner();
+    int(i64::from(min)..=i64::from(max))
 }
 
 impl ProducerConfig {
+    /// Sets a setting by its Kafka name.
+    ///
+    /// # Errors
+    /// [`ConfigError`] has the name, the value and the valid values.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        check_setting(key, value, self.set_value(key, value))
+    }
+
     /// The part of buffer.memory from milena.suspect.memory.percent, in bytes.
     #[must_use]
     pub fn suspect_memory(&self) -> usize {

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use milena_settings::form::{
+    BOOLEAN, Choice, Custom, INT_MAX, Optional, TEXT, int, iso_duration, millis, one_of,
+};
+use milena_settings::{ConfigType, Settings as _, settings};
+
 use super::start_at::OffsetLookup;
-use crate::config::setting::settings;
-use crate::config::value::{INT_MAX, between, boolean, invalid, millis, text};
-use crate::config::{ClientConfig, ConfigError};
+use crate::config::{ClientConfig, ConfigError, check_setting};
 
 /// Which transactional records a consumer returns (isolation.level).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,88 +45,70 @@ pub enum OffsetReset {
 
 settings! {
     /// Settings of the consumer.
-    ConsumerConfig (
+    #[derive(PartialEq)]
+    pub struct ConsumerConfig: Default;
+    parts {
         /// The settings that all clients have.
-        client: ClientConfig
-    )
+        pub client: ClientConfig,
+    }
 
     /// The broker delays the answer to a fetch until there are this many bytes, for at most
     /// fetch.max.wait.ms.
-    "fetch.min.bytes" fetch_min_bytes: i32 = 1, between::<0, INT_MAX, _>;
+    "fetch.min.bytes" fetch_min_bytes: i32 = 1, int(0..=INT_MAX);
     /// The maximum bytes of unread records from one broker. A first batch that is larger is still returned.
-    "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, between::<0, INT_MAX, _>;
+    "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, int(0..=INT_MAX);
     /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned.
-    "max.partition.fetch.bytes" max_partition_fetch_bytes: i32 = 1 << 20, between::<0, INT_MAX, _>;
+    "max.partition.fetch.bytes" max_partition_fetch_bytes: i32 = 1 << 20, int(0..=INT_MAX);
     /// The maximum number of records that one poll returns. It does not limit fetches.
-    "max.poll.records" max_poll_records: i64 = 500, between::<1, INT_MAX, _>;
+    "max.poll.records" max_poll_records: i64 = 500, int(1..=INT_MAX);
     /// Whether the consumer checks the checksums of batches.
-    "check.crcs" check_crcs: bool = true, boolean;
+    "check.crcs" check_crcs: bool = true, BOOLEAN;
     /// The rack of the consumer. It then reads from a replica in this rack, if the leader names one
     /// (KIP-392).
-    "client.rack" rack: String = String::new(), text;
+    "client.rack" rack: String = String::new(), TEXT;
     /// How long a broker may delay the answer to a fetch.
-    "fetch.max.wait.ms" fetch_max_wait: Duration = Duration::from_millis(500), millis;
+    "fetch.max.wait.ms" fetch_max_wait: Duration = Duration::from_millis(500), millis(0..);
     /// The timeout for requests of partitions and offsets.
-    "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis;
+    "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// Which transactional records the consumer returns: `read_uncommitted` or `read_committed`.
-    "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, isolation_level;
+    "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, ISOLATION_LEVEL;
     /// After this time, reading a topic that does not exist ends with an error. By default the consumer waits for the topic
     /// without a limit, like Kafka's.
-    "milena.missing.topic.timeout.ms" missing_topic_timeout: Option<Duration> = None, some_millis;
+    "milena.missing.topic.timeout.ms" missing_topic_timeout: Option<Duration> = None, Optional(millis(0..), &[]);
     /// Where to continue when a position is not in the log, and where a group without committed offsets starts: `earliest`, `latest`,
     /// `by_duration:PT1H` or `none`. The default is `latest` for a member of a group, as in Kafka, and `none` for other consumers.
-    "auto.offset.reset" offset_reset: Option<OffsetReset> = None, offset_reset;
+    "auto.offset.reset" offset_reset: Option<OffsetReset> = None, Optional(OFFSET_RESET, &[]);
 }
 
-fn some_millis(key: &str, value: &str) -> Result<Option<Duration>, ConfigError> {
-    millis(key, value).map(Some)
-}
+const ISOLATION_LEVEL: Choice<IsolationLevel> = one_of(&[
+    ("read_uncommitted", IsolationLevel::ReadUncommitted),
+    ("read_committed", IsolationLevel::ReadCommitted),
+]);
 
-fn isolation_level(key: &str, value: &str) -> Result<IsolationLevel, ConfigError> {
-    match value {
-        "read_uncommitted" => Ok(IsolationLevel::ReadUncommitted),
-        "read_committed" => Ok(IsolationLevel::ReadCommitted),
-        _ => Err(invalid(key, value, "`read_uncommitted` or `read_committed`")),
-    }
-}
-
-fn offset_reset(key: &str, value: &str) -> Result<Option<OffsetReset>, ConfigError> {
-    let policy = match value {
-        "none" => OffsetReset::None,
-        "earliest" => OffsetReset::Earliest,
-        "latest" => OffsetReset::Latest,
-        _ => {
-            let expected = "`none`, `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`";
-            let age = value.strip_prefix("by_duration:").and_then(iso_duration);
-            OffsetReset::ByDuration(age.ok_or_else(|| invalid(key, value, expected))?)
-        }
-    };
-    Ok(Some(policy))
-}
-
-/// Parses the durations of ISO 8601 that Java's `Duration` accepts, except negative ones.
-fn iso_duration(text: &str) -> Option<Duration> {
-    let text = text.to_ascii_uppercase();
-    let units = text.strip_prefix('P').filter(|units| !units.is_empty() && !units.ends_with('T'))?;
-    let (date, time) = units.split_once('T').unwrap_or((units, ""));
-    let mut seconds = 0.0;
-    for (mut rest, units) in
-        [(date, &[('D', 86_400.0)][..]), (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])]
-    {
-        for (unit, length) in units {
-            let Some((number, after)) = rest.split_once(*unit) else { continue };
-            let is_plain = number.chars().all(|c| c.is_ascii_digit() || (c, *unit) == ('.', 'S'));
-            seconds += number.parse::<f64>().ok().filter(|_| is_plain)? * length;
-            rest = after;
-        }
-        if !rest.is_empty() {
-            return None;
-        }
-    }
-    Duration::try_from_secs_f64(seconds).ok()
-}
+const OFFSET_RESET: Custom<OffsetReset> = Custom {
+    config_type: ConfigType::String,
+    parse: |text| match text {
+        "none" => Some(OffsetReset::None),
+        "earliest" => Some(OffsetReset::Earliest),
+        "latest" => Some(OffsetReset::Latest),
+        _ => text.strip_prefix("by_duration:").and_then(iso_duration).map(OffsetReset::ByDuration),
+    },
+    format: |reset| match reset {
+        OffsetReset::ByDuration(age) => format!("by_duration:PT{}S", age.as_secs_f64()),
+        named => format!("{named:?}").to_lowercase(),
+    },
+    expected: "`none`, `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`",
+};
 
 impl ConsumerConfig {
+    /// Sets a setting by its Kafka name.
+    ///
+    /// # Errors
+    /// [`ConfigError`] has the name, the value and the valid values.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        check_setting(key, value, self.set_value(key, value))
+    }
+
     /// The maximum size of a response. It must be large enough for the requested records.
     pub fn max_response_size(&self) -> usize {
         let fetched = usize::try_from(self.fetch_max_bytes).unwrap_or(0);

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use milena_settings::form::{BOOLEAN, Choice, Custom, OPTIONAL_TEXT, TEXT, millis, one_of};
+use milena_settings::{ConfigType, Settings as _, settings};
+
 use super::Assignor;
 use crate::client::{CoordinatorKey, CoordinatorType, Target};
-use crate::config::ConfigError;
-use crate::config::setting::settings;
-use crate::config::value::{boolean, invalid, millis, some_text, text};
+use crate::config::{ConfigError, check_setting};
 use crate::consumer::ConsumerConfig;
 
 /// The rebalance protocol of a group (group.protocol).
@@ -20,52 +21,55 @@ pub enum GroupProtocol {
 
 settings! {
     /// Settings of a consumer that belongs to a group.
-    GroupConfig (
+    #[derive(PartialEq)]
+    pub struct GroupConfig: Default;
+    parts {
         /// The settings that all consumers have.
-        consumer: ConsumerConfig
-    )
+        pub consumer: ConsumerConfig,
+    }
 
     /// The name of the group.
-    "group.id" group_id: String = String::new(), text;
+    "group.id" group_id: String = String::new(), TEXT;
     /// Whether a member assigns the partitions (`classic`), or the coordinator (`consumer`, KIP-848).
-    "group.protocol" protocol: GroupProtocol = GroupProtocol::Classic, protocol;
+    "group.protocol" protocol: GroupProtocol = GroupProtocol::Classic, PROTOCOL;
     /// The coordinator's assignor; only with group.protocol=consumer.
-    "group.remote.assignor" remote_assignor: Option<String> = None, some_text;
+    "group.remote.assignor" remote_assignor: Option<String> = None, OPTIONAL_TEXT;
     /// Makes the consumer a static member (KIP-345). After a restart within session.timeout.ms, it has the
     /// same partitions.
-    "group.instance.id" group_instance_id: Option<String> = None, some_text;
+    "group.instance.id" group_instance_id: Option<String> = None, OPTIONAL_TEXT;
     /// The assignors that this member supports, in order of preference. The coordinator chooses one that all
     /// members support.
-    "partition.assignment.strategy" assignors: Vec<Assignor> = vec![Assignor::Range, Assignor::CooperativeSticky], assignors;
+    "partition.assignment.strategy" assignors: Vec<Assignor> = vec![Assignor::Range, Assignor::CooperativeSticky], ASSIGNORS;
     /// The coordinator removes a member that has sent no heartbeat for this time.
-    "session.timeout.ms" session_timeout: Duration = Duration::from_secs(45), millis;
+    "session.timeout.ms" session_timeout: Duration = Duration::from_secs(45), millis(0..);
     /// The pause between two heartbeats.
-    "heartbeat.interval.ms" heartbeat_interval: Duration = Duration::from_secs(3), millis;
+    "heartbeat.interval.ms" heartbeat_interval: Duration = Duration::from_secs(3), millis(0..);
     /// A member leaves the group if the application does not poll for this time. A rebalance waits for the
     /// member for the same time.
-    "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis;
+    "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis(0..);
     /// Whether the consumer commits handled offsets automatically.
-    "enable.auto.commit" auto_commit: bool = true, boolean;
+    "enable.auto.commit" auto_commit: bool = true, BOOLEAN;
     /// Whether a poll marks the records of the previous one as handled. If not, auto-commit and `commit` write only stored offsets. The name
     /// is librdkafka's.
-    "enable.auto.offset.store" auto_offset_store: bool = true, boolean;
+    "enable.auto.offset.store" auto_offset_store: bool = true, BOOLEAN;
     /// The time between two automatic commits.
-    "auto.commit.interval.ms" auto_commit_interval: Duration = Duration::from_secs(5), millis;
+    "auto.commit.interval.ms" auto_commit_interval: Duration = Duration::from_secs(5), millis(0..);
     /// Whether a pattern excludes Kafka's internal topics.
-    "exclude.internal.topics" exclude_internal_topics: bool = true, boolean;
+    "exclude.internal.topics" exclude_internal_topics: bool = true, BOOLEAN;
 }
 
-fn protocol(key: &str, value: &str) -> Result<GroupProtocol, ConfigError> {
-    match value.trim().to_ascii_lowercase().as_str() {
-        "classic" => Ok(GroupProtocol::Classic),
-        "consumer" => Ok(GroupProtocol::Consumer),
-        _ => Err(invalid(key, value, "`classic` or `consumer`")),
-    }
-}
+const PROTOCOL: Choice<GroupProtocol> =
+    one_of(&[("classic", GroupProtocol::Classic), ("consumer", GroupProtocol::Consumer)]).in_any_case();
+
+const ASSIGNORS: Custom<Vec<Assignor>> = Custom {
+    config_type: ConfigType::List,
+    parse: parse_assignors,
+    format: |assignors| Vec::from_iter(assignors.iter().map(|assignor| assignor.name())).join(","),
+    expected: "a list of `range`, `roundrobin`, `sticky` and `cooperative-sticky`, each once",
+};
 
 /// Accepts the short names and the class names of Kafka's assignors.
-fn assignors(key: &str, value: &str) -> Result<Vec<Assignor>, ConfigError> {
-    let expected = "a list of `range`, `roundrobin`, `sticky` and `cooperative-sticky`, each once";
+fn parse_assignors(value: &str) -> Option<Vec<Assignor>> {
     let mut assignors = Vec::new();
     for name in value.split(',').map(str::trim) {
         let assignor = match name.strip_prefix("org.apache.kafka.clients.consumer.") {
@@ -75,13 +79,20 @@ fn assignors(key: &str, value: &str) -> Result<Vec<Assignor>, ConfigError> {
             Some("CooperativeStickyAssignor") => Some(Assignor::CooperativeSticky),
             _ => Assignor::from_name(name),
         };
-        let assignor = assignor.filter(|assignor| !assignors.contains(assignor));
-        assignors.push(assignor.ok_or_else(|| invalid(key, value, expected))?);
+        assignors.push(assignor.filter(|assignor| !assignors.contains(assignor))?);
     }
-    Ok(assignors)
+    Some(assignors)
 }
 
 impl GroupConfig {
+    /// Sets a setting by its Kafka name.
+    ///
+    /// # Errors
+    /// [`ConfigError`] has the name, the value and the valid values.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        check_setting(key, value, self.set_value(key, value))
+    }
+
     pub(super) fn coordinator(&self) -> Target {
         Target::Coordinator(CoordinatorKey {
             coordinator_type: CoordinatorType::Group,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::config::ConfigError;
-use crate::config::setting::settings;
-use crate::config::value::{invalid, millis, text};
+use milena_settings::form::{Choice, TEXT, millis, one_of};
+use milena_settings::{Settings as _, settings};
+
+use crate::config::{ConfigError, check_setting};
 use crate::consumer::{ConsumerConfig, IsolationLevel};
 
 /// What happens to records that the application has not acknowledged (share.acknowledgement.mode).
@@ -29,40 +30,41 @@ pub enum AcquireMode {
 
 settings! {
     /// Settings of a consumer that belongs to a share group.
-    ShareConfig (
+    #[derive(PartialEq)]
+    pub struct ShareConfig: Default;
+    parts {
         /// The settings that all consumers have.
-        consumer: ConsumerConfig
-    )
+        pub consumer: ConsumerConfig,
+    }
 
     /// The name of the group.
-    "group.id" group_id: String = String::new(), text;
+    "group.id" group_id: String = String::new(), TEXT;
     /// A member leaves the group if the application does not poll for this time.
-    "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis;
+    "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis(0..);
     /// With `implicit`, a poll or a commit accepts the records of the last poll that have no acknowledgement. With `explicit`, such
     /// records make the poll fail.
-    "share.acknowledgement.mode" acknowledgement_mode: AcknowledgementMode = AcknowledgementMode::Implicit, acknowledgement_mode;
+    "share.acknowledgement.mode" acknowledgement_mode: AcknowledgementMode = AcknowledgementMode::Implicit, ACKNOWLEDGEMENT_MODE;
     /// With `batch_optimized`, a poll returns whole batches. With `record_limit`, it returns at most max.poll.records, and the consumer
     /// never fetches ahead.
-    "share.acquire.mode" acquire_mode: AcquireMode = AcquireMode::BatchOptimized, acquire_mode;
+    "share.acquire.mode" acquire_mode: AcquireMode = AcquireMode::BatchOptimized, ACQUIRE_MODE;
 }
 
-fn acknowledgement_mode(key: &str, value: &str) -> Result<AcknowledgementMode, ConfigError> {
-    match value.to_ascii_lowercase().as_str() {
-        "implicit" => Ok(AcknowledgementMode::Implicit),
-        "explicit" => Ok(AcknowledgementMode::Explicit),
-        _ => Err(invalid(key, value, "`implicit` or `explicit`")),
-    }
-}
-
-fn acquire_mode(key: &str, value: &str) -> Result<AcquireMode, ConfigError> {
-    match value.to_ascii_lowercase().as_str() {
-        "batch_optimized" => Ok(AcquireMode::BatchOptimized),
-        "record_limit" => Ok(AcquireMode::RecordLimit),
-        _ => Err(invalid(key, value, "`batch_optimized` or `record_limit`")),
-    }
-}
+const ACKNOWLEDGEMENT_MODE: Choice<AcknowledgementMode> =
+    one_of(&[("implicit", AcknowledgementMode::Implicit), ("explicit", AcknowledgementMode::Explicit)])
+        .in_any_case();
+const ACQUIRE_MODE: Choice<AcquireMode> =
+    one_of(&[("batch_optimized", AcquireMode::BatchOptimized), ("record_limit", AcquireMode::RecordLimit)])
+        .in_any_case();
 
 impl ShareConfig {
+    /// Sets a setting by its Kafka name.
+    ///
+    /// # Errors
+    /// [`ConfigError`] has the name, the value and the valid values.
+    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+        check_setting(key, value, self.set_value(key, value))
+    }
+
     /// Refuses the settings that only other consumers have.
     ///
     /// # Errors

@@ -170,11 +170,8 @@ impl NetworkClient {
         Self {
             client_id: config.client_id.clone(),
             security: ChannelSecurity {
-                has_tls: config.security_protocol.ends_with("SSL"),
-                mechanism: config
-                    .security_protocol
-                    .starts_with("SASL")
-                    .then(|| config.sasl_mechanism.as_str().into()),
+                has_tls: config.security_protocol.has_tls(),
+                mechanism: config.security_protocol.has_sasl().then(|| config.sasl_mechanism.as_str().into()),
             },
             request_timeout: config.request_timeout,
             connections_max_idle: config.connections_max_idle,

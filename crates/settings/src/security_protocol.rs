@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::error::{Result, SecurityError};
+use crate::form::{Choice, ValueForm as _, one_of};
 
 /// The values of security.protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -20,6 +20,16 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
+    /// Kafka's names, in any case.
+    pub const FORM: Choice<Self> = one_of(&[
+        (Self::Plaintext.name(), Self::Plaintext),
+        (Self::Ssl.name(), Self::Ssl),
+        (Self::SaslPlaintext.name(), Self::SaslPlaintext),
+        (Self::SaslSsl.name(), Self::SaslSsl),
+    ])
+    .in_any_case()
+    .expecting("PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
+
     /// Returns the protocol with these parts.
     pub fn of(has_tls: bool, has_sasl: bool) -> Self {
         match (has_tls, has_sasl) {
@@ -31,7 +41,7 @@ impl SecurityProtocol {
     }
 
     /// Returns Kafka's name.
-    pub fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Plaintext => "PLAINTEXT",
             Self::Ssl => "SSL",
@@ -52,13 +62,10 @@ impl SecurityProtocol {
 }
 
 impl FromStr for SecurityProtocol {
-    type Err = SecurityError;
+    type Err = String;
 
-    fn from_str(name: &str) -> Result<Self> {
-        [Self::Plaintext, Self::Ssl, Self::SaslPlaintext, Self::SaslSsl]
-            .into_iter()
-            .find(|protocol| protocol.name().eq_ignore_ascii_case(name.trim()))
-            .ok_or_else(|| SecurityError::new("expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))
+    fn from_str(name: &str) -> Result<Self, String> {
+        Self::FORM.parse(name.trim()).ok_or_else(|| format!("expected {}", Self::FORM.expected()))
     }
 }
 

@@ -1,10 +1,13 @@
 //! Compares the catalog with the rows of the configurations, and generates the tables of docs/configuration.md from both.
 
 use std::fmt::Debug;
+use std::time::Duration;
 use std::{env, fs};
 
-use super::setting::{self, Settings};
-use super::{CatalogEntry, ClientConfig, ProducerConfig, Support, catalog, is_security_setting};
+use milena_protocol::records::Compression;
+use milena_settings::{Row, Settings};
+
+use super::{CatalogEntry, ClientConfig, ConfigError, ProducerConfig, Support, catalog, is_security_setting};
 use crate::admin::AdminConfig;
 use crate::consumer::ConsumerConfig;
 use crate::consumer::group::GroupConfig;
@@ -19,7 +22,7 @@ fn check_rows<C: Settings + Default + PartialEq + Debug>() {
         let entry = CatalogEntry::find(row.name).unwrap_or_else(|| panic!("add {} to catalog.tsv", row.name));
         let mut config = C::default();
         if !entry.default.is_empty() {
-            setting::set(&mut config, row.name, entry.default).unwrap();
+            config.set_value(row.name, entry.default).unwrap().unwrap();
         }
         assert_eq!(config, C::default(), "the default of {}", row.name);
     }
@@ -89,15 +92,16 @@ fn working<C: Settings>(title: &str, section: &str) -> String {
         entry.support == Support::Works && sections.contains(section)
     };
     let rows = CatalogEntry::all().filter(is_listed).map(|entry| {
-        let meaning = doc::<C>(entry.name).or(doc::<ClientConfig>(entry.name)).unwrap_or(entry.note);
+        let meaning =
+            doc::<C>(entry.name).or(doc::<ClientConfig>(entry.name)).unwrap_or(entry.note.to_owned());
         assert!(!meaning.is_empty(), "{} needs a row or a note", entry.name);
         [code(entry.name), code(entry.default), meaning.trim().to_owned()]
     });
     table(title, ["setting", "default", "meaning"], rows)
 }
 
-fn doc<C: Settings>(name: &str) -> Option<&'static str> {
-    C::ROWS.iter().find(|row| row.name == name).map(|row| row.doc)
+fn doc<C: Settings>(name: &str) -> Option<String> {
+    C::ROWS.iter().find(|row| row.name == name).map(Row::summary)
 }
 
 fn table<const N: usize>(title: &str, header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
@@ -107,4 +111,75 @@ fn table<const N: usize>(title: &str, header: [&str; N], rows: impl Iterator<Ite
 
 fn code(text: &str) -> String {
     if text.is_empty() { String::new() } else { format!("`{text}`") }
+}
+
+#[test]
+fn unknown_setting_error_suggests_a_similar_one() {
+    let error = ProducerConfig::default().set("linger.mss", "5").expect_err("unknown");
+    assert_eq!(error.to_string(), "unknown setting `linger.mss`; did you mean `linger.ms`?");
+}
+
+#[test]
+fn invalid_value_error_has_the_valid_values() {
+    let error = ProducerConfig::default().set("acks", "2").expect_err("invalid");
+    assert_eq!(error.to_string(), "`acks=2`: expected `all`, `1` or `0`");
+}
+
+#[test]
+fn spaces_around_numbers_are_ignored_like_in_kafka() {
+    let mut config = ProducerConfig::default();
+    for (key, value) in [
+        ("linger.ms", " 7 "),
+        ("batch.size", "9\t"),
+        ("enable.idempotence", " False"),
+        ("compression.gzip.level", "3 "),
+    ] {
+        config.set(key, value).expect("valid");
+    }
+    let ProducerConfig { linger, batch_size, idempotence, compression_gzip_level, .. } = config;
+    assert_eq!((linger, batch_size, idempotence), (Duration::from_millis(7), 9, false));
+    assert_eq!(compression_gzip_level, Some(3));
+}
+
+#[test]
+fn each_codec_has_its_own_level() {
+    let mut config = ProducerConfig::default();
+    for (key, value) in [("compression.gzip.level", "9"), ("compression.zstd.level", "-3")] {
+        config.set(key, value).expect("valid");
+    }
+    let level = |compression| ProducerConfig { compression, ..config.clone() }.compression_level();
+    let codecs = [Compression::Gzip, Compression::Zstd, Compression::Lz4, Compression::Snappy];
+    assert_eq!(codecs.map(level), [Some(9), Some(-3), None, None]);
+    let error = config.set("compression.zstd.level", "23").expect_err("out of range");
+    assert_eq!(error.to_string(), "`compression.zstd.level=23`: expected a whole number from -131072 to 22");
+    for (key, value) in [("compression.gzip.level", "0"), ("compression.lz4.level", "18")] {
+        assert!(config.set(key, value).is_err(), "{key}={value}");
+    }
+    config.set("compression.gzip.level", "-1").expect("Kafka's default");
+    assert_eq!(config.compression_gzip_level, None);
+}
+
+#[test]
+fn bootstrap_servers_are_parsed() {
+    let parse_bootstrap = |list| {
+        let mut config = ClientConfig::default();
+        config.set("bootstrap.servers", list).map(|()| config.bootstrap)
+    };
+    let parsed = parse_bootstrap("a:1, [::1]:9092,PLAINTEXT://b:3,").expect("valid");
+    assert_eq!(parsed, [("a".to_owned(), 1), ("::1".to_owned(), 9092), ("b".to_owned(), 3)]);
+    for bad in ["a", "a:", ":1", "a:0", "::1:9092", "a:70000"] {
+        assert!(parse_bootstrap(bad).is_err(), "{bad}");
+    }
+}
+
+#[test]
+fn conflicting_settings_are_rejected() {
+    let mut config = ProducerConfig::default();
+    config.set("bootstrap.servers", "localhost:9092").expect("valid");
+    assert_eq!(config.validate(), Ok(()));
+    for (key, value) in [("acks", "1"), ("max.in.flight.requests.per.connection", "6"), ("retries", "0")] {
+        let mut config = config.clone();
+        config.set(key, value).expect("valid alone");
+        assert!(matches!(config.validate(), Err(ConfigError::Conflict(_))), "{key}");
+    }
 }
