@@ -180,7 +180,7 @@ mod tests {
 
     fn parse(text: &str) -> (anyhow::Result<SettingsFile>, Vec<String>) {
         let mut warnings = Vec::new();
-        (SettingsFile::new(properties::parse(text), |warning| warnings.push(warning)), warnings)
+        (SettingsFile::new(properties::parse(text).unwrap(), |warning| warnings.push(warning)), warnings)
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod config_providers;
 
+use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
@@ -93,119 +94,47 @@ pub(crate) fn set_all<B, K: AsRef<str>, V: AsRef<str>>(
 /// ```
 ///
 /// # Errors
-/// The file cannot be read.
+/// The file cannot be read, or [`parse`] refuses its text.
 pub fn read(path: impl AsRef<Path>) -> Result<Vec<(String, String)>> {
     let path = path.as_ref();
-    let bytes = fs::read(path).map_err(|error| {
-        let text = format!("cannot read settings from {}: {error}", path.display());
-        Error::new(ErrorKind::Config, Fault::Caller, text)
-    })?;
+    let source = path.display().to_string();
+    let bytes = fs::read(path).map_err(|error| unreadable(&source, &error))?;
     // Java reads such files as ISO 8859-1, but most files are UTF-8 today.
     let text = String::from_utf8(bytes)
         .unwrap_or_else(|error| error.into_bytes().iter().map(|&b| char::from(b)).collect());
     // Editors on Windows write a byte order mark, which would become a part of the first name.
-    Ok(parse(text.trim_start_matches('\u{feff}')))
+    milena_settings::properties::parse(text.trim_start_matches('\u{feff}'))
+        .map_err(|error| unreadable(&source, &error))
 }
 
 /// Parses text in the format of Java's `Properties`: `key=value` lines, `#` and `!` for comments, `\` for escapes, and at the end
 /// of a line to continue it.
 ///
 /// ```
-/// let settings = milena::properties::parse("# for tests\nlinger.ms = 5\nbootstrap.servers=a:9092,\\\n    b:9092\n");
+/// let settings = milena::properties::parse("# for tests\nlinger.ms = 5\nbootstrap.servers=a:9092,\\\n    b:9092\n")?;
 /// let expected = [("linger.ms", "5"), ("bootstrap.servers", "a:9092,b:9092")];
 /// assert_eq!(settings, expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
+/// # Ok::<_, milena::Error>(())
 /// ```
-pub fn parse(text: &str) -> Vec<(String, String)> {
-    logical_lines(text).iter().map(|line| split(line)).collect()
+///
+/// # Errors
+/// A `\u` is not followed by four hexadecimal digits, as in `C:\users`. Java refuses that too. The text names the line.
+pub fn parse(text: &str) -> Result<Vec<(String, String)>> {
+    milena_settings::properties::parse(text).map_err(|error| unreadable("the text", &error))
 }
 
-/// Returns the lines with a property. Joins continued lines, but does not replace escapes.
-fn logical_lines(text: &str) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    let mut goes_on = false;
-    for line in text.lines() {
-        let line = line.trim_start_matches(is_blank);
-        let is_comment = line.is_empty() || line.starts_with(['#', '!']);
-        if !goes_on && is_comment {
-            continue;
-        }
-        let backslashes = line.len() - line.trim_end_matches('\\').len();
-        let ends_in_next = backslashes % 2 == 1;
-        let part = if ends_in_next { &line[..line.len() - 1] } else { line };
-        match lines.last_mut().filter(|_| goes_on) {
-            Some(last) => last.push_str(part),
-            None => lines.push(part.to_owned()),
-        }
-        goes_on = ends_in_next;
-    }
-    lines
-}
-
-fn is_blank(c: char) -> bool {
-    matches!(c, ' ' | '\t' | '\u{c}')
-}
-
-/// The key ends at the first `=`, `:` or blank that is not escaped.
-fn split(line: &str) -> (String, String) {
-    let mut is_escaped = false;
-    let end = line.find(|c| {
-        let ends = !is_escaped && (matches!(c, '=' | ':') || is_blank(c));
-        is_escaped = c == '\\' && !is_escaped;
-        ends
-    });
-    let (key, rest) = line.split_at(end.unwrap_or(line.len()));
-    let rest = rest.trim_start_matches(is_blank);
-    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(is_blank);
-    (unescape(key), unescape(value))
-}
-
-fn unescape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        if c != '\\' {
-            out.push(c);
-            continue;
-        }
-        match chars.next() {
-            Some('t') => out.push('\t'),
-            Some('n') => out.push('\n'),
-            Some('r') => out.push('\r'),
-            Some('f') => out.push('\u{c}'),
-            Some('u') => {
-                let digits = chars.as_str().get(..4).unwrap_or_default();
-                let code = u32::from_str_radix(digits, 16).ok().and_then(char::from_u32);
-                out.push(code.unwrap_or(char::REPLACEMENT_CHARACTER));
-                chars = chars.as_str().get(digits.len()..).unwrap_or_default().chars();
-            }
-            Some(other) => out.push(other),
-            None => {}
-        }
-    }
-    out
+fn unreadable(source: &str, reason: &dyn Display) -> Error {
+    Error::new(ErrorKind::Config, Fault::Caller, format!("cannot read settings from {source}: {reason}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The expected values are those of `java.util.Properties.load`.
     #[test]
-    fn properties_are_parsed_like_in_java() {
-        for (text, expected) in [
-            ("a=b", vec![("a", "b")]),
-            ("a : b c ", vec![("a", "b c ")]),
-            ("a b=c", vec![("a", "b=c")]),
-            ("  # no\n\n! no\na", vec![("a", "")]),
-            (r"a\=b=c\\", vec![("a=b", r"c\")]),
-            (r"a=\u0041\tb\q", vec![("a", "A\tbq")]),
-            ("a=b,\\\n   #c\r\nd=e", vec![("a", "b,#c"), ("d", "e")]),
-            ("a=b\\\\\nc=d", vec![("a", "b\\"), ("c", "d")]),
-            ("=v", vec![("", "v")]),
-        ] {
-            let expected: Vec<_> = expected.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-            assert_eq!(parse(text), expected, "{text:?}");
-        }
+    fn malformed_escape_error_names_the_line_and_the_way_out() {
+        let error = parse("acks=1\nssl.keystore.location=C:\\users\\me").unwrap_err().to_string();
+        assert!(error.contains("line 2") && error.contains(r"write `\\` for each backslash"), "{error}");
     }
 
     #[test]

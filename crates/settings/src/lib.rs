@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod form;
+pub mod properties;
 mod security_protocol;
 mod table;
 

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use milena_protocol::Uuid;
+use milena_settings::properties;
 
 use crate::TopicPartition;
 use crate::collections::SortedMap;
@@ -172,8 +173,9 @@ impl MetaProperties {
     /// error of the file system.
     pub fn read(fs: &dyn FileSystem, path: &Path) -> Result<Option<Self>> {
         let Some(text) = read_text(fs, path)? else { return Ok(None) };
-        let properties = parse_properties(&text);
-        let get = |key: &str| properties.get(key).copied();
+        let properties =
+            properties::parse(&text).map_err(|error| StorageError::corrupt(path, error.to_string()))?;
+        let get = |key: &str| properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.trim());
         let corrupt = |key: &str| StorageError::corrupt(path, format!("{key} is missing or invalid"));
         if let Some(version) = get("version").filter(|version| !["0", "1"].contains(version)) {
             let reason = format!("unsupported version {version}: use a newer version of Milena");
@@ -231,9 +233,4 @@ pub fn write_partition_metadata(fs: &dyn FileSystem, path: &Path, topic_id: Uuid
 /// The content of `partition.metadata`.
 pub(crate) fn partition_metadata(topic_id: Uuid) -> String {
     format!("version: 0\ntopic_id: {topic_id}\n")
-}
-
-fn parse_properties(text: &str) -> SortedMap<&str, &str> {
-    let lines = text.lines().filter(|line| !line.starts_with('#'));
-    lines.filter_map(|line| line.split_once('=')).map(|(key, value)| (key.trim(), value.trim())).collect()
 }

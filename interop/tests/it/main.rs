@@ -5,6 +5,7 @@ mod embedded;
 mod fuzz_targets;
 mod harness;
 mod java_reads_our_batches;
+mod properties;
 mod real_kafka;
 mod support;
 
