@@ -45,7 +45,8 @@ fn main() {
 }
 
 async fn start(dir: &Path) -> Broker {
-    let mut config = BrokerConfig { offsets_topic_num_partitions: 1, ..BrokerConfig::new(dir) };
+    let mut config = BrokerConfig::new(dir);
+    config.offsets_topic_num_partitions = 1;
     config.groups.consumer.session_timeout = BoundedTime::fixed(Duration::from_mins(30));
     Broker::start(config).await.unwrap()
 }

@@ -16,8 +16,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         Some("every-batch") => FsyncPolicy::EveryBatch,
         Some(millis) => FsyncPolicy::Interval(Duration::from_millis(millis.parse()?)),
     };
-    let config =
-        BrokerConfig { listeners: vec![ListenerConfig::loopback(port)], fsync, ..BrokerConfig::new(dir) };
+    let mut config = BrokerConfig::new(dir);
+    config.listeners = vec![ListenerConfig::loopback(port)];
+    config.fsync = fsync;
 
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let broker = runtime.block_on(Broker::start(config))?;

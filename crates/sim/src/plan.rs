@@ -172,12 +172,11 @@ impl Plan {
     /// The default settings of a topic.
     #[must_use]
     pub fn log_config(&self) -> LogConfig {
-        LogConfig {
-            segment_bytes: self.segment_bytes,
-            index_interval_bytes: 200,
-            min_insync_replicas: i32::try_from(self.min_in_sync).unwrap_or(1),
-            ..LogConfig::default()
-        }
+        let mut config = LogConfig::default();
+        config.segment_bytes = self.segment_bytes;
+        config.index_interval_bytes = 200;
+        config.min_insync_replicas = i32::try_from(self.min_in_sync).unwrap_or(1);
+        config
     }
 }
 

@@ -26,7 +26,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let appends = if every_batch { 500 } else { TOTAL_BYTES / BATCH_BYTES };
     let batch = Bytes::from(build_batch());
 
-    let config = LogConfig { segment_bytes: 256 << 20, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.segment_bytes = 256 << 20;
     let options = LogOptions { fsync, config, ..LogOptions::default() };
     let topic_partition = TopicPartition::new("speed", 0);
     std::fs::create_dir_all(&dir)?;

@@ -44,7 +44,8 @@ fn create(
     topic: &str,
     now_ms: i64,
 ) -> Result<std::sync::Arc<LogHandle>, Box<dyn Error>> {
-    let config = LogConfig { segment_bytes: 100_000, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.segment_bytes = 100_000;
     Ok(manager.get_or_create(&TopicPartition::new(topic, 0), Some(Uuid([5; 16])), config, now_ms)?)
 }
 

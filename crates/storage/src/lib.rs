@@ -47,7 +47,7 @@ mod segment;
 mod topic_partition;
 mod transaction_index;
 
-pub use config::{CleanupPolicy, ConfigKey, ConfigType, FsyncPolicy, LogConfig};
+pub use config::{CleanupPolicy, FsyncPolicy, LogConfig};
 pub use error::{ErrorKind, Result, StorageError};
 pub use leader_epoch::{EpochEntry, LEADER_EPOCH_FILE, LeaderEpochFileCache};
 pub use log::{

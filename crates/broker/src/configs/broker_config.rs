@@ -1,3 +1,5 @@
+//! [`BrokerConfig`] and its parts for listeners, sockets, transactions and the authorizer.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZero;
@@ -6,15 +8,15 @@ use std::time::Duration;
 
 use milena_protocol::host_port::bare_host;
 use milena_security::SecurityProtocol;
+use milena_settings::form::{Choice, Custom, LOWERCASE_BOOLEAN, Optional, TEXT, int, long, millis, one_of};
+use milena_settings::{ConfigType, Settings as _, settings};
 use milena_storage::fs::{OpenFileCache, RealFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, LogConfig};
 
-use super::authorizer_config::AuthorizerConfig;
 use super::group_configs::GroupConfig;
 use super::security_config::SecurityConfig;
 use super::share_config::ShareConfig;
 use super::telemetry_config::TelemetryReceiver;
-use super::transaction_config::TransactionConfig;
 use crate::BrokerError;
 use crate::tasks::open_files;
 
@@ -24,152 +26,132 @@ pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
 /// The default of `replica.lag.time.max.ms`.
 pub(crate) const DEFAULT_REPLICA_LAG_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// The configuration of a broker. Names and defaults are those of Kafka's `server.properties`, except where a comment says otherwise.
-///
-/// # Retention
-/// A data directory remembers the settings that decide what it keeps: those of retention, compaction and segments, the expiry of offsets
-/// and producers, and `delete.topic.enable`. A later start uses them in place of the defaults. To return to a default, name it with
-/// [`set`](Self::set): a field that has its default value counts as not set.
-#[derive(Debug, Clone)]
-pub struct BrokerConfig {
-    /// `node.id`: the broker id, unique in the cluster and not negative.
-    pub node_id: i32,
-    /// `broker.rack`.
-    pub rack: Option<String>,
-    /// `log.dirs`: the only data directory. Created if it does not exist.
-    pub data_dir: PathBuf,
-    /// The file system of `data_dir`: the disk, memory, or a disk with faults.
-    pub file_system: SharedFileSystem,
-    /// Limit for open log files. Files above it are closed, and opened again when they are used, so a broker can have more partitions than
-    /// that. `None`: about a quarter of the files that the process may open (`ulimit -n`), for all its brokers together. Kafka keeps all
-    /// segments open.
-    pub max_open_log_files: Option<usize>,
-    /// `listeners` and `advertised.listeners`: at least one.
-    pub listeners: Vec<ListenerConfig>,
-    /// `inter.broker.listener.name`: the listener for requests between brokers, and the only one that accepts the controller's requests.
-    /// Only brokers can log in on it. `None`: brokers use the first listener, and no listener accepts the controller's requests.
-    pub inter_broker_listener_name: Option<String>,
-    /// `auto.create.topics.enable`.
-    pub auto_create_topics: bool,
-    /// `num.partitions`: number of partitions of a new topic, if the request has none.
-    pub num_partitions: i32,
-    /// `default.replication.factor`.
-    pub default_replication_factor: i16,
-    /// `offsets.topic.num.partitions`: number of partitions of `__consumer_offsets`. Its leaders are the group coordinators. Kafka's
-    /// default is 50, which a few brokers in one process do not need.
-    pub offsets_topic_num_partitions: i32,
-    /// `offsets.topic.replication.factor`: lowered to the number of live brokers, but not below min.insync.replicas.
-    pub offsets_topic_replication_factor: i16,
-    /// `offsets.topic.segment.bytes`.
-    pub offsets_topic_segment_bytes: i32,
-    /// Limits for consumer groups.
-    pub groups: GroupConfig,
-    /// The settings of transactions.
-    pub transactions: TransactionConfig,
-    /// Whether and how ACLs are checked.
-    pub authorizer: AuthorizerConfig,
-    /// `delete.topic.enable`.
-    pub delete_topics: bool,
-    /// `max.request.partition.size.limit`: most partitions in a response of DescribeTopicPartitions.
-    pub max_request_partition_size_limit: usize,
-    /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
-    pub stored: BTreeMap<String, String>,
-    /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
-    #[doc(hidden)]
-    pub explicit_settings: BTreeSet<&'static str>,
-    /// `auto.leader.rebalance.enable`: whether the controller moves leaderships back to the preferred replicas.
-    pub auto_leader_rebalance: bool,
-    /// `leader.imbalance.check.interval.seconds`: interval of this check.
-    pub leader_imbalance_check_interval: Duration,
-    /// `leader.imbalance.per.broker.percentage`: allowed share of partitions that are not led by their preferred leader.
-    pub leader_imbalance_per_broker_percentage: u32,
-    /// Defaults of the topic settings.
-    pub log: LogConfig,
-    /// When to sync appended records.
-    pub fsync: FsyncPolicy,
-    /// `num.recovery.threads.per.data.dir`: number of logs that are opened at the same time when the broker starts. Default: the number of
-    /// processors.
-    pub num_recovery_threads: usize,
-    /// `log.retention.check.interval.ms`.
-    pub retention_check_interval: Duration,
-    /// `log.flush.offset.checkpoint.interval.ms`: interval for writing the recovery points.
-    pub flush_offset_checkpoint_interval: Duration,
-    /// `replica.high.watermark.checkpoint.interval.ms`.
-    pub high_watermark_checkpoint_interval: Duration,
-    /// `producer.id.expiration.ms`: a producer that is idle for this long is removed, with its sequence numbers.
-    pub producer_id_expiration: Duration,
-    /// `producer.id.expiration.check.interval.ms`: interval for removing idle producers.
-    pub producer_id_expiration_check_interval: Duration,
-    /// `log.cleaner.backoff.ms`: interval of the search for logs to compact.
-    pub log_cleaner_backoff: Duration,
-    /// `replica.lag.time.max.ms`: a follower that has not caught up for this long leaves the ISR.
-    pub replica_lag_time_max: Duration,
-    /// `replica.selector.class`.
-    pub replica_selector: ReplicaSelector,
-    /// Memory limit for the records in fetch responses to clients, until they are written. Followers do not count.
+settings! {
+    /// The configuration of a broker. Names and defaults are those of Kafka's `server.properties`, except where a comment says otherwise.
     ///
-    /// Near the limit, responses get smaller, down to the one batch that each response must have (KIP-74); a response waits until there is
-    /// memory for it. A quarter of the memory is reserved for batches of at most a sixteenth of it. A batch that is larger than the rest
-    /// gets the memory when no other batch uses it, and may exceed the limit.
+    /// # Retention
+    /// A data directory remembers the settings that decide what it keeps: those of retention, compaction and segments, the expiry of offsets
+    /// and producers, and `delete.topic.enable`. A later start uses them in place of the defaults. To return to a default, name it with
+    /// [`set`](Self::set): a field that has its default value counts as not set.
+    #[non_exhaustive]
+    pub struct BrokerConfig;
+    parts {
+        /// Limits for consumer groups.
+        pub groups: GroupConfig,
+        /// The settings of transactions.
+        pub transactions: TransactionConfig,
+        /// Whether and how ACLs are checked.
+        pub authorizer: AuthorizerConfig,
+        /// Limits of the sockets.
+        pub socket: SocketConfig,
+        pub(crate) share: ShareConfig,
+        pub(crate) throttles: ThrottleConfig,
+    }
+    fields {
+        /// `log.dirs`: the only data directory. Created if it does not exist.
+        pub data_dir: PathBuf = PathBuf::new(),
+        /// The file system of `data_dir`: the disk, memory, or a disk with faults.
+        pub file_system: SharedFileSystem = RealFileSystem::shared(),
+        /// Limit for open log files. Files above it are closed, and opened again when they are used, so a broker can have more partitions
+        /// than that. `None`: about a quarter of the files that the process may open (`ulimit -n`), for all its brokers together. Kafka
+        /// keeps all segments open.
+        pub max_open_log_files: Option<usize> = None,
+        /// `listeners` and `advertised.listeners`: at least one.
+        pub listeners: Vec<ListenerConfig> = vec![ListenerConfig::loopback(0)],
+        /// `inter.broker.listener.name`: the listener for requests between brokers, and the only one that accepts the controller's
+        /// requests. Only brokers can log in on it. `None`: brokers use the first listener, and no listener accepts the controller's
+        /// requests.
+        pub inter_broker_listener_name: Option<String> = None,
+        /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
+        pub stored: BTreeMap<String, String> = BTreeMap::new(),
+        /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
+        #[doc(hidden)]
+        pub explicit_settings: BTreeSet<&'static str> = BTreeSet::new(),
+        /// Defaults of the topic settings.
+        pub log: LogConfig = LogConfig::default(),
+        /// When to sync appended records.
+        pub fsync: FsyncPolicy = FsyncPolicy::default(),
+        /// Memory limit for the records in fetch responses to clients, until they are written. Followers do not count.
+        ///
+        /// Near the limit, responses get smaller, down to the one batch that each response must have (KIP-74); a response waits until there
+        /// is memory for it. A quarter of the memory is reserved for batches of at most a sixteenth of it. A batch that is larger than the
+        /// rest gets the memory when no other batch uses it, and may exceed the limit.
+        ///
+        /// When responses have waited for a second, the broker closes the connection of a client that has read nothing for 250 ms, or less
+        /// than 8 MiB per second.
+        pub fetch_memory: usize = 64 << 20,
+        /// TLS and SASL of the listeners. Change it with [`set`](Self::set).
+        pub security: SecurityConfig = SecurityConfig::default(),
+        /// Takes the metrics of clients (KIP-714). Without a receiver, the broker does not announce the APIs for them.
+        pub telemetry_receiver: Option<TelemetryReceiver> = None,
+    }
+
+    /// The broker's id.
     ///
-    /// When responses have waited for a second, the broker closes the connection of a client that has read nothing for 250 ms, or less than
-    /// 8 MiB per second.
-    pub fetch_memory: usize,
-    /// TLS and SASL of the listeners. Change it with [`set`](Self::set).
-    pub security: SecurityConfig,
-    /// Limits of the sockets.
-    pub socket: SocketConfig,
-    /// Takes the metrics of clients (KIP-714). Without a receiver, the broker does not announce the APIs for them.
-    pub telemetry_receiver: Option<TelemetryReceiver>,
-    /// `telemetry.max.bytes`.
-    pub telemetry_max_bytes: usize,
+    /// It must be unique in the cluster.
+    "node.id" node_id: i32 = 1, int(0..);
+    /// The broker's rack.
+    "broker.rack" rack: Option<String> = None, Optional(TEXT, &[]);
+    /// Create topics that clients ask for.
+    "auto.create.topics.enable" auto_create_topics: bool = true, LOWERCASE_BOOLEAN;
+    /// Number of partitions of new topics, if the request has none.
+    "num.partitions" num_partitions: i32 = 1, int(1..);
+    /// Replication factor of new topics, if the request has none.
+    "default.replication.factor" default_replication_factor: i16 = 1, int(1..);
+    /// Number of partitions of __consumer_offsets.
+    ///
+    /// Their leaders are the group coordinators. Kafka's default is 50, which a few brokers in one process do not need.
+    "offsets.topic.num.partitions" offsets_topic_num_partitions: i32 = 6, int(1..);
+    /// Replication factor of __consumer_offsets, at most the number of brokers.
+    ///
+    /// It is lowered to the number of live brokers, but not below min.insync.replicas.
+    "offsets.topic.replication.factor" offsets_topic_replication_factor: i16 = 3, int(1..);
+    /// Segment size of __consumer_offsets: small, for fast compaction and loading.
+    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1..), remembered;
+    /// Whether topics can be deleted.
+    "delete.topic.enable" delete_topics: bool = true, LOWERCASE_BOOLEAN, remembered;
+    /// Maximum number of partitions in a response of DescribeTopicPartitions.
+    "max.request.partition.size.limit" max_request_partition_size_limit: usize = 2_000, int(1..);
+    /// Whether the controller moves leaderships back to the preferred replicas.
+    "auto.leader.rebalance.enable" auto_leader_rebalance: bool = true, LOWERCASE_BOOLEAN;
+    /// Seconds between two checks for leaders that are not the preferred ones.
+    "leader.imbalance.check.interval.seconds" leader_imbalance_check_interval: Duration = Duration::from_mins(5), long(1..).seconds();
+    /// Allowed percentage of partitions that are not led by their preferred leader.
+    "leader.imbalance.per.broker.percentage" leader_imbalance_per_broker_percentage: u32 = 10, int(0..=100);
+    /// Number of logs that are opened at the same time when the broker starts.
+    "num.recovery.threads.per.data.dir" num_recovery_threads: usize = std::thread::available_parallelism().map_or(1, NonZero::get),
+        int(1..), dynamic;
+    /// Milliseconds between two checks for segments to delete.
+    "log.retention.check.interval.ms" retention_check_interval: Duration = Duration::from_mins(5), millis(1..), remembered;
+    /// Milliseconds between two checkpoints of the recovery points.
+    "log.flush.offset.checkpoint.interval.ms" flush_offset_checkpoint_interval: Duration = Duration::from_mins(1), millis(1..);
+    /// Milliseconds between two checkpoints of the high watermarks.
+    "replica.high.watermark.checkpoint.interval.ms" high_watermark_checkpoint_interval: Duration = Duration::from_secs(5), millis(1..);
+    /// Milliseconds after which the sequence numbers of an idle producer are removed.
+    "producer.id.expiration.ms" producer_id_expiration: Duration = Duration::from_hours(24), millis(1..), dynamic, remembered;
+    /// Milliseconds between two checks for idle producers.
+    "producer.id.expiration.check.interval.ms" producer_id_expiration_check_interval: Duration = Duration::from_mins(10),
+        millis(1..), remembered;
+    /// Milliseconds between two searches for logs to compact.
+    "log.cleaner.backoff.ms" log_cleaner_backoff: Duration = Duration::from_secs(15), millis(1..), dynamic, remembered;
+    /// Milliseconds after which a follower that has not caught up leaves the in-sync replicas.
+    "replica.lag.time.max.ms" replica_lag_time_max: Duration = DEFAULT_REPLICA_LAG_TIME_MAX, millis(1..);
+    /// How a leader chooses the replica that a consumer reads from.
+    "replica.selector.class" replica_selector: ReplicaSelector = ReplicaSelector::Leader, REPLICA_SELECTOR;
+    /// Maximum size of the metrics that a client pushes, in bytes.
+    "telemetry.max.bytes" telemetry_max_bytes: usize = 1 << 20, int(1..);
+
+    paths {
+        /// The broker's id.
+        "broker.id" node_id, int(0..);
+    }
 }
 
 impl BrokerConfig {
     /// A broker with id 1 and its data in `data_dir`. It listens on 127.0.0.1, on a port that the system chooses.
     #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
-        Self {
-            node_id: 1,
-            rack: None,
-            data_dir: data_dir.into(),
-            file_system: RealFileSystem::shared(),
-            max_open_log_files: None,
-            listeners: vec![ListenerConfig::loopback(0)],
-            inter_broker_listener_name: None,
-            auto_create_topics: true,
-            num_partitions: 1,
-            default_replication_factor: 1,
-            offsets_topic_num_partitions: 6,
-            offsets_topic_replication_factor: 3,
-            offsets_topic_segment_bytes: 100 * 1024 * 1024,
-            groups: GroupConfig::default(),
-            transactions: TransactionConfig::default(),
-            authorizer: AuthorizerConfig::default(),
-            delete_topics: true,
-            max_request_partition_size_limit: 2_000,
-            stored: BTreeMap::new(),
-            explicit_settings: BTreeSet::new(),
-            auto_leader_rebalance: true,
-            leader_imbalance_check_interval: Duration::from_mins(5),
-            leader_imbalance_per_broker_percentage: 10,
-            log: LogConfig::default(),
-            fsync: FsyncPolicy::default(),
-            num_recovery_threads: std::thread::available_parallelism().map_or(1, NonZero::get),
-            retention_check_interval: Duration::from_mins(5),
-            flush_offset_checkpoint_interval: Duration::from_mins(1),
-            high_watermark_checkpoint_interval: Duration::from_secs(5),
-            producer_id_expiration: Duration::from_hours(24),
-            producer_id_expiration_check_interval: Duration::from_mins(10),
-            log_cleaner_backoff: Duration::from_secs(15),
-            replica_lag_time_max: DEFAULT_REPLICA_LAG_TIME_MAX,
-            replica_selector: ReplicaSelector::default(),
-            fetch_memory: 64 << 20,
-            security: SecurityConfig::default(),
-            socket: SocketConfig::default(),
-            telemetry_receiver: None,
-            telemetry_max_bytes: 1 << 20,
-        }
+        Self { data_dir: data_dir.into(), ..Self::defaults() }
     }
 
     /// The file system, with a limit for open files.
@@ -241,7 +223,7 @@ impl BrokerConfig {
             ));
         }
         self.groups.consumer.validate()?;
-        ShareConfig::new(&self.stored).validate(&BTreeMap::new()).map_err(BrokerError::InvalidConfig)?;
+        self.share.validate(&BTreeMap::new()).map_err(BrokerError::InvalidConfig)?;
         let (partitions, factor) = (self.offsets_topic_num_partitions, self.offsets_topic_replication_factor);
         if partitions < 1 || factor < 1 {
             return invalid(format!(
@@ -263,8 +245,14 @@ pub enum ReplicaSelector {
     RackAware,
 }
 
+const REPLICA_SELECTOR: Choice<ReplicaSelector> = one_of(&[
+    ("org.apache.kafka.common.replica.LeaderSelector", ReplicaSelector::Leader),
+    ("org.apache.kafka.common.replica.RackAwareReplicaSelector", ReplicaSelector::RackAware),
+]);
+
 /// A listener with its address, and the address that clients connect to.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct ListenerConfig {
     /// The name, usually in capitals. Clients get only the addresses of the listener that they use.
     pub name: String,
@@ -289,66 +277,150 @@ impl ListenerConfig {
     }
 }
 
-/// Limits for the connections of a broker. Each comment says whether a limit is per broker, listener or connection.
-#[derive(Debug, Clone)]
-pub struct SocketConfig {
-    /// `socket.request.max.bytes`: a larger request closes its connection.
-    pub request_max_bytes: usize,
-    /// `queued.max.request.bytes`, per broker: memory limit for clients' requests, from the arrival of their first 64 KiB until they are
-    /// handled. Smaller requests do not count, nor do those on the inter-broker listener. Kafka's default is no limit; this one fits a
-    /// laptop.
+settings! {
+    /// Limits for the connections of a broker.
+    #[non_exhaustive]
+    pub struct SocketConfig: Default;
+    fields {
+        /// Time limit for the TLS handshake and the login of a new connection. Kafka has none.
+        ///
+        /// At most 128 connections of a listener are in this state, with at most 48 MiB together. While more are waiting, the limit is 1 s.
+        pub login_timeout: Duration = Duration::from_secs(10),
+        /// A connection is closed if the client reads nothing of a response for this long.
+        pub write_timeout: Duration = Duration::from_secs(30),
+        /// Number of requests of one connection that are read before the first one is answered.
+        pub max_pipelined_requests: usize = 64,
+        /// Memory limit for the requests and responses of one connection. A single larger one is allowed.
+        pub max_pipelined_bytes: usize = 4 * 1024 * 1024,
+    }
+
+    /// Maximum size of a request in bytes.
+    ///
+    /// A larger request closes its connection.
+    "socket.request.max.bytes" request_max_bytes: usize = 100 * 1024 * 1024, int(1..);
+    /// Memory limit in bytes for all requests that are received but not handled yet.
+    ///
+    /// Per broker. A request of a client counts from the arrival of its first 64 KiB. Smaller requests do not count, nor do those on the
+    /// inter-broker listener. Kafka's default is no limit; this one fits a laptop.
     ///
     /// At the limit, the broker does not read a request until there is memory for all of it. A quarter of the memory is reserved for
     /// requests of at most a sixteenth of it. A request that is larger than the rest gets the memory when no other request uses it.
     ///
     /// When requests have waited for a second, the broker closes the connection of a client that has sent nothing for 250 ms, or less than
     /// 8 MiB per second.
-    pub queued_max_request_bytes: usize,
-    /// `max.connections`, per listener. At the limit, a new connection replaces the one that has been idle longest. If none has been idle
-    /// for a second, the new one waits, as it always does in Kafka. Kafka's default is no limit.
+    "queued.max.request.bytes" queued_max_request_bytes: usize = 256 * 1024 * 1024, long(1..);
+    /// Maximum number of connections of each listener.
+    ///
+    /// At the limit, a new connection replaces the one that has been idle longest. If none has been idle for a second, the new one waits,
+    /// as it always does in Kafka. Kafka's default is no limit.
     ///
     /// All listeners together use at most three quarters of the files that the process may open (`ulimit -n`), because the logs need some.
-    pub max_connections: usize,
-    /// `max.connections.per.ip`, per listener: further connections from one address are closed at once. Default: no limit.
-    pub max_connections_per_ip: usize,
-    /// `max.connection.creation.rate`, per broker: new connections of clients in each second. Further ones wait. Default: no limit.
-    pub max_connection_creation_rate: u32,
-    /// `quota.window.num`: an idle client can use the rate of this many windows, less one, without a pause.
-    pub quota_window_num: u32,
-    /// `quota.window.size.seconds`.
-    pub quota_window_size: Duration,
-    /// `connections.max.idle.ms`: a connection without requests and pending responses is closed after this time.
-    pub connections_max_idle: Duration,
-    /// Time limit for the TLS handshake and the login of a new connection. Kafka has none.
+    "max.connections" max_connections: usize = 20_000, int(0..), dynamic;
+    /// Maximum number of connections of each listener from one address.
     ///
-    /// At most 128 connections of a listener are in this state, with at most 48 MiB together. While more are waiting, the limit is 1 s.
-    pub login_timeout: Duration,
-    /// `connection.failed.authentication.delay.ms`: a failed login is answered after this time.
-    pub failed_authentication_delay: Duration,
-    /// A connection is closed if the client reads nothing of a response for this long.
-    pub write_timeout: Duration,
-    /// Number of requests of one connection that are read before the first one is answered.
-    pub max_pipelined_requests: usize,
-    /// Memory limit for the requests and responses of one connection. A single larger one is allowed.
-    pub max_pipelined_bytes: usize,
+    /// Further connections are closed at once.
+    "max.connections.per.ip" max_connections_per_ip: usize = i32::MAX as usize, int(0..), dynamic;
+    /// Maximum number of new connections of clients in each second.
+    ///
+    /// Per broker. Further connections wait.
+    "max.connection.creation.rate" max_connection_creation_rate: u32 = i32::MAX as u32, int(1..), dynamic;
+    /// Number of windows in which rates are measured.
+    ///
+    /// An idle client can use the rate of this many windows, less one, without a pause.
+    "quota.window.num" quota_window_num: u32 = 11, int(1..);
+    /// Seconds of each window in which rates are measured.
+    "quota.window.size.seconds" quota_window_size: Duration = Duration::from_secs(1), int(1..=u32::MAX.into()).seconds();
+    /// Milliseconds after which a silent connection is closed.
+    ///
+    /// A connection with a pending response stays open.
+    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_mins(10), millis(1..);
+    /// Milliseconds after which a failed login is answered.
+    "connection.failed.authentication.delay.ms" failed_authentication_delay: Duration = Duration::from_millis(100),
+        int(0..=u32::MAX.into()).millis();
 }
 
-impl Default for SocketConfig {
-    fn default() -> Self {
-        Self {
-            request_max_bytes: 100 * 1024 * 1024,
-            queued_max_request_bytes: 256 * 1024 * 1024,
-            max_connections: 20_000,
-            max_connections_per_ip: i32::MAX as usize,
-            max_connection_creation_rate: i32::MAX as u32,
-            quota_window_num: 11,
-            quota_window_size: Duration::from_secs(1),
-            connections_max_idle: Duration::from_mins(10),
-            login_timeout: Duration::from_secs(10),
-            failed_authentication_delay: Duration::from_millis(100),
-            write_timeout: Duration::from_secs(30),
-            max_pipelined_requests: 64,
-            max_pipelined_bytes: 4 * 1024 * 1024,
-        }
+settings! {
+    /// The broker's settings for transactions. All brokers of a cluster need the same ones.
+    #[non_exhaustive]
+    pub struct TransactionConfig: Default;
+    fields {
+        /// The first epoch of a new transactional id: 0. A value near 32,766 tests producers whose epochs run out.
+        pub first_producer_epoch: i16 = 0,
     }
+
+    /// The level of the feature transaction.version.
+    ///
+    /// See KIP-890. In Kafka, `kafka-storage format` sets it.
+    "transaction.version" version: i16 = 2, int(0..=2);
+    /// Longest allowed timeout of a transaction.
+    "transaction.max.timeout.ms" max_timeout: Duration = Duration::from_mins(15), millis(1..);
+    /// Milliseconds after which an unused transactional id is removed.
+    "transactional.id.expiration.ms" id_expiration: Duration = Duration::from_hours(7 * 24), millis(1..), remembered;
+    /// Whether leaders ask the coordinator before the first batch of a transaction.
+    "transaction.partition.verification.enable" partition_verification: bool = true, LOWERCASE_BOOLEAN, dynamic;
+    /// Whether producers can take part in a two-phase commit.
+    ///
+    /// It also makes the broker offer the unstable version 6 of InitProducerId (KIP-939).
+    "transaction.two.phase.commit.enable" two_phase_commit: bool = false, LOWERCASE_BOOLEAN;
+    /// Longest pause between two tries to add a partition to a transaction.
+    "add.partitions.to.txn.retry.backoff.ms" add_partitions_backoff: Duration = Duration::from_millis(20), millis(1..);
+    /// Milliseconds for which a leader tries to add a partition to a transaction.
+    ///
+    /// After this time, the leader returns the error to the producer.
+    "add.partitions.to.txn.retry.backoff.max.ms" add_partitions_timeout: Duration = Duration::from_millis(100), millis(0..);
+    /// Number of partitions of __transaction_state.
+    ///
+    /// Kafka's default is 50, which a few brokers in one process do not need.
+    "transaction.state.log.num.partitions" state_log_num_partitions: i32 = 6, int(1..);
+    /// Replication factor of __transaction_state, at most the number of brokers.
+    ///
+    /// It is lowered to the number of live brokers, but not below min.insync.replicas.
+    "transaction.state.log.replication.factor" state_log_replication_factor: i16 = 3, int(1..);
+    /// min.insync.replicas of __transaction_state, at most the number of its replicas.
+    "transaction.state.log.min.isr" state_log_min_isr: i16 = 2, int(1..);
+    /// Segment size of __transaction_state.
+    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
+}
+
+settings! {
+    /// The settings of the authorizer. The brokers of the cluster itself are always authorized.
+    #[non_exhaustive]
+    pub struct AuthorizerConfig: Default;
+
+    /// The authorizer that checks ACLs.
+    ///
+    /// Without one, all clients may do everything, and requests for ACLs fail.
+    "authorizer.class.name" enabled: bool = false, AUTHORIZER_CLASS;
+    /// The principals that no ACL restricts.
+    ///
+    /// For example `User:admin`.
+    "super.users" super_users: Vec<String> = Vec::new(), SUPER_USERS;
+    /// Whether a resource that no ACL matches is open to all clients.
+    "allow.everyone.if.no.acl.found" allow_everyone_if_no_acl_found: bool = false, LOWERCASE_BOOLEAN;
+}
+
+/// The value of `authorizer.class.name` that turns the authorizer on.
+pub(crate) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const AUTHORIZER_CLASS: Choice<bool> = one_of(&[(STANDARD_AUTHORIZER, true), ("", false)])
+    .expecting("org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing");
+
+/// Semicolons separate the principals, because the subject of a certificate contains commas.
+const SUPER_USERS: Custom<Vec<String>> = Custom {
+    config_type: ConfigType::String,
+    parse: |text| {
+        let principals = text.split(';').map(str::trim).filter(|principal| !principal.is_empty());
+        principals.map(|principal| principal.contains(':').then(|| principal.to_owned())).collect()
+    },
+    format: |principals| principals.join(";"),
+    expected: "principals such as User:admin, separated by semicolons",
+};
+
+settings! {
+    /// The rates of replication throttles (KIP-73). `ReplicationQuota` reads only their dynamic values.
+    pub(crate) struct ThrottleConfig: Default;
+
+    /// Bytes per second for throttled replicas that are not in sync.
+    "follower.replication.throttled.rate" follower_rate: i64 = i64::MAX, long(0..), dynamic;
+    /// Bytes per second for throttled replicas that are not in sync.
+    "leader.replication.throttled.rate" leader_rate: i64 = i64::MAX, long(0..), dynamic;
 }

@@ -14,11 +14,6 @@ pub(crate) type SettingValues = BTreeMap<String, String>;
 
 pub(super) static NO_SETTINGS: SettingValues = BTreeMap::new();
 
-/// Splits the value of a list.
-pub(crate) fn list_items(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim).filter(|item| !item.is_empty())
-}
-
 /// What a setting belongs to. The settings of a topic are part of the topic, so that they are created and deleted with it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -3,91 +3,106 @@
 
 use std::time::Duration;
 
+use milena_settings::form::{Custom, int, millis};
+use milena_settings::{ConfigType, settings};
+
 use super::dynamic_settings::SettingValues;
 use super::share_config::{BOUNDED_SHARE_SETTINGS, ShareConfig};
 use super::snapshot::SharedConfigs;
 use super::stored_settings::SettingScope;
 use crate::BrokerError;
 
-/// Limits for consumer groups.
-#[derive(Debug, Clone)]
-pub struct GroupConfig {
-    /// `group.min.session.timeout.ms`.
-    pub min_session_timeout: Duration,
-    /// `group.max.session.timeout.ms`.
-    pub max_session_timeout: Duration,
-    /// `group.initial.rebalance.delay.ms`: how long a new group waits for more members. Kafka has 3 s, and 0 in the
-    /// `server.properties` that it ships for development, as here.
-    pub initial_rebalance_delay: Duration,
-    /// `group.max.size`: how many members a group may have.
-    pub max_size: usize,
-    /// `offset.metadata.max.bytes`: longest metadata of a committed offset.
-    pub offset_metadata_max_bytes: usize,
-    /// `offsets.commit.timeout.ms`: how long a commit waits for the in-sync replicas.
-    pub offsets_commit_timeout: Duration,
-    /// `offsets.retention.minutes`: how long offsets are kept after the last member of their group has left, and those of a consumer
-    /// without a group protocol after the commit.
-    pub offsets_retention: Duration,
-    /// `offsets.retention.check.interval.ms`: the interval between checks for expired offsets.
-    pub offsets_retention_check_interval: Duration,
-    /// Groups of the consumer protocol (KIP-848).
-    pub consumer: ConsumerGroupConfig,
+settings! {
+    /// Limits for consumer groups.
+    #[non_exhaustive]
+    pub struct GroupConfig: Default;
+    parts {
+        /// Groups of the consumer protocol (KIP-848).
+        pub consumer: ConsumerGroupConfig,
+    }
+
+    /// Shortest allowed session timeout of a group member.
+    "group.min.session.timeout.ms" min_session_timeout: Duration = Duration::from_secs(6), millis(1..);
+    /// Longest allowed session timeout of a group member.
+    "group.max.session.timeout.ms" max_session_timeout: Duration = Duration::from_mins(30), millis(1..);
+    /// Milliseconds that a new group waits for more members.
+    ///
+    /// Kafka has 3 s, and 0 in the `server.properties` that it ships for development, as here.
+    "group.initial.rebalance.delay.ms" initial_rebalance_delay: Duration = Duration::ZERO, int(0..).millis();
+    /// Members that a group may have.
+    "group.max.size" max_size: usize = i32::MAX as usize, int(1..);
+    /// Maximum length of the metadata of a committed offset.
+    "offset.metadata.max.bytes" offset_metadata_max_bytes: usize = 4_096, int(0..);
+    /// Milliseconds that an offset commit waits for the in-sync replicas.
+    "offsets.commit.timeout.ms" offsets_commit_timeout: Duration = Duration::from_secs(5), millis(1..);
+    /// Minutes that offsets are kept after the last member of their group has left.
+    ///
+    /// For a consumer without a group protocol, the time counts from the commit.
+    "offsets.retention.minutes" offsets_retention: Duration = Duration::from_hours(7 * 24), int(1..=u32::MAX.into()).minutes(), remembered;
+    /// Milliseconds between two looks for offsets that are too old.
+    "offsets.retention.check.interval.ms" offsets_retention_check_interval: Duration = Duration::from_mins(10), millis(1..), remembered;
 }
 
-impl Default for GroupConfig {
-    fn default() -> Self {
-        Self {
-            min_session_timeout: Duration::from_secs(6),
-            max_session_timeout: Duration::from_mins(30),
-            initial_rebalance_delay: Duration::ZERO,
-            max_size: i32::MAX as usize,
-            offset_metadata_max_bytes: 4_096,
-            offsets_commit_timeout: Duration::from_secs(5),
-            offsets_retention: Duration::from_hours(7 * 24),
-            offsets_retention_check_interval: Duration::from_mins(10),
-            consumer: ConsumerGroupConfig::default(),
-        }
+settings! {
+    /// The settings of groups of the consumer protocol (KIP-848), whose names begin with `group.consumer`.
+    #[non_exhaustive]
+    pub struct ConsumerGroupConfig: Default;
+    fields {
+        /// `group.consumer.session.timeout.ms`: a member without a heartbeat for this time is removed.
+        pub session_timeout: BoundedTime = BoundedTime::seconds(45, 45, 60),
+        /// `group.consumer.heartbeat.interval.ms`: the interval that members get from the coordinator.
+        pub heartbeat_interval: BoundedTime = BoundedTime::seconds(5, 5, 15),
+        /// `group.consumer.assignment.interval.ms`: the shortest time between two assignments of a group (KIP-1263).
+        pub assignment_interval: BoundedTime = BoundedTime::seconds(1, 0, 15),
+    }
+
+    /// Members that a group of the consumer protocol may have.
+    "group.consumer.max.size" max_size: usize = i32::MAX as usize, int(1..);
+    /// The assignors that members can choose; the first one is the default.
+    "group.consumer.assignors" assignors: Vec<ConsumerGroupAssignor> = vec![ConsumerGroupAssignor::Uniform, ConsumerGroupAssignor::Range],
+        ASSIGNORS;
+    /// Milliseconds between two searches for topics that match the patterns of a group.
+    ///
+    /// The search also runs if no topic was created.
+    "group.consumer.regex.refresh.interval.ms" regex_refresh_interval: Duration = Duration::from_mins(10), millis(1..);
+    /// Whether groups change their protocol when a member of the other protocol joins.
+    "group.consumer.migration.policy" migration_policy: ConsumerGroupMigrationPolicy = ConsumerGroupMigrationPolicy::Bidirectional,
+        MIGRATION_POLICY;
+
+    paths {
+        /// Milliseconds after which a member without a heartbeat is removed.
+        "group.consumer.session.timeout.ms" session_timeout.value, millis(1..);
+        /// Shortest session timeout that a group can set.
+        "group.consumer.min.session.timeout.ms" session_timeout.min, millis(1..);
+        /// Longest session timeout that a group can set.
+        "group.consumer.max.session.timeout.ms" session_timeout.max, millis(1..);
+        /// Milliseconds between two heartbeats of a member.
+        "group.consumer.heartbeat.interval.ms" heartbeat_interval.value, millis(1..);
+        /// Shortest heartbeat interval that a group can set.
+        "group.consumer.min.heartbeat.interval.ms" heartbeat_interval.min, millis(1..);
+        /// Longest heartbeat interval that a group can set.
+        "group.consumer.max.heartbeat.interval.ms" heartbeat_interval.max, millis(1..);
+        /// Shortest time in milliseconds between two assignments of a group.
+        "group.consumer.assignment.interval.ms" assignment_interval.value, millis(0..), dynamic;
+        /// Shortest assignment interval that a group can set.
+        "group.consumer.min.assignment.interval.ms" assignment_interval.min, millis(0..);
+        /// Longest assignment interval that a group can set.
+        "group.consumer.max.assignment.interval.ms" assignment_interval.max, millis(0..);
     }
 }
 
-/// The settings of groups of the consumer protocol (KIP-848), whose names begin with `group.consumer`.
-#[derive(Debug, Clone)]
-pub struct ConsumerGroupConfig {
-    /// `group.consumer.session.timeout.ms`: a member without a heartbeat for this time is removed.
-    pub session_timeout: BoundedTime,
-    /// `group.consumer.heartbeat.interval.ms`: the interval that members get from the coordinator.
-    pub heartbeat_interval: BoundedTime,
-    /// `group.consumer.assignment.interval.ms`: the shortest time between two assignments of a group (KIP-1263).
-    pub assignment_interval: BoundedTime,
-    /// `group.consumer.max.size`: how many members a group may have.
-    pub max_size: usize,
-    /// `group.consumer.assignors`: the assignors that members can choose. The first one is the default.
-    pub assignors: Vec<ConsumerGroupAssignor>,
-    /// `group.consumer.regex.refresh.interval.ms`: how often patterns are matched against the topics, even if no topic was
-    /// created.
-    pub regex_refresh_interval: Duration,
-    /// `group.consumer.migration.policy`.
-    pub migration_policy: ConsumerGroupMigrationPolicy,
-}
-
-impl Default for ConsumerGroupConfig {
-    fn default() -> Self {
-        let bounded = |value, min, max| BoundedTime {
-            value: Duration::from_secs(value),
-            min: Duration::from_secs(min),
-            max: Duration::from_secs(max),
-        };
-        Self {
-            session_timeout: bounded(45, 45, 60),
-            heartbeat_interval: bounded(5, 5, 15),
-            assignment_interval: bounded(1, 0, 15),
-            max_size: i32::MAX as usize,
-            assignors: vec![ConsumerGroupAssignor::Uniform, ConsumerGroupAssignor::Range],
-            regex_refresh_interval: Duration::from_mins(10),
-            migration_policy: ConsumerGroupMigrationPolicy::Bidirectional,
-        }
-    }
-}
+const ASSIGNORS: Custom<Vec<ConsumerGroupAssignor>> = Custom {
+    config_type: ConfigType::List,
+    parse: |list| list.split(',').map(|name| ConsumerGroupAssignor::from_name(name.trim())).collect(),
+    format: |assignors| Vec::from_iter(assignors.iter().map(|assignor| assignor.name())).join(","),
+    expected: "a list of uniform and range",
+};
+const MIGRATION_POLICY: Custom<ConsumerGroupMigrationPolicy> = Custom {
+    config_type: ConfigType::String,
+    parse: ConsumerGroupMigrationPolicy::from_name,
+    format: |policy| policy.name().to_owned(),
+    expected: "bidirectional, upgrade, downgrade or disabled",
+};
 
 impl ConsumerGroupConfig {
     pub(crate) fn validate(&self) -> Result<(), BrokerError> {
@@ -123,6 +138,11 @@ impl BoundedTime {
     #[must_use]
     pub fn fixed(value: Duration) -> Self {
         Self { value, min: value, max: value }
+    }
+
+    fn seconds(value: u64, min: u64, max: u64) -> Self {
+        let [value, min, max] = [value, min, max].map(Duration::from_secs);
+        Self { value, min, max }
     }
 
     fn of(&self, group: Option<Duration>) -> Duration {
@@ -234,8 +254,8 @@ impl GroupSetting {
         for (name, value) in
             overrides.iter().filter(|(name, _)| !BOUNDED_SHARE_SETTINGS.contains(&name.as_str()))
         {
-            if let Some(stored) = SettingScope::Group.stored_setting(name) {
-                stored.check(value)?;
+            if let Some(checked) = SettingScope::Group.check(name, value) {
+                checked?;
                 continue;
             }
             let Some(setting) = Self::all().iter().find(|setting| setting.name == name) else {

@@ -1,17 +1,16 @@
 //! The settings of share groups: [`ShareConfig`], those of the broker, and [`ShareGroupSettings`], those of one group.
 //!
-//! Their names, defaults and ranges are in `stored_settings.txt`. Kafka: `ShareGroupConfig`, `ShareCoordinatorConfig`.
+//! Kafka: `ShareGroupConfig`, `ShareCoordinatorConfig`.
 
-use std::ops::RangeInclusive;
-use std::str::FromStr;
-use std::sync::LazyLock;
 use std::time::Duration;
 
-use regex_lite::Regex;
+use milena_settings::form::{
+    BOOLEAN, Choice, Custom, INT_MAX, OPTIONAL_TEXT, TEXT, int, iso_duration, one_of,
+};
+use milena_settings::{ConfigType, Settings as _, settings};
 
 use super::dynamic_settings::SettingValues;
 use super::snapshot::SharedConfigs;
-use super::stored_settings::SettingScope;
 
 /// The numbers that a group can override. For `share.X`, the broker has `group.share.X`, `group.share.min.X` and `group.share.max.X`.
 pub(crate) const BOUNDED_SHARE_SETTINGS: [&str; 6] = [
@@ -22,53 +21,125 @@ pub(crate) const BOUNDED_SHARE_SETTINGS: [&str; 6] = [
     "share.record.lock.duration.ms",
     "share.session.timeout.ms",
 ];
-const OFFSET_RESET: &str = "share.auto.offset.reset";
-const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
-/// The broker's settings for share groups.
-#[derive(Debug, Clone)]
-pub(crate) struct ShareConfig {
-    /// The level of the feature share.version: 1 enables share groups, 2 also dead-letter queues.
-    pub(crate) version: i16,
-    pub(crate) max_size: usize,
-    pub(crate) max_sessions: usize,
-    pub(crate) write_timeout: Duration,
-    pub(crate) state_topic: ShareStateTopicConfig,
-    bounded: [BoundedNumber; 6],
+settings! {
+    /// The broker's settings for share groups.
+    pub(crate) struct ShareConfig: Default;
+    parts {
+        pub(crate) state_topic: ShareStateTopicConfig,
+    }
+    fields {
+        assignment_interval_ms: BoundedNumber = BoundedNumber { default: 1_000, min: 0, max: 15_000 },
+        delivery_limit: BoundedNumber = BoundedNumber { default: 5, min: 2, max: 10 },
+        heartbeat_interval_ms: BoundedNumber = BoundedNumber { default: 5_000, min: 5_000, max: 15_000 },
+        max_locks: BoundedNumber = BoundedNumber { default: 2_000, min: 100, max: 4_000 },
+        lock_duration_ms: BoundedNumber = BoundedNumber { default: 30_000, min: 15_000, max: 60_000 },
+        session_timeout_ms: BoundedNumber = BoundedNumber { default: 45_000, min: 45_000, max: 60_000 },
+    }
+
+    /// The level of the feature share.version.
+    ///
+    /// 1 enables share groups, 2 also dead-letter queues.
+    "share.version" version: i16 = 2, int(0..=2);
+    /// Members that a share group may have.
+    "group.share.max.size" max_size: usize = 200, int(1..=1_000);
+    /// Share sessions that a broker may have.
+    "group.share.max.share.sessions" max_sessions: usize = 2_000, int(1..=INT_MAX);
+    /// Milliseconds that an acknowledgement waits for the in-sync replicas.
+    "share.coordinator.write.timeout.ms" write_timeout: Duration = Duration::from_secs(5), int(1..=INT_MAX).millis();
+    /// Whether the broker creates missing dead-letter topics.
+    "errors.deadletterqueue.auto.create.topics.enable" creates_dead_letter_topics: bool = false, BOOLEAN, dynamic;
+    /// The prefix that dead-letter topics must have.
+    "errors.deadletterqueue.topic.name.prefix" dead_letter_prefix: String = "dlq.".to_owned(), TEXT, dynamic;
+
+    paths {
+        /// Shortest time in milliseconds between two assignments of a group.
+        "group.share.assignment.interval.ms" assignment_interval_ms.default, int(0..=INT_MAX), dynamic;
+        /// Shortest time in milliseconds between two assignments of a group.
+        "group.share.min.assignment.interval.ms" assignment_interval_ms.min, int(0..=INT_MAX);
+        /// Shortest time in milliseconds between two assignments of a group.
+        "group.share.max.assignment.interval.ms" assignment_interval_ms.max, int(0..=INT_MAX);
+        /// How often a record is delivered before it is archived.
+        "group.share.delivery.count.limit" delivery_limit.default, int(2..=10);
+        /// How often a record is delivered before it is archived.
+        "group.share.min.delivery.count.limit" delivery_limit.min, int(2..=5);
+        /// How often a record is delivered before it is archived.
+        "group.share.max.delivery.count.limit" delivery_limit.max, int(5..=25);
+        /// Milliseconds between two heartbeats of a member.
+        "group.share.heartbeat.interval.ms" heartbeat_interval_ms.default, int(1..=INT_MAX);
+        /// Milliseconds between two heartbeats of a member.
+        "group.share.min.heartbeat.interval.ms" heartbeat_interval_ms.min, int(1..=INT_MAX);
+        /// Milliseconds between two heartbeats of a member.
+        "group.share.max.heartbeat.interval.ms" heartbeat_interval_ms.max, int(1..=INT_MAX);
+        /// Records that a group can have in flight in one partition.
+        "group.share.partition.max.record.locks" max_locks.default, int(100..=10_000);
+        /// Records that a group can have in flight in one partition.
+        "group.share.min.partition.max.record.locks" max_locks.min, int(100..=2_000);
+        /// Records that a group can have in flight in one partition.
+        "group.share.max.partition.max.record.locks" max_locks.max, int(2_000..=10_000);
+        /// Milliseconds after which an unacknowledged record is delivered again.
+        "group.share.record.lock.duration.ms" lock_duration_ms.default, int(1_000..=3_600_000);
+        /// Milliseconds after which an unacknowledged record is delivered again.
+        "group.share.min.record.lock.duration.ms" lock_duration_ms.min, int(1_000..=30_000);
+        /// Milliseconds after which an unacknowledged record is delivered again.
+        "group.share.max.record.lock.duration.ms" lock_duration_ms.max, int(30_000..=3_600_000);
+        /// Milliseconds after which a member without a heartbeat is removed.
+        "group.share.session.timeout.ms" session_timeout_ms.default, int(1..=INT_MAX);
+        /// Milliseconds after which a member without a heartbeat is removed.
+        "group.share.min.session.timeout.ms" session_timeout_ms.min, int(1..=INT_MAX);
+        /// Milliseconds after which a member without a heartbeat is removed.
+        "group.share.max.session.timeout.ms" session_timeout_ms.max, int(1..=INT_MAX);
+    }
 }
 
-/// The settings of `__share_group_state`.
-#[derive(Debug, Clone)]
-pub(crate) struct ShareStateTopicConfig {
-    pub(crate) num_partitions: i32,
-    pub(crate) replication_factor: i16,
-    pub(crate) min_isr: i16,
-    pub(crate) segment_bytes: i32,
-    pub(crate) updates_per_snapshot: usize,
-    pub(crate) prune_interval: Duration,
+settings! {
+    /// The settings of `__share_group_state`.
+    pub(crate) struct ShareStateTopicConfig: Default;
+
+    /// Number of partitions of __share_group_state.
+    "share.coordinator.state.topic.num.partitions" num_partitions: i32 = 6, int(1..);
+    /// Replication factor of __share_group_state, at most the number of brokers.
+    "share.coordinator.state.topic.replication.factor" replication_factor: i16 = 3, int(1..);
+    /// min.insync.replicas of __share_group_state, at most the number of its replicas.
+    "share.coordinator.state.topic.min.isr" min_isr: i16 = 2, int(1..);
+    /// Segment size of __share_group_state.
+    "share.coordinator.state.topic.segment.bytes" segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
+    /// Updates of a share partition between two snapshots.
+    "share.coordinator.snapshot.update.records.per.snapshot" updates_per_snapshot: usize = 500, int(0..=500);
+    /// Milliseconds between two deletions of old records of __share_group_state.
+    "share.coordinator.state.topic.prune.interval.ms" prune_interval: Duration = Duration::from_mins(5), int(1..=INT_MAX).millis();
 }
 
-#[derive(Debug, Clone)]
+/// A number that a group can override, within limits.
+#[derive(Debug, Clone, Copy)]
 struct BoundedNumber {
-    name: &'static str,
     default: u32,
-    limits: RangeInclusive<u32>,
+    min: u32,
+    max: u32,
 }
 
-/// The settings that apply to one share group.
-#[derive(Debug, Clone)]
-pub(crate) struct ShareGroupSettings {
-    pub(crate) assignment_interval: Duration,
-    pub(crate) heartbeat_interval: Duration,
-    pub(crate) session_timeout: Duration,
-    pub(crate) lock_duration: Duration,
-    pub(crate) delivery_limit: i16,
-    pub(crate) max_locks: i64,
-    pub(crate) is_read_committed: bool,
-    pub(crate) can_renew: bool,
-    pub(crate) dead_letter_topic: Option<String>,
+settings! {
+    /// The settings that apply to one share group. [`ShareConfig::of_group`] fills in the numbers.
+    pub(crate) struct ShareGroupSettings: Default;
+    fields {
+        pub(crate) assignment_interval: Duration = Duration::ZERO,
+        pub(crate) heartbeat_interval: Duration = Duration::ZERO,
+        pub(crate) session_timeout: Duration = Duration::ZERO,
+        pub(crate) lock_duration: Duration = Duration::ZERO,
+        pub(crate) delivery_limit: i16 = 0,
+        pub(crate) max_locks: i64 = 0,
+    }
+
     /// Whether dead letters have the key and the value of their record.
-    pub(crate) copies_dead_records: bool,
+    "errors.deadletterqueue.copy.record.enable" copies_dead_records: bool = false, BOOLEAN;
+    /// The topic for rejected records, and for records that have reached the delivery limit.
+    "errors.deadletterqueue.topic.name" dead_letter_topic: Option<String> = None, OPTIONAL_TEXT;
+    /// Where the group starts in a partition that it has not read yet.
+    "share.auto.offset.reset" offset_reset: ShareOffsetReset = ShareOffsetReset::Latest, OFFSET_RESET;
+    /// Whether the group gets records of open and aborted transactions.
+    "share.isolation.level" is_read_committed: bool = false, ISOLATION_LEVEL;
+    /// Whether members can renew the locks of records.
+    "share.renew.acknowledge.enable" can_renew: bool = true, BOOLEAN;
 }
 
 /// Where a share group starts in a partition that it has not read yet.
@@ -79,48 +150,42 @@ pub(crate) enum ShareOffsetReset {
     ByDuration(Duration),
 }
 
-impl Default for ShareConfig {
-    fn default() -> Self {
-        Self::new(&SettingValues::new())
-    }
-}
+const OFFSET_RESET: Custom<ShareOffsetReset> = Custom {
+    config_type: ConfigType::String,
+    parse: |text| match text {
+        "latest" => Some(ShareOffsetReset::Latest),
+        "earliest" => Some(ShareOffsetReset::Earliest),
+        _ => text.strip_prefix("by_duration:").and_then(iso_duration).map(ShareOffsetReset::ByDuration),
+    },
+    format: |reset| match reset {
+        ShareOffsetReset::ByDuration(age) => format!("by_duration:PT{}S", age.as_secs_f64()),
+        named => format!("{named:?}").to_lowercase(),
+    },
+    expected: "latest, earliest or by_duration:PnDTnHnMn.nS",
+};
+const ISOLATION_LEVEL: Choice<bool> = one_of(&[("read_committed", true), ("read_uncommitted", false)]);
 
 impl ShareConfig {
-    /// Reads the settings from [`BrokerConfig::stored`](crate::BrokerConfig::stored).
-    pub(crate) fn new(stored: &SettingValues) -> Self {
-        let bounded = BOUNDED_SHARE_SETTINGS.map(|name| {
-            let value = |prefix| read(stored, &name.replacen("share", prefix, 1));
-            BoundedNumber {
-                name,
-                default: value("group.share"),
-                limits: value("group.share.min")..=value("group.share.max"),
-            }
-        });
-        let millis = |name| Duration::from_millis(read(stored, name));
-        Self {
-            version: read(stored, "share.version"),
-            max_size: read(stored, "group.share.max.size"),
-            max_sessions: read(stored, "group.share.max.share.sessions"),
-            write_timeout: millis("share.coordinator.write.timeout.ms"),
-            state_topic: ShareStateTopicConfig {
-                num_partitions: read(stored, "share.coordinator.state.topic.num.partitions"),
-                replication_factor: read(stored, "share.coordinator.state.topic.replication.factor"),
-                min_isr: read(stored, "share.coordinator.state.topic.min.isr"),
-                segment_bytes: read(stored, "share.coordinator.state.topic.segment.bytes"),
-                updates_per_snapshot: read(stored, "share.coordinator.snapshot.update.records.per.snapshot"),
-                prune_interval: millis("share.coordinator.state.topic.prune.interval.ms"),
-            },
-            bounded,
-        }
+    /// Returns the numbers in the order of [`BOUNDED_SHARE_SETTINGS`].
+    fn bounded(&self) -> [BoundedNumber; 6] {
+        [
+            self.assignment_interval_ms,
+            self.delivery_limit,
+            self.heartbeat_interval_ms,
+            self.max_locks,
+            self.lock_duration_ms,
+            self.session_timeout_ms,
+        ]
     }
 
-    /// Checks the overrides of a group, and the broker's values for all other settings.
+    /// Checks the numbers of a group: its overrides, and the broker's values for the others.
     pub(crate) fn validate(&self, overrides: &SettingValues) -> Result<(), String> {
-        for BoundedNumber { name, default, limits } in &self.bounded {
+        for (name, BoundedNumber { default, min, max }) in
+            BOUNDED_SHARE_SETTINGS.into_iter().zip(self.bounded())
+        {
             let (prefix, value) =
-                overrides.get(*name).map_or(("group.", default.to_string()), |own| ("", own.clone()));
-            if !value.trim().parse().is_ok_and(|number: u32| limits.contains(&number)) {
-                let (min, max) = (limits.start(), limits.end());
+                overrides.get(name).map_or(("group.", default.to_string()), |own| ("", own.clone()));
+            if !value.trim().parse().is_ok_and(|number: u32| (min..=max).contains(&number)) {
                 return Err(format!("`{prefix}{name}={value:.200}`: expected a number from {min} to {max}"));
             }
         }
@@ -128,9 +193,7 @@ impl ShareConfig {
         if settings.session_timeout <= settings.heartbeat_interval {
             Err("share.session.timeout.ms must be greater than share.heartbeat.interval.ms".to_owned())
         } else if settings.dead_letter_topic.is_some_and(|topic| topic.starts_with("__")) {
-            Err(format!("{DEAD_LETTER_TOPIC} must not start with __"))
-        } else if ShareOffsetReset::of_group(overrides).is_none() {
-            Err(format!("{OFFSET_RESET}: expected latest, earliest or by_duration:PnDTnHnMn.nS"))
+            Err("errors.deadletterqueue.topic.name must not start with __".to_owned())
         } else {
             Ok(())
         }
@@ -147,13 +210,19 @@ impl ShareConfig {
         overrides: &SettingValues,
         assignment_interval: Option<u32>,
     ) -> ShareGroupSettings {
-        let text = |name: &str| overrides.get(name).map_or("", |value| value.trim());
-        let mut bounded = self.bounded.clone();
+        let mut own = ShareGroupSettings::default();
+        for (name, value) in overrides {
+            // The values were checked before they were saved.
+            own.set_value(name, value);
+        }
+        let mut bounded = self.bounded();
         bounded[0].default = assignment_interval.unwrap_or(bounded[0].default);
-        let [assignment, deliveries, heartbeat, locks, lock, session] =
-            bounded.map(|BoundedNumber { name, default, limits }| {
-                text(name).parse().unwrap_or(default).min(*limits.end()).max(*limits.start())
-            });
+        let [assignment, deliveries, heartbeat, locks, lock, session] = std::array::from_fn(|index| {
+            let BoundedNumber { default, min, max } = bounded[index];
+            let own =
+                overrides.get(BOUNDED_SHARE_SETTINGS[index]).and_then(|value| value.trim().parse().ok());
+            own.unwrap_or(default).min(max).max(min)
+        });
         ShareGroupSettings {
             assignment_interval: Duration::from_millis(assignment.into()),
             heartbeat_interval: Duration::from_millis(heartbeat.into()),
@@ -161,40 +230,8 @@ impl ShareConfig {
             lock_duration: Duration::from_millis(lock.into()),
             delivery_limit: i16::try_from(deliveries).unwrap_or(i16::MAX),
             max_locks: locks.into(),
-            is_read_committed: text("share.isolation.level") == "read_committed",
-            can_renew: !text("share.renew.acknowledge.enable").eq_ignore_ascii_case("false"),
-            dead_letter_topic: Some(text(DEAD_LETTER_TOPIC))
-                .filter(|name| !name.is_empty() && self.version >= 2)
-                .map(str::to_owned),
-            copies_dead_records: text("errors.deadletterqueue.copy.record.enable")
-                .eq_ignore_ascii_case("true"),
-        }
-    }
-}
-
-fn read<T: FromStr + Default>(stored: &SettingValues, name: &str) -> T {
-    let default = || SettingScope::Broker.stored_setting(name)?.default.parse().ok();
-    stored.get(name).and_then(|value| value.parse().ok()).or_else(default).unwrap_or_default()
-}
-
-impl ShareOffsetReset {
-    /// Returns None for an invalid value.
-    pub(crate) fn of_group(overrides: &SettingValues) -> Option<Self> {
-        static DURATION: LazyLock<Option<Regex>> = LazyLock::new(|| {
-            Regex::new(r"^by_duration:P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+\.?\d*)S)?)?$").ok()
-        });
-        match overrides.get(OFFSET_RESET).map(|value| value.trim()) {
-            None | Some("latest") => Some(Self::Latest),
-            Some("earliest") => Some(Self::Earliest),
-            Some(value) => {
-                let numbers = DURATION.as_ref()?.captures(value)?;
-                let parts = numbers.iter().skip(1).zip([86_400.0, 3_600.0, 60.0, 1.0]);
-                let seconds =
-                    parts.filter_map(|(number, unit)| Some(number?.as_str().parse::<f64>().ok()? * unit));
-                Duration::try_from_secs_f64(seconds.reduce(|sum, part| sum + part)?)
-                    .ok()
-                    .map(Self::ByDuration)
-            }
+            dead_letter_topic: own.dead_letter_topic.filter(|_| self.version >= 2),
+            ..own
         }
     }
 }
@@ -229,7 +266,7 @@ mod tests {
 
     #[test]
     fn share_32_offset_reset_takes_an_iso_duration() {
-        let parse = |text| ShareOffsetReset::of_group(&values(OFFSET_RESET, &format!("by_duration:{text}")));
+        let parse = |text| (OFFSET_RESET.parse)(&format!("by_duration:{text}"));
         assert_eq!(
             parse("P1DT1H1M1.5S"),
             Some(ShareOffsetReset::ByDuration(Duration::from_millis(90_061_500)))

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, Guard};
 use foldhash::HashMap;
 use milena_security::acl::{PatternType, ResourcePattern, ResourceType};
-use milena_storage::{ConfigKey, LogConfig};
+use milena_settings::Settings as _;
+use milena_storage::LogConfig;
 
 use super::acl_index::AclIndex;
 use super::dynamic_settings::{DynamicSettings, NO_SETTINGS, SettingResource, SettingValues};
 use super::quota_index::QuotaIndex;
 use super::telemetry_config::TelemetrySubscriptions;
-use super::topic_synonyms::log_key;
+use super::topic_config::log_row;
 use crate::cluster_state::ClusterState;
 
 /// The saved settings, with indexes for requests. Immutable.
@@ -76,11 +77,11 @@ impl ConfigSnapshot {
         let mut config = defaults.clone();
         let of_brokers =
             [None, Some(broker)].into_iter().flat_map(|id| self.settings.of(&SettingResource::Broker(id)));
-        let of_brokers = of_brokers.filter_map(|(name, value)| Some((log_key(name)?.name, value)));
+        let of_brokers = of_brokers.filter_map(|(name, value)| Some((log_row(name)?.name, value)));
         let of_topic = self
             .topic_settings(topic)
             .iter()
-            .filter_map(|(name, value)| Some((ConfigKey::find(name)?.name, value)));
+            .filter_map(|(name, value)| Some((LogConfig::row(name)?.name, value)));
         for (name, value) in of_brokers.chain(of_topic) {
             // The controller has validated the value, but an older version may have had other limits.
             if let Err(error) = config.set(name, value) {

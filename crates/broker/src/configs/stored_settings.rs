@@ -1,54 +1,16 @@
-//! [`StoredSetting`]: Kafka's settings that are checked and stored as text.
+//! [`StoredSetting`]: Kafka's settings that have no effect here, and [`SettingScope`], which finds the settings of a kind of resource.
 //!
-//! Replication throttles, client metrics and share groups read that text. The others have no effect: they tune threads, buffers, KRaft,
-//! tiered storage, or streams groups. They are accepted so that files and scripts for Kafka work. Where ignoring a value would
-//! mislead, as with a policy class, only the default is accepted.
+//! The stored settings tune threads, buffers, KRaft, tiered storage, or streams groups. They are checked and kept as text, so that files
+//! and scripts for Kafka work. Where ignoring a value would mislead, as with a policy class, only the default is accepted.
 
 use std::sync::LazyLock;
 
-use milena_storage::ConfigType;
+use milena_settings::{ConfigType, Settings, Value};
 use regex_lite::Regex;
 
-use super::dynamic_settings::list_items;
-use super::pattern::compile_pattern;
-use super::throttled_replicas::ThrottledReplicas;
-
-const CLIENT_SELECTORS: [&str; 6] = [
-    "client_instance_id",
-    "client_id",
-    "client_software_name",
-    "client_software_version",
-    "client_source_address",
-    "client_source_port",
-];
-
-/// The descriptions of the settings of share groups, by the end of their names.
-const SHARE_DOCS: &[(&str, &str)] = &[
-    ("acknowledge.enable", "Whether members can renew the locks of records."),
-    ("assignment.interval.ms", "Shortest time in milliseconds between two assignments of a group."),
-    ("auto.create.topics.enable", "Whether the broker creates missing dead-letter topics."),
-    ("auto.offset.reset", "Where the group starts in a partition that it has not read yet."),
-    ("copy.record.enable", "Whether dead letters have the key and the value of their record."),
-    ("delivery.count.limit", "How often a record is delivered before it is archived."),
-    ("group.enable", "Whether share groups can use this topic for dead letters."),
-    ("heartbeat.interval.ms", "Milliseconds between two heartbeats of a member."),
-    ("isolation.level", "Whether the group gets records of open and aborted transactions."),
-    ("max.record.locks", "Records that a group can have in flight in one partition."),
-    ("max.share.sessions", "Share sessions that a broker may have."),
-    ("max.size", "Members that a share group may have."),
-    ("min.isr", "min.insync.replicas of __share_group_state, at most the number of its replicas."),
-    ("num.partitions", "Number of partitions of __share_group_state."),
-    ("per.snapshot", "Updates of a share partition between two snapshots."),
-    ("prune.interval.ms", "Milliseconds between two deletions of old records of __share_group_state."),
-    ("record.lock.duration.ms", "Milliseconds after which an unacknowledged record is delivered again."),
-    ("replication.factor", "Replication factor of __share_group_state, at most the number of brokers."),
-    ("segment.bytes", "Segment size of __share_group_state."),
-    ("session.timeout.ms", "Milliseconds after which a member without a heartbeat is removed."),
-    ("share.version", "The level of the feature share.version."),
-    ("topic.name", "The topic for rejected records, and for records that have reached the delivery limit."),
-    ("topic.name.prefix", "The prefix that dead-letter topics must have."),
-    ("write.timeout.ms", "Milliseconds that an acknowledgement waits for the in-sync replicas."),
-];
+use super::share_config::ShareGroupSettings;
+use super::telemetry_config::SubscriptionResource;
+use super::topic_config::TopicConfig;
 
 /// The kind of resource that has a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +37,7 @@ static ALL: LazyLock<Vec<StoredSetting>> =
     LazyLock::new(|| TABLE.lines().filter_map(StoredSetting::parse).collect());
 
 impl SettingScope {
-    pub(crate) fn stored_settings(self) -> impl Iterator<Item = &'static StoredSetting> {
+    fn stored_settings(self) -> impl Iterator<Item = &'static StoredSetting> {
         ALL.iter().filter(move |setting| setting.scope == self)
     }
 
@@ -83,12 +45,53 @@ impl SettingScope {
         self.stored_settings().find(|setting| setting.name == name)
     }
 
-    /// Returns the default of a setting, if it is a list.
-    pub(crate) fn default_list(self, name: &str) -> Option<String> {
-        self.stored_setting(name)
-            .filter(|setting| setting.config_type == ConfigType::List)
-            .map(|setting| setting.default.to_owned())
+    /// Returns the name, the default and the description of each setting that has no default in the broker, sorted by name.
+    pub(crate) fn defaults(self) -> Vec<(&'static str, Value, String)> {
+        let mut all = match self {
+            Self::Topic => defaults_of::<TopicConfig>(),
+            Self::Broker => Vec::new(),
+            Self::Group => defaults_of::<ShareGroupSettings>(),
+            Self::ClientMetrics => defaults_of::<SubscriptionResource>(),
+        };
+        for stored in self.stored_settings() {
+            let default = Value { text: stored.default.to_owned(), config_type: stored.config_type };
+            all.insert(
+                all.partition_point(|(name, ..)| *name < stored.name),
+                (stored.name, default, stored.doc().to_owned()),
+            );
+        }
+        all
     }
+
+    /// Returns the default of one of these settings, if it is a list.
+    pub(crate) fn default_list(self, name: &str) -> Option<String> {
+        let (_, default, _) = self.defaults().into_iter().find(|(known, ..)| *known == name)?;
+        (default.config_type == ConfigType::List).then_some(default.text)
+    }
+
+    /// Checks a value of one of these settings. Returns `None` for any other name.
+    pub(crate) fn check(self, name: &str, value: &str) -> Option<Result<(), String>> {
+        let outcome = match self {
+            Self::Topic => TopicConfig::default().set_value(name, value),
+            Self::Broker => None,
+            Self::Group => ShareGroupSettings::default().set_value(name, value),
+            Self::ClientMetrics => SubscriptionResource::default().set_value(name, value),
+        };
+        match outcome {
+            Some(outcome) => Some(outcome.map_err(|expected| invalid_value(name, value, &expected))),
+            None => Some(self.stored_setting(name)?.check(value)),
+        }
+    }
+}
+
+fn defaults_of<C: Settings>() -> Vec<(&'static str, Value, String)> {
+    let defaults = C::defaults();
+    C::ROWS.iter().filter_map(|row| Some((row.name, defaults.value(row.name)?, row.summary()))).collect()
+}
+
+/// Returns the message for a value that a setting does not allow.
+pub(super) fn invalid_value(name: &str, value: &str, expected: &str) -> String {
+    format!("`{name}={:.200}`: expected {expected}", value.trim())
 }
 
 impl StoredSetting {
@@ -101,7 +104,6 @@ impl StoredSetting {
             "topic" => SettingScope::Topic,
             "broker" => SettingScope::Broker,
             "group" => SettingScope::Group,
-            "client-metrics" => SettingScope::ClientMetrics,
             _ => return None,
         };
         let config_type = match config_type {
@@ -117,46 +119,25 @@ impl StoredSetting {
     }
 
     pub(crate) fn doc(&self) -> &'static str {
-        match self.name {
-            "metrics" => "The prefixes of the metrics that clients push, or * for all.",
-            "interval.ms" => "Milliseconds between two pushes of a client.",
-            "match" => "The clients that push, as a list of SELECTOR=PATTERN.",
-            name if name.ends_with(".throttled.rate") => {
-                "Bytes per second for throttled replicas that are not in sync."
-            }
-            name if name.ends_with(".throttled.replicas") => {
-                "The throttled replicas, as a list of PARTITION:BROKER, or * for all."
-            }
-            _ if self.allowed == "=" => "This broker supports only the default.",
-            name => SHARE_DOCS
-                .iter()
-                .find(|(end, _)| {
-                    name.ends_with(end) && (name.contains("share.") || name.starts_with("errors."))
-                })
-                .map_or("Has no effect in this broker.", |(_, doc)| doc),
+        if self.allowed == "=" {
+            "This broker supports only the default."
+        } else {
+            "Has no effect in this broker."
         }
     }
 
     /// Returns the message for an invalid value.
-    pub(crate) fn check(&self, value: &str) -> Result<(), String> {
+    fn check(&self, value: &str) -> Result<(), String> {
         let (name, value) = (self.name, value.trim());
         if self.allowed == "=" && value != self.default {
             return Err(format!("this broker does not support `{name}`: leave it out"));
         }
-        self.expectation(value)
-            .map_or(Ok(()), |expected| Err(format!("`{name}={value:.200}`: expected {expected}")))
+        self.expectation(value).map_or(Ok(()), |expected| Err(invalid_value(name, value, &expected)))
     }
 
     /// Describes the allowed values, unless `value` is one.
     fn expectation(&self, value: &str) -> Option<String> {
         let (is_valid, expected) = match self.config_type {
-            _ if self.name == "match" => (
-                list_items(value).all(is_client_selector),
-                format!("a list of SELECTOR=PATTERN, with the selectors {}", CLIENT_SELECTORS.join(", ")),
-            ),
-            _ if self.name.ends_with(".throttled.replicas") => {
-                (ThrottledReplicas::parse(value).is_some(), "a list of PARTITION:BROKER, or *".to_owned())
-            }
             _ if self.allowed.contains('|') => (
                 Regex::new(&format!("^({})$", self.allowed)).is_ok_and(|allowed| allowed.is_match(value)),
                 self.allowed.replace('|', " or "),
@@ -178,29 +159,24 @@ impl StoredSetting {
     }
 }
 
-fn is_client_selector(item: &str) -> bool {
-    item.split_once('=').is_some_and(|(selector, pattern)| {
-        CLIENT_SELECTORS.contains(&selector.trim()) && compile_pattern(pattern.trim()).is_ok()
-    })
-}
-
 #[cfg(test)]
 mod tests {
+    use milena_storage::LogConfig;
+
     use super::*;
-    use crate::configs::settings::BrokerSetting;
-    use crate::configs::topic_synonyms::log_key;
+    use crate::configs::BrokerConfig;
+    use crate::configs::topic_config::log_row;
 
     /// DescribeConfigs would list such a setting twice.
     #[test]
-    fn setting_with_a_field_is_not_stored_too() {
-        let has_field = |setting: &&StoredSetting| match setting.scope {
-            SettingScope::Topic => milena_storage::ConfigKey::find(setting.name).is_some(),
-            SettingScope::Broker => {
-                BrokerSetting::find(setting.name).is_some() || log_key(setting.name).is_some()
-            }
-            _ => false,
+    fn setting_with_a_row_is_not_stored_too() {
+        let has_row = |StoredSetting { scope, name, .. }: &&StoredSetting| match scope {
+            SettingScope::Topic => LogConfig::row(name).or(TopicConfig::row(name)).is_some(),
+            SettingScope::Broker => BrokerConfig::row(name).or(log_row(name)).is_some(),
+            SettingScope::Group => ShareGroupSettings::row(name).is_some(),
+            SettingScope::ClientMetrics => SubscriptionResource::row(name).is_some(),
         };
-        let twice: Vec<_> = ALL.iter().filter(has_field).map(|setting| setting.name).collect();
+        let twice: Vec<_> = ALL.iter().filter(has_row).map(|setting| setting.name).collect();
         assert!(twice.is_empty(), "remove {twice:?} from stored_settings.txt");
     }
 

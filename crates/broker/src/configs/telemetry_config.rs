@@ -8,6 +8,8 @@ use std::time::Duration;
 use milena_metrics::otlp::{self, PayloadError};
 use milena_metrics::{MetricLabels, Metrics};
 use milena_protocol::Uuid;
+use milena_settings::form::{Custom, int, list_items};
+use milena_settings::{ConfigType, Settings as _, settings};
 use regex_lite::Regex;
 
 use super::dynamic_settings::SettingValues;
@@ -67,12 +69,46 @@ impl ClientTelemetry {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TelemetrySubscriptions(BTreeMap<String, SubscriptionResource>);
 
-#[derive(Debug, Clone)]
-struct SubscriptionResource {
-    metrics: Vec<String>,
-    interval: Duration,
-    /// Attributes of clients with their patterns. An invalid entry is `None`, and matches no client.
-    patterns: Vec<Option<(String, Regex)>>,
+settings! {
+    /// The settings of one client-metrics resource.
+    pub(super) struct SubscriptionResource: Default;
+
+    /// Milliseconds between two pushes of a client.
+    "interval.ms" interval: Duration = DEFAULT_INTERVAL, int(100..=3_600_000).millis();
+    /// The clients that push, as a list of SELECTOR=PATTERN.
+    "match" patterns: Vec<(String, Regex)> = Vec::new(), CLIENT_PATTERNS;
+    /// The prefixes of the metrics that clients push, or * for all.
+    "metrics" metrics: Vec<String> = Vec::new(), METRIC_PREFIXES;
+}
+
+const METRIC_PREFIXES: Custom<Vec<String>> = Custom {
+    config_type: ConfigType::List,
+    parse: |list| Some(list_items(list).map(str::to_owned).collect()),
+    format: |prefixes| prefixes.join(","),
+    expected: "a list of prefixes",
+};
+const CLIENT_PATTERNS: Custom<Vec<(String, Regex)>> = Custom {
+    config_type: ConfigType::List,
+    parse: |list| list_items(list).map(parse_client_pattern).collect(),
+    format: |list| {
+        Vec::from_iter(list.iter().map(|(selector, pattern)| format!("{selector}={pattern}"))).join(",")
+    },
+    expected: "a list of SELECTOR=PATTERN, with the selectors client_instance_id, client_id, client_software_name, \
+               client_software_version, client_source_address, client_source_port",
+};
+const CLIENT_SELECTORS: [&str; 6] = [
+    "client_instance_id",
+    "client_id",
+    "client_software_name",
+    "client_software_version",
+    "client_source_address",
+    "client_source_port",
+];
+
+fn parse_client_pattern(item: &str) -> Option<(String, Regex)> {
+    let (selector, pattern) =
+        item.split_once('=').filter(|(selector, _)| CLIENT_SELECTORS.contains(&selector.trim()))?;
+    Some((selector.trim().to_owned(), compile_pattern(pattern.trim()).ok()?))
 }
 
 /// What all matching resources ask of one client.
@@ -92,29 +128,15 @@ impl ClientSubscription {
 
 impl TelemetrySubscriptions {
     pub(super) fn replace(&mut self, name: &str, values: &SettingValues) {
-        if values.is_empty() {
+        let mut resource = SubscriptionResource::default();
+        // A resource with an invalid value matches no client.
+        if !values.is_empty()
+            && values.iter().all(|(key, value)| resource.set_value(key, value) == Some(Ok(())))
+        {
+            self.0.insert(name.to_owned(), resource);
+        } else {
             self.0.remove(name);
-            return;
         }
-        let list = |key: &str| {
-            values
-                .get(key)
-                .map_or("", String::as_str)
-                .split(',')
-                .map(str::trim)
-                .filter(|item| !item.is_empty())
-        };
-        let pattern = |entry: &str| {
-            let (attribute, pattern) = entry.split_once('=')?;
-            Some((attribute.trim().to_owned(), compile_pattern(pattern.trim()).ok()?))
-        };
-        let interval = list("interval.ms").find_map(|millis| millis.parse().ok());
-        let resource = SubscriptionResource {
-            metrics: list("metrics").map(str::to_owned).collect(),
-            interval: interval.map_or(DEFAULT_INTERVAL, Duration::from_millis),
-            patterns: list("match").map(pattern).collect(),
-        };
-        self.0.insert(name.to_owned(), resource);
     }
 
     /// Returns the subscription of a client with these attributes, such as `client_id`.
@@ -122,9 +144,7 @@ impl TelemetrySubscriptions {
         let matches = |(attribute, pattern): &(String, Regex)| {
             attributes.iter().any(|(name, value)| name == attribute && pattern.is_match(value))
         };
-        let applies = |resource: &&SubscriptionResource| {
-            resource.patterns.iter().all(|entry| entry.as_ref().is_some_and(matches))
-        };
+        let applies = |resource: &&SubscriptionResource| resource.patterns.iter().all(matches);
         let resources: Vec<_> = self.0.values().filter(applies).collect();
         let interval = resources.iter().map(|resource| resource.interval).min().unwrap_or(DEFAULT_INTERVAL);
         let metrics: BTreeSet<String> =

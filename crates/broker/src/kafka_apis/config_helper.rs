@@ -5,14 +5,15 @@ use std::sync::{Arc, LazyLock};
 use milena_protocol::messages::{DescribeConfigsResourceResult as Entry, DescribeConfigsSynonym};
 use milena_protocol::{ErrorCode, HostPort};
 use milena_security::acl::AclOperation;
+use milena_settings::{ConfigType, Settings as _};
+use milena_storage::LogConfig;
 use milena_storage::collections::SortedSet;
-use milena_storage::{ConfigKey, ConfigType};
 
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::configs::{
-    BOUNDED_SHARE_SETTINGS, BrokerConfig, BrokerSetting, ConfigSnapshot, GroupSetting, LOG_LEVELS,
-    SettingResource, SettingScope, SettingValues, UpdateMode, broker_name, is_secret_setting, log_key,
+    BOUNDED_SHARE_SETTINGS, BrokerConfig, ConfigSnapshot, GroupSetting, LOG_LEVELS, SettingResource,
+    SettingScope, SettingValues, UpdateMode, is_secret_setting,
 };
 use crate::control_plane::controller::{ControllerError, refuse};
 use crate::node::BrokerContext;
@@ -48,8 +49,8 @@ impl<'a> ConfigHelper<'a> {
             of_listeners: listener_settings(broker),
             topic_defaults: Vec::new(),
         };
-        let inherited = ConfigKey::all().iter().map(|key| helper.inherit(key.name, broker_name(key.name)));
-        let topic_defaults = inherited.chain(stored_defaults(SettingScope::Topic)).collect();
+        let inherited = LogConfig::ROWS.iter().map(|row| helper.inherit(row.name, row.broker_name));
+        let topic_defaults = inherited.chain(own_defaults(SettingScope::Topic)).collect();
         Self { topic_defaults, ..helper }
     }
 
@@ -62,14 +63,14 @@ impl<'a> ConfigHelper<'a> {
     pub(super) fn named(&self, resource: &SettingResource) -> Vec<Entry> {
         let own = self.snapshot.settings.of(resource);
         let SettingResource::Group(_) = resource else {
-            return overridden(stored_defaults(SettingScope::ClientMetrics), own, DYNAMIC_CLIENT_METRICS);
+            return overridden(own_defaults(SettingScope::ClientMetrics), own, DYNAMIC_CLIENT_METRICS);
         };
         let names = GroupSetting::all().iter().map(|setting| setting.name).chain(BOUNDED_SHARE_SETTINGS);
         let inherited = names.map(|name| Entry {
             config_type: type_code(ConfigType::Int),
             ..self.inherit(name, &format!("group.{name}"))
         });
-        overridden(inherited.chain(stored_defaults(SettingScope::Group)), own, DYNAMIC_GROUP)
+        overridden(inherited.chain(own_defaults(SettingScope::Group)), own, DYNAMIC_GROUP)
     }
 
     pub(super) fn loggers() -> Vec<Entry> {
@@ -88,10 +89,9 @@ impl<'a> ConfigHelper<'a> {
             .flat_map(|id| self.snapshot.settings.of(&SettingResource::Broker(id)).keys());
         let mut names: SortedSet<&str> = dynamic.map(String::as_str).collect();
         if id.is_some() {
-            names
-                .extend(self.of_listeners.keys().chain(self.broker.config.stored.keys()).map(String::as_str));
-            names.extend(BrokerSetting::all().iter().map(|setting| setting.name));
-            names.extend(ConfigKey::all().iter().map(|key| broker_name(key.name)));
+            names.extend(
+                self.of_listeners.keys().map(String::as_str).chain(self.broker.config.listed_names()),
+            );
         }
         names.into_iter().map(|name| self.broker_setting(id, name)).collect()
     }
@@ -105,16 +105,15 @@ impl<'a> ConfigHelper<'a> {
     }
 
     fn broker_setting(&self, id: Option<i32>, name: &str) -> Entry {
-        let own = BrokerSetting::find(name).map(|setting| (setting.config_type, setting.doc));
+        let own = DEFAULTS.describe(name).map(|(row, default)| (default.config_type, row.summary()));
         let (config_type, doc) = own
-            .or_else(|| log_key(name).map(|key| (key.config_type, key.doc)))
             .or_else(|| {
                 SettingScope::Broker
                     .stored_setting(name)
                     .filter(|_| !self.of_listeners.contains_key(name))
-                    .map(|stored| (stored.config_type, stored.doc()))
+                    .map(|stored| (stored.config_type, stored.doc().to_owned()))
             })
-            .unwrap_or((ConfigType::String, ""));
+            .unwrap_or((ConfigType::String, String::new()));
         let mode = UpdateMode::of(name);
         let mut entry =
             Entry { read_only: mode == UpdateMode::ReadOnly, ..without_value(name, config_type, doc) };
@@ -163,13 +162,13 @@ fn listener_settings(broker: &BrokerContext) -> SettingValues {
         .collect()
 }
 
-fn without_value(name: &str, config_type: ConfigType, doc: &str) -> Entry {
+fn without_value(name: &str, config_type: ConfigType, doc: String) -> Entry {
     Entry {
         name: name.to_owned(),
         value: None,
         config_source: DEFAULT,
         config_type: type_code(config_type),
-        documentation: Some(doc.to_owned()),
+        documentation: Some(doc),
         ..Default::default()
     }
 }
@@ -183,10 +182,10 @@ fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
         .insert(0, DescribeConfigsSynonym { name: entry.name.clone(), value: entry.value.clone(), source });
 }
 
-fn stored_defaults(scope: SettingScope) -> impl Iterator<Item = Entry> {
-    scope.stored_settings().map(|stored| Entry {
-        value: Some(stored.default.to_owned()),
-        ..without_value(stored.name, stored.config_type, stored.doc())
+fn own_defaults(scope: SettingScope) -> impl Iterator<Item = Entry> {
+    scope.defaults().into_iter().map(|(name, default, doc)| Entry {
+        value: Some(default.text),
+        ..without_value(name, default.config_type, doc)
     })
 }
 

@@ -158,10 +158,7 @@ fn validate_subscription(values: &SettingValues) -> AlterResult {
         let unknown = || {
             format!("Unknown client metrics configuration {name:.200}: use metrics, interval.ms or match.")
         };
-        let checked = SettingScope::ClientMetrics
-            .stored_setting(name)
-            .ok_or_else(unknown)
-            .and_then(|setting| setting.check(value));
+        let checked = SettingScope::ClientMetrics.check(name, value).unwrap_or_else(|| Err(unknown()));
         // These are Kafka's codes.
         let code = if name == "match" { ErrorCode::INVALID_CONFIG } else { ErrorCode::INVALID_REQUEST };
         checked.or_else(|message| refuse(code, message))

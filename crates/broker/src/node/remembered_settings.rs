@@ -16,30 +16,6 @@ const FILE: &str = "retention.json";
 const FILE_MAX: usize = 1 << 20;
 
 const RETENTION: &str = "log.retention.ms";
-/// The intervals are here because a long one turns its task off. Retention deletes whole segments, so their limits count too.
-const REMEMBERED: [&str; 21] = [
-    "delete.topic.enable",
-    "log.cleaner.backoff.ms",
-    "log.cleaner.delete.retention.ms",
-    "log.cleaner.max.compaction.lag.ms",
-    "log.cleaner.min.cleanable.ratio",
-    "log.cleaner.min.compaction.lag.ms",
-    "log.cleanup.policy",
-    "log.index.size.max.bytes",
-    "log.message.timestamp.type",
-    "log.retention.bytes",
-    "log.retention.check.interval.ms",
-    RETENTION,
-    "log.roll.jitter.ms",
-    "log.roll.ms",
-    "log.segment.bytes",
-    "offsets.retention.check.interval.ms",
-    "offsets.retention.minutes",
-    "offsets.topic.segment.bytes",
-    "producer.id.expiration.check.interval.ms",
-    "producer.id.expiration.ms",
-    "transactional.id.expiration.ms",
-];
 /// Replaces the defaults while the settings of earlier starts are unknown.
 const KEEP_ALL: [(&str, &str); 3] = [
     ("log.cleaner.backoff.ms", "9223372036854775807"),
@@ -90,6 +66,12 @@ pub(crate) fn apply_remembered_settings(
     reserve.write(|| write_file_atomically(fs, &path, &content), is_disk_full).map_err(BrokerError::io(&path))
 }
 
+/// Returns the settings with the option `remembered`. Intervals have it because a long one turns its task off. Retention deletes whole
+/// segments, so their limits have it too.
+fn remembered_names() -> impl Iterator<Item = &'static str> {
+    BrokerConfig::all_rows().into_iter().filter(|row| row.is_remembered).map(|row| row.broker_name)
+}
+
 /// Copies the settings that the caller has chosen to `values`, and the other `values` to `config`.
 fn merge(
     config: &mut BrokerConfig,
@@ -97,7 +79,7 @@ fn merge(
     has_data: bool,
 ) -> Result<(), BrokerError> {
     let defaults = BrokerConfig::new("");
-    for name in REMEMBERED {
+    for name in remembered_names() {
         let current = config.get(name);
         if config.explicit_settings.contains(name) || current != defaults.get(name) {
             values.extend(current.map(|value| (name.to_owned(), nearest_valid(name, value))));
@@ -111,7 +93,7 @@ fn merge(
         return unknown.try_for_each(|(name, value)| config.set(name, value));
     }
     // The defaults are saved too, because a later version may have others.
-    for name in REMEMBERED {
+    for name in remembered_names() {
         values.entry(name.to_owned()).or_insert_with(|| defaults.get(name).unwrap_or_default());
     }
     Ok(())
@@ -172,7 +154,7 @@ mod tests {
     #[test]
     fn each_remembered_setting_accepts_its_default() {
         let mut config = BrokerConfig::new("");
-        for name in REMEMBERED {
+        for name in remembered_names() {
             config.set(name, &config.get(name).unwrap()).unwrap();
             assert!(config.explicit_settings.contains(name), "{name}");
         }

@@ -15,7 +15,7 @@ use super::remembered_settings::apply_remembered_settings;
 use super::share_partition::SharePartitionManager;
 use crate::BrokerError;
 use crate::authorizer::Authorizer;
-use crate::configs::{BrokerConfig, GroupConfigs, ShareConfig, SharedConfigs};
+use crate::configs::{BrokerConfig, GroupConfigs, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::{ControlTransport, Controller, ControllerConfig, LeaderRebalance};
 use crate::control_plane::registry::{
@@ -114,7 +114,7 @@ pub(crate) fn create_context(
             return Err(BrokerError::Log("cannot save the controller's state".to_owned()));
         }
     }
-    let share = ShareConfig::new(&config.stored);
+    let share = config.share.clone();
     let deps = RuntimeDeps {
         replica_manager: replica_manager.clone(),
         metadata_cache: metadata_cache.clone(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milena_broker::{Broker, BrokerConfig, SocketConfig};
+use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use milena_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, DescribeConfigsRequest, DescribeConfigsResource,
@@ -136,8 +136,9 @@ async fn bad_input_33_request_max_bytes_limits_the_frame_size() {
     let dir = tempfile::tempdir().unwrap();
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let frame = encode_request(&request, 12, 0, Some("test")).unwrap().to_bytes();
-    let socket = SocketConfig { request_max_bytes: frame.len() - 4, ..Default::default() };
-    let broker = Broker::start(BrokerConfig { socket, ..BrokerConfig::new(dir.path()) }).await.unwrap();
+    let mut config = BrokerConfig::new(dir.path());
+    config.socket.request_max_bytes = frame.len() - 4;
+    let broker = Broker::start(config).await.unwrap();
     assert_eq!(Client::to(&broker).await.call(12, &request).await.error_code, ErrorCode::NONE);
     let longer = encode_request(&request, 12, 0, Some("test1")).unwrap().to_bytes();
     assert_closes(&broker, "one byte more", &longer).await;
@@ -147,7 +148,8 @@ async fn bad_input_33_request_max_bytes_limits_the_frame_size() {
 async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
     const BATCH: usize = 100_000;
     let dir = tempfile::tempdir().unwrap();
-    let config = BrokerConfig { fetch_memory: 4 * BATCH, ..config_on(dir.path(), 0) };
+    let mut config = config_on(dir.path(), 0);
+    config.fetch_memory = 4 * BATCH;
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
@@ -194,8 +196,9 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
 async fn bad_input_34_incomplete_requests_share_request_memory() {
     const MB: usize = 1 << 20;
     let dir = tempfile::tempdir().unwrap();
-    let socket = SocketConfig { queued_max_request_bytes: 4 * MB, ..Default::default() };
-    let broker = Broker::start(BrokerConfig { socket, ..BrokerConfig::new(dir.path()) }).await.unwrap();
+    let mut config = BrokerConfig::new(dir.path());
+    config.socket.queued_max_request_bytes = 4 * MB;
+    let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     let mut half = Client::to(&broker).await;
@@ -211,7 +214,8 @@ async fn bad_input_34_incomplete_requests_share_request_memory() {
 async fn bad_input_34_waiting_fetch_holds_no_fetch_memory() {
     const BATCH: usize = 100_000;
     let dir = tempfile::tempdir().unwrap();
-    let config = BrokerConfig { fetch_memory: 4 * BATCH, ..config_on(dir.path(), 0) };
+    let mut config = config_on(dir.path(), 0);
+    config.fetch_memory = 4 * BATCH;
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;

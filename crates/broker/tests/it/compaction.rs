@@ -11,8 +11,8 @@ use crate::support::{Client, SOON, now_ms};
 #[tokio::test]
 async fn log_32_compacted_topic_keeps_the_last_value_of_each_key() {
     let dir = tempfile::tempdir().unwrap();
-    let mut config =
-        BrokerConfig { log_cleaner_backoff: Duration::from_millis(20), ..BrokerConfig::new(dir.path()) };
+    let mut config = BrokerConfig::new(dir.path());
+    config.log_cleaner_backoff = Duration::from_millis(20);
     config.log.segment_bytes = 2_000;
     let broker = Broker::start(config.clone()).await.unwrap();
     let mut client = Client::to(&broker).await;
@@ -47,7 +47,8 @@ async fn log_32_compacted_topic_keeps_the_last_value_of_each_key() {
         tokio::task::yield_now().await;
     };
     drop(broker);
-    let rarely = BrokerConfig { log_cleaner_backoff: Duration::from_hours(1), ..config };
+    let mut rarely = config;
+    rarely.log_cleaner_backoff = Duration::from_hours(1);
     let broker = Broker::start(rarely).await.unwrap();
     let mut client = Client::to(&broker).await;
     let after = client.read_all("t", 0, 0).await;

@@ -14,7 +14,8 @@ use crate::support::{Client, SOON, batch};
 const MEGABYTES: usize = 12;
 
 async fn start(disk: &SharedFileSystem) -> (Broker, Client) {
-    let config = BrokerConfig { file_system: Arc::clone(disk), ..BrokerConfig::new("data") };
+    let mut config = BrokerConfig::new("data");
+    config.file_system = Arc::clone(disk);
     let broker = Broker::start(config).await.unwrap();
     let client = Client::to(&broker).await;
     (broker, client)

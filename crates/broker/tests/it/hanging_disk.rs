@@ -35,7 +35,10 @@ impl HangingDisk {
 
     async fn broker(&self, fsync: FsyncPolicy) -> Broker {
         let file_system = Arc::new(self.disk.clone());
-        Broker::start(BrokerConfig { file_system, fsync, ..BrokerConfig::new("data") }).await.unwrap()
+        let mut config = BrokerConfig::new("data");
+        config.file_system = file_system;
+        config.fsync = fsync;
+        Broker::start(config).await.unwrap()
     }
 
     /// Makes all later syncs in the directory of a log hang.

@@ -27,7 +27,9 @@ async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
     .into_iter()
     .enumerate()
     {
-        let broker = Broker::start(BrokerConfig { fsync, ..BrokerConfig::new(dir.path()) }).await.unwrap();
+        let mut config = BrokerConfig::new(dir.path());
+        config.fsync = fsync;
+        let broker = Broker::start(config).await.unwrap();
         let mut client = Client::to(&broker).await;
         let topic = client.metadata(&["t"]).await.topics[0].clone();
         epochs.push(topic.partitions[0].leader_epoch);
@@ -56,8 +58,8 @@ async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
 #[tokio::test]
 async fn log_32_retention_increases_the_log_start_offset() {
     let dir = tempfile::tempdir().unwrap();
-    let config =
-        BrokerConfig { retention_check_interval: Duration::from_millis(20), ..BrokerConfig::new(dir.path()) };
+    let mut config = BrokerConfig::new(dir.path());
+    config.retention_check_interval = Duration::from_millis(20);
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[("segment.bytes", "1048576"), ("retention.bytes", "1048576")]).await;
@@ -232,13 +234,15 @@ async fn error_names_the_port_that_is_in_use() {
 #[tokio::test]
 async fn invalid_configurations_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let base = BrokerConfig::new(dir.path());
-    for config in [
-        BrokerConfig { node_id: -1, ..base.clone() },
-        BrokerConfig { num_partitions: 0, ..base.clone() },
-        BrokerConfig { listeners: Vec::new(), ..base.clone() },
-        BrokerConfig { listeners: vec![ListenerConfig::loopback(0), ListenerConfig::loopback(0)], ..base },
-    ] {
+    let changes: [fn(&mut BrokerConfig); 4] = [
+        |config| config.node_id = -1,
+        |config| config.num_partitions = 0,
+        |config| config.listeners.clear(),
+        |config| config.listeners = vec![ListenerConfig::loopback(0), ListenerConfig::loopback(0)],
+    ];
+    for change in changes {
+        let mut config = BrokerConfig::new(dir.path());
+        change(&mut config);
         assert!(matches!(Broker::start(config).await, Err(BrokerError::InvalidConfig(_))));
     }
 }
@@ -291,7 +295,8 @@ async fn broker_in_memory_does_not_write_to_disk() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("never-created");
     let disk = Arc::new(MemoryFileSystem::new());
-    let config = BrokerConfig { file_system: disk, ..BrokerConfig::new(&path) };
+    let mut config = BrokerConfig::new(&path);
+    config.file_system = disk;
     let broker = Broker::start(config.clone()).await.unwrap();
     Client::to(&broker).await.metadata(&["t"]).await;
     assert_eq!(Client::to(&broker).await.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
@@ -322,7 +327,9 @@ async fn shutdown_does_not_wait_for_waiting_fetches() {
 async fn single_broker_recovers_after_a_disk_failure() {
     let disk = DiskFaults::default();
     let file_system = disk.wrap(MemoryFileSystem::shared());
-    let config = BrokerConfig { file_system, fsync: FsyncPolicy::EveryBatch, ..BrokerConfig::new("data") };
+    let mut config = BrokerConfig::new("data");
+    config.file_system = file_system;
+    config.fsync = FsyncPolicy::EveryBatch;
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("orders", 1, &[]).await;

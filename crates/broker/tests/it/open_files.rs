@@ -16,7 +16,10 @@ fn disk_with_file_limit(max: usize) -> (FaultyFileSystem, BrokerConfig) {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
     disk.limit_open_files(Some(2 * max));
     let file_system = Arc::new(disk.clone());
-    (disk, BrokerConfig { file_system, max_open_log_files: Some(max), ..BrokerConfig::new("data") })
+    let mut config = BrokerConfig::new("data");
+    config.file_system = file_system;
+    config.max_open_log_files = Some(max);
+    (disk, config)
 }
 
 async fn expect_records(client: &mut Client, values: &[&str]) {

@@ -375,7 +375,9 @@ async fn all_fsync_policies_work() {
         milena_broker::FsyncPolicy::Interval(Duration::from_millis(1)),
     ] {
         let dir = tempfile::tempdir().unwrap();
-        let broker = Broker::start(BrokerConfig { fsync, ..BrokerConfig::new(dir.path()) }).await.unwrap();
+        let mut config = BrokerConfig::new(dir.path());
+        config.fsync = fsync;
+        let broker = Broker::start(config).await.unwrap();
         let mut client = Client::to(&broker).await;
         client.create_topic("t", 1, &[]).await;
         for (offset, value) in ["a", "b"].into_iter().enumerate() {
@@ -389,7 +391,8 @@ async fn all_fsync_policies_work() {
 #[tokio::test]
 async fn large_fetch_from_a_slow_disk_does_not_block_other_clients() {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
-    let config = BrokerConfig { file_system: Arc::new(disk.clone()), ..BrokerConfig::new("data") };
+    let mut config = BrokerConfig::new("data");
+    config.file_system = Arc::new(disk.clone());
     let broker = Broker::start(config).await.unwrap();
     let (mut client, mut bystander) = (Client::to(&broker).await, Client::to(&broker).await);
     client.create_topic("t", 1, &[]).await;

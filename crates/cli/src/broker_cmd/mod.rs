@@ -63,11 +63,10 @@ async fn config(dir: &Path, args: &BrokerArgs) -> anyhow::Result<BrokerConfig> {
     let mut config = BrokerConfig::new(dir);
     config.fsync = args.fsync;
     let bind = resolve(&args.host, args.port).await?;
-    config.listeners = vec![ListenerConfig {
-        bind,
-        advertised_host: args.advertised_host(bind),
-        ..ListenerConfig::loopback(args.port)
-    }];
+    let mut listener = ListenerConfig::loopback(args.port);
+    listener.bind = bind;
+    listener.advertised_host = args.advertised_host(bind);
+    config.listeners = vec![listener];
     for property in &args.properties {
         config.set(&property.key, &property.value).map_err(usage_error)?;
     }

@@ -81,29 +81,28 @@ impl Host {
     #[must_use]
     pub fn new(id: i32, plan: &Plan) -> Self {
         let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
-        let listener = |name: &str, port| ListenerConfig {
-            name: name.to_owned(),
-            advertised_host: Some(format!("broker-{id}")),
-            advertised_port: Some(port),
-            ..ListenerConfig::loopback(0)
+        let listener = |name: &str, port| {
+            let mut listener = ListenerConfig::loopback(0);
+            listener.name = name.to_owned();
+            listener.advertised_host = Some(format!("broker-{id}"));
+            listener.advertised_port = Some(port);
+            listener
         };
-        let mut config = BrokerConfig {
-            node_id: id,
-            file_system: Arc::new(disk.clone()),
-            // A low limit, so that the broker often closes and reopens files.
-            max_open_log_files: Some(8),
-            // Only one thread, so that the order of file operations depends only on the seed.
-            num_recovery_threads: 1,
-            listeners: vec![listener(CLIENTS, CLIENT_PORT), listener(INTERNAL, INTERNAL_PORT)],
-            inter_broker_listener_name: Some(INTERNAL.to_owned()),
-            auto_create_topics: false,
-            log: plan.log_config(),
-            fsync: plan.fsync,
-            replica_lag_time_max: plan.lag_time_max,
-            rack: Some(rack_of(id)),
-            replica_selector: ReplicaSelector::RackAware,
-            ..BrokerConfig::new(Path::new("data"))
-        };
+        let mut config = BrokerConfig::new(Path::new("data"));
+        config.node_id = id;
+        config.file_system = Arc::new(disk.clone());
+        // A low limit, so that the broker often closes and reopens files.
+        config.max_open_log_files = Some(8);
+        // Only one thread, so that the order of file operations depends only on the seed.
+        config.num_recovery_threads = 1;
+        config.listeners = vec![listener(CLIENTS, CLIENT_PORT), listener(INTERNAL, INTERNAL_PORT)];
+        config.inter_broker_listener_name = Some(INTERNAL.to_owned());
+        config.auto_create_topics = false;
+        config.log = plan.log_config();
+        config.fsync = plan.fsync;
+        config.replica_lag_time_max = plan.lag_time_max;
+        config.rack = Some(rack_of(id));
+        config.replica_selector = ReplicaSelector::RackAware;
         if let Some(transactions) = &plan.transactions {
             transactions.configure(&mut config);
         }

@@ -77,7 +77,8 @@ fn append_sets_offsets_and_leader_epoch_with_a_valid_crc() {
 
 #[test]
 fn log_32_invalid_batches_are_rejected_and_not_written() {
-    let config = LogConfig { max_message_bytes: 500, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.max_message_bytes = 500;
     let mut log = open(&disk(), options(config));
     let good = Batch::numbered("a", 3);
     let bytes = good.bytes();
@@ -140,11 +141,9 @@ fn log_32_invalid_batches_are_rejected_and_not_written() {
 
 #[test]
 fn log_32_timestamps_out_of_range_are_rejected() {
-    let config = LogConfig {
-        message_timestamp_before_max_ms: 1000,
-        message_timestamp_after_max_ms: 2000,
-        ..LogConfig::default()
-    };
+    let mut config = LogConfig::default();
+    config.message_timestamp_before_max_ms = 1000;
+    config.message_timestamp_after_max_ms = 2000;
     let mut log = open(&disk(), options(config));
     for timestamp in [NOW - 1000, NOW, NOW + 2000, -1] {
         append(&mut log, &Batch::of(&["valid"]).at(timestamp)).unwrap();
@@ -160,7 +159,8 @@ fn log_32_timestamps_out_of_range_are_rejected() {
 
 #[test]
 fn log_32_log_append_time_is_set_on_all_records() {
-    let config = LogConfig { message_timestamp_type: TimestampType::LogAppendTime, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.message_timestamp_type = TimestampType::LogAppendTime;
     let mut log = open(&disk(), options(config));
     for compression in [Compression::None, Compression::Lz4] {
         let batch = Batch::numbered("a", 3).at(5).compressed(compression);
@@ -187,7 +187,8 @@ fn compacted_topic_rejects_records_without_key() {
 
 #[test]
 fn segments_roll_after_segment_ms() {
-    let config = LogConfig { segment_ms: 1000, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.segment_ms = 1000;
     let mut log = open(&disk(), options(config));
     for timestamp in [NOW, NOW + 1000, NOW + 1001, NOW + 1500, NOW + 2002] {
         append(&mut log, &Batch::of(&["a"]).at(timestamp)).unwrap();
@@ -197,7 +198,9 @@ fn segments_roll_after_segment_ms() {
 
 #[test]
 fn segments_roll_when_an_index_is_full() {
-    let config = LogConfig { segment_index_bytes: 8 * 5, index_interval_bytes: 0, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.segment_index_bytes = 8 * 5;
+    config.index_interval_bytes = 0;
     let mut log = open(&disk(), options(config));
     for n in 0..20 {
         append(&mut log, &Batch::of(&["a"]).at(NOW + n)).unwrap();

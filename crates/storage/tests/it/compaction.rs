@@ -89,7 +89,7 @@ fn log_32_compaction_keeps_the_last_record_of_each_key() {
         }
         let (before, bases, size) = (found(&log), log.segment_base_offsets(), log.size());
         let active = *bases.last().unwrap();
-        log.set_config(LogConfig { segment_bytes: 4_096, ..compacted() });
+        log.set_config(changed(compacted(), |config| config.segment_bytes = 4_096));
         assert!(clean(&mut log, NOW).unwrap());
         assert!(!clean(&mut log, NOW).unwrap(), "the log is clean already");
 
@@ -128,13 +128,17 @@ fn log_32_compaction_starts_only_when_it_is_due() {
         put(&mut log, &[("k", Some(&format!("{n}"))), ("l", Some("v"))]);
     }
     assert_eq!(log.cleanable(NOW, 0), None, "no record is below the high watermark");
-    let young = LogConfig { min_compaction_lag_ms: 1_000, ..compacted() };
+    let mut young = compacted();
+    young.min_compaction_lag_ms = 1_000;
     log.set_config(young);
     assert_eq!(log.cleanable(NOW + 999, i64::MAX), None);
     assert!(log.cleanable(NOW + 1_000, i64::MAX).is_some());
-    log.set_config(LogConfig { min_cleanable_dirty_ratio: 1.0, ..compacted() });
+    log.set_config(changed(compacted(), |config| config.min_cleanable_dirty_ratio = 1.0));
     assert_eq!(log.cleanable(NOW, i64::MAX), None, "the dirty ratio must be greater than 1");
-    log.set_config(LogConfig { min_cleanable_dirty_ratio: 1.0, max_compaction_lag_ms: 5_000, ..compacted() });
+    log.set_config(changed(compacted(), |config| {
+        config.min_cleanable_dirty_ratio = 1.0;
+        config.max_compaction_lag_ms = 5_000;
+    }));
     assert!(log.cleanable(NOW + 5_001, i64::MAX).is_some(), "max.compaction.lag.ms has passed");
     log.set_config(small_segments(200));
     assert_eq!(log.cleanable(NOW, i64::MAX), None, "the topic is not compacted");
@@ -157,7 +161,7 @@ fn log_32_compaction_starts_only_when_it_is_due() {
 
 #[test]
 fn log_32_tombstones_stay_for_delete_retention_ms() {
-    let mut log = open_compacted(&disk(), LogConfig { delete_retention_ms: 1_000, ..compacted() });
+    let mut log = open_compacted(&disk(), changed(compacted(), |config| config.delete_retention_ms = 1_000));
     let tombstone = put(&mut log, &[("gone", Some("value"))]) + 1;
     put(&mut log, &[("gone", None), ("stays", Some("value"))]);
     let fill = |log: &mut Log| {
@@ -284,7 +288,7 @@ fn found_without_crc(log: &Log) -> Vec<u8> {
 /// A killed process loses no data that it has written, but any later operation may be missing.
 #[test]
 fn log_32_kill_during_compaction_leaves_valid_indexes() {
-    let large = || LogConfig { segment_bytes: 4_096, ..compacted() };
+    let large = || changed(compacted(), |config| config.segment_bytes = 4_096);
     let mut kills = 0;
     for operations in 0.. {
         let disk = disk();
@@ -365,7 +369,7 @@ impl Model {
             }
             Action::Clean => {
                 // Several small segments become one.
-                log.set_config(LogConfig { segment_bytes: 2_000, ..compacted_with_retention() });
+                log.set_config(changed(compacted_with_retention(), |config| config.segment_bytes = 2_000));
                 clean(log, self.now_ms)?;
                 log.set_config(compacted_with_retention());
             }
@@ -398,7 +402,9 @@ impl Model {
 }
 
 fn compacted_with_retention() -> LogConfig {
-    LogConfig { delete_retention_ms: 200, ..compacted() }
+    let mut config = compacted();
+    config.delete_retention_ms = 200;
+    config
 }
 
 fn open_to_crash(fs: &SharedFileSystem, recovery_point: i64) -> Result<Log> {

@@ -519,7 +519,7 @@ fn retention_waits_for_the_disk_with_the_log_unlocked() {
     let logs = manager(&fs, Path::new("data")).unwrap();
     fill(&logs, 1);
     let handle = logs.logs().remove(0);
-    handle.log().lock().set_config(LogConfig { retention_bytes: 1, ..small_segments(500) });
+    handle.log().lock().set_config(changed(small_segments(500), |config| config.retention_bytes = 1));
     for _ in 0..30 {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
@@ -565,7 +565,7 @@ fn roll_during_retention_does_not_fail_appends() {
     let logs = manager(&fs, Path::new("data")).unwrap();
     fill(&logs, 1);
     let handle = logs.logs().remove(0);
-    handle.log().lock().set_config(LogConfig { retention_bytes: 1, ..small_segments(500) });
+    handle.log().lock().set_config(changed(small_segments(500), |config| config.retention_bytes = 1));
     for _ in 0..30 {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }

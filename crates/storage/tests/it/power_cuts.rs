@@ -123,7 +123,8 @@ proptest! {
         let fs: SharedFileSystem = Arc::new(faulty.clone());
         fs.create_dir_all(Path::new("data")).unwrap();
         fs.sync_dir(Path::new("")).unwrap();
-        let config = LogConfig { retention_bytes: 1500, ..small_segments(segment_bytes) };
+        let mut config = small_segments(segment_bytes);
+config.retention_bytes = 1500;
         let mut model = Model::default();
         // The recovery point of some earlier checkpoint.
         let mut recovery_point = 0;

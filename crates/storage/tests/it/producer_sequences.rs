@@ -205,7 +205,8 @@ fn replication_29_follower_builds_the_state_from_batches() {
 #[test]
 fn replication_29_state_survives_retention() {
     let fs = disk();
-    let config = LogConfig { retention_bytes: 0, ..small_segments(300) };
+    let mut config = small_segments(300);
+    config.retention_bytes = 0;
     let mut log = open(&fs, options(config.clone()));
     for n in 0..20 {
         append(&mut log, &batch(n * 3)).unwrap();

@@ -120,7 +120,8 @@ fn max_timestamp_is_computed_from_the_records() {
 
 #[test]
 fn timestamps_of_compressed_records_must_be_in_range() {
-    let config = LogConfig { message_timestamp_after_max_ms: 2000, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.message_timestamp_after_max_ms = 2000;
     let mut log = open(&disk(), options(config));
     let mut append = |timestamp: i64| -> Result<_> {
         let sent = Batch::numbered("v", 3).at(timestamp).compressed(Compression::Zstd).bytes();

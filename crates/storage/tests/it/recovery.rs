@@ -272,7 +272,8 @@ fn fsync_interval_syncs_when_it_is_due() {
 
 #[test]
 fn flush_messages_syncs_after_that_many_records() {
-    let config = LogConfig { flush_messages: 10, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.flush_messages = 10;
     let mut log = open(&disk(), options(config));
     fill(&mut log, 3);
     assert_eq!(log.recovery_point(), 0);
@@ -534,7 +535,8 @@ proptest! {
         segment_bytes in 200i32..1500,
     ) {
         let (faulty, fs) = faulty();
-        let config = LogConfig { segment_bytes, ..small_segments(segment_bytes) };
+        let mut config = small_segments(segment_bytes);
+config.segment_bytes = segment_bytes;
         let mut expected: Vec<String> = Vec::new();
         let mut first = 0;
         for (operations, seed) in cuts {

@@ -8,7 +8,7 @@ use crate::support::*;
 
 /// Ten segments with two batches of three records each. Their timestamps are one second apart.
 fn ten_segments(fs: &milena_storage::fs::SharedFileSystem, config: LogConfig) -> Log {
-    let mut log = open(fs, options(LogConfig { segment_ms: 1, ..config }));
+    let mut log = open(fs, options(changed(config, |config| config.segment_ms = 1)));
     for n in 0..10 {
         for _ in 0..2 {
             let batch = Batch { timestamp: NOW + n * 1000, ..Batch::of(&["a", "b", "c"]) };
@@ -27,7 +27,7 @@ fn files(fs: &milena_storage::fs::SharedFileSystem) -> Vec<String> {
 #[test]
 fn log_32_segments_older_than_retention_ms_are_deleted() {
     let fs = disk();
-    let mut log = ten_segments(&fs, LogConfig { retention_ms: 5000, ..LogConfig::default() });
+    let mut log = ten_segments(&fs, changed(LogConfig::default(), |config| config.retention_ms = 5000));
     let reader = log.reader();
     let held = reader.read(0, 100, i64::MAX, true).unwrap();
     assert_eq!(
@@ -55,7 +55,8 @@ fn log_32_segments_older_than_retention_ms_are_deleted() {
 fn log_32_segments_beyond_retention_bytes_are_deleted() {
     let probe = ten_segments(&disk(), LogConfig::default());
     let segment = i64::try_from(probe.size() / 10).unwrap();
-    let config = LogConfig { retention_bytes: segment * 3, ..LogConfig::default() };
+    let mut config = LogConfig::default();
+    config.retention_bytes = segment * 3;
     let mut log = ten_segments(&disk(), config);
     assert_eq!(log.delete_old_segments(NOW, 12).unwrap(), 2, "segments above the high watermark are kept");
     assert_eq!(log.delete_old_segments(NOW, i64::MAX).unwrap(), 5);
@@ -64,8 +65,11 @@ fn log_32_segments_beyond_retention_bytes_are_deleted() {
 
 #[test]
 fn log_32_unlimited_and_compacted_topics_keep_all_segments() {
-    let unlimited = LogConfig { retention_ms: -1, ..LogConfig::default() };
-    let mut compacted = LogConfig { retention_ms: 1, retention_bytes: 0, ..LogConfig::default() };
+    let mut unlimited = LogConfig::default();
+    unlimited.retention_ms = -1;
+    let mut compacted = LogConfig::default();
+    compacted.retention_ms = 1;
+    compacted.retention_bytes = 0;
     compacted.set("cleanup.policy", "compact").unwrap();
     for config in [unlimited, compacted] {
         let mut log = ten_segments(&disk(), config);
@@ -119,7 +123,8 @@ fn truncation_removes_whole_batches() {
 
 #[test]
 fn truncation_truncates_the_indexes() {
-    let mut log = open(&disk(), options(LogConfig { index_interval_bytes: 0, ..LogConfig::default() }));
+    let mut log =
+        open(&disk(), options(changed(LogConfig::default(), |config| config.index_interval_bytes = 0)));
     for n in 0..50 {
         append(&mut log, &Batch::of(&["a"]).at(NOW + n)).unwrap();
     }

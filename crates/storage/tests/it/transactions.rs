@@ -7,9 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milena_protocol::records::{EndTransactionMarker, RecordBatch, RecordBatches, Seal};
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, SharedFileSystem, read_file, write_file_atomically};
-use milena_storage::{
-    AppendOrigin, ErrorKind, Log, LogConfig, LogOptions, TransactionCheck, ValidatedRecords,
-};
+use milena_storage::{AppendOrigin, ErrorKind, Log, LogOptions, TransactionCheck, ValidatedRecords};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -197,7 +195,7 @@ fn transactions_45_index_cut_between_entries_is_rebuilt() {
 #[test]
 fn marker_is_exempt_from_the_limits_of_its_topic() {
     let mut log = log_of(&disk(), "a");
-    log.set_config(LogConfig { max_message_bytes: 10, ..compacted() });
+    log.set_config(changed(compacted(), |config| config.max_message_bytes = 10));
     play(&mut log, "a+");
     assert_eq!(read_committed(&log).0, [0]);
 }

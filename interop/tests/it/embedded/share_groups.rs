@@ -42,7 +42,8 @@ async fn share_30_kafkas_tools_work() -> Result<()> {
         return Ok(());
     }
     let folder = tempfile::tempdir()?;
-    let mut config = BrokerConfig { offsets_topic_num_partitions: 1, ..BrokerConfig::new(folder.path()) };
+    let mut config = BrokerConfig::new(folder.path());
+    config.offsets_topic_num_partitions = 1;
     config.set("share.coordinator.state.topic.num.partitions", "1")?;
     config.set("errors.deadletterqueue.auto.create.topics.enable", "true")?;
     let broker = Broker::start(config).await?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milena_protocol::{ErrorCode, Uuid};
+use milena_settings::form::list_items;
 use milena_storage::LogConfig;
 use milena_storage::collections::SortedSet;
 
@@ -11,7 +12,7 @@ use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;
 use super::{ConfigChange, ConfigOp, ControllerError, CreateTopic, CreatedTopic, TopicSelector};
 use crate::cluster_state::{PartitionRegistration, TopicState};
-use crate::configs::{SettingScope, list_items};
+use crate::configs::SettingScope;
 
 /// Maximum number of new partitions in a request, for all of its topics together (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 pub(crate) const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
@@ -363,11 +364,10 @@ fn validate_configs(
                 format!("Null value not supported for topic configs: {name}"),
             );
         };
-        match SettingScope::Topic.stored_setting(&name) {
-            Some(stored) => stored.check(&value),
-            None => config.set(&name, &value).map_err(|error| error.to_string()),
-        }
-        .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
+        SettingScope::Topic
+            .check(&name, &value)
+            .unwrap_or_else(|| config.set(&name, &value).map_err(|error| error.to_string()))
+            .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
         checked.insert(name, value);
     }
     Ok(checked)

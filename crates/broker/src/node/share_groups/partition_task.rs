@@ -116,8 +116,7 @@ impl SharePartitionTask {
     async fn reset_offset(&self) -> Result<i64, ErrorCode> {
         let (group_id, log) = (&self.share.key.group_id, Arc::clone(&self.share.log));
         let (earliest, latest) = (log.reader().log_start_offset(), log.high_watermark());
-        let reset = ShareOffsetReset::of_group(self.broker.configs.load().group_settings(group_id));
-        match reset.unwrap_or(ShareOffsetReset::Latest) {
+        match self.settings().offset_reset {
             ShareOffsetReset::Earliest => Ok(earliest),
             ShareOffsetReset::Latest => {
                 if latest > earliest {

@@ -2,7 +2,6 @@
 
 mod apis;
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -100,7 +99,8 @@ async fn api_versions_answers_an_unknown_version_in_version_0() {
 #[tokio::test]
 async fn metadata_request_creates_topics() {
     let dir = tempfile::tempdir().unwrap();
-    let config = BrokerConfig { num_partitions: 3, ..BrokerConfig::new(dir.path()) };
+    let mut config = BrokerConfig::new(dir.path());
+    config.num_partitions = 3;
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     let answer = client.metadata(&["new", "a b"]).await;
@@ -124,7 +124,8 @@ async fn metadata_request_creates_topics() {
     assert_eq!(names, ["a.b", "new"]);
 
     drop(broker);
-    let config = BrokerConfig { auto_create_topics: false, ..BrokerConfig::new(dir.path()) };
+    let mut config = BrokerConfig::new(dir.path());
+    config.auto_create_topics = false;
     let broker = Broker::start(config).await.unwrap();
     let answer = Client::to(&broker).await.metadata(&["another"]).await;
     assert_eq!(answer.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -476,15 +477,18 @@ async fn describe_cluster_and_find_coordinator_return_the_broker() {
 #[tokio::test]
 async fn metadata_has_the_address_of_the_same_listener() {
     let dir = tempfile::tempdir().unwrap();
-    let listener = |name: &str, host: Option<&str>, port| ListenerConfig {
-        name: name.to_owned(),
-        bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-        advertised_host: host.map(str::to_owned),
-        advertised_port: port,
+    let listener = |name: &str, host: Option<&str>, port| {
+        let mut listener = ListenerConfig::loopback(0);
+        listener.name = name.to_owned();
+        listener.advertised_host = host.map(str::to_owned);
+        listener.advertised_port = port;
+        listener
     };
     let listeners =
         vec![listener("INTERNAL", None, None), listener("EXTERNAL", Some("kafka.example"), Some(9_999))];
-    let broker = Broker::start(BrokerConfig { listeners, ..BrokerConfig::new(dir.path()) }).await.unwrap();
+    let mut config = BrokerConfig::new(dir.path());
+    config.listeners = listeners;
+    let broker = Broker::start(config).await.unwrap();
     let internal = Client::connect(broker.listener_address("INTERNAL").unwrap()).await.metadata(&["t"]).await;
     let external = Client::connect(broker.listener_address("EXTERNAL").unwrap()).await.metadata(&["t"]).await;
     let own_port = i32::from(broker.address().port());
@@ -496,9 +500,10 @@ async fn metadata_has_the_address_of_the_same_listener() {
 #[tokio::test]
 async fn ipv6_host_is_advertised_without_brackets() {
     let dir = tempfile::tempdir().unwrap();
-    let listener =
-        ListenerConfig { advertised_host: Some("[::1]".to_owned()), ..ListenerConfig::loopback(0) };
-    let config = BrokerConfig { listeners: vec![listener], ..BrokerConfig::new(dir.path()) };
+    let mut listener = ListenerConfig::loopback(0);
+    listener.advertised_host = Some("[::1]".to_owned());
+    let mut config = BrokerConfig::new(dir.path());
+    config.listeners = vec![listener];
     let broker = Broker::start(config).await.unwrap();
     let metadata = Client::to(&broker).await.metadata(&[]).await;
     assert_eq!(metadata.brokers[0].host, "::1");
@@ -548,7 +553,8 @@ async fn request_with_more_than_10000_partitions_is_rejected() {
 #[tokio::test]
 async fn many_partitions_are_created_and_deleted_with_few_syncs() {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
-    let config = BrokerConfig { file_system: Arc::new(disk.clone()), ..BrokerConfig::new("data") };
+    let mut config = BrokerConfig::new("data");
+    config.file_system = Arc::new(disk.clone());
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     let syncs = Arc::new(AtomicU32::new(0));

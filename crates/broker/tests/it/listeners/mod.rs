@@ -23,7 +23,8 @@ const ADA: (&str, &str) =
 const FAILED: ErrorCode = ErrorCode::SASL_AUTHENTICATION_FAILED;
 
 fn config(more: &[(&str, &str)]) -> Result<BrokerConfig, BrokerError> {
-    let mut config = BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("data") };
+    let mut config = BrokerConfig::new("data");
+    config.file_system = MemoryFileSystem::shared();
     config.socket.login_timeout = 10 * crate::support::SOON;
     SETTINGS.iter().chain(more).try_for_each(|(name, value)| config.set(name, value))?;
     Ok(config)

@@ -109,8 +109,8 @@ async fn security_38_restart_keeps_users_and_decoy_salts() {
         ServerFirst::parse(&response.auth_bytes).unwrap().salt
     };
     let first = config(&[]).unwrap();
-    let second =
-        milena_broker::BrokerConfig { file_system: first.file_system.clone(), ..config(&[]).unwrap() };
+    let mut second = config(&[]).unwrap();
+    second.file_system = first.file_system.clone();
     let (broker, other) = (Broker::start(first).await.unwrap(), start(&[]).await.unwrap());
     for broker in [&broker, &other] {
         alter(broker, vec![upsertion("ada", "right")], &[]).await;

@@ -43,7 +43,9 @@ pub async fn start(dir: &Path) -> Broker {
 
 /// The configuration of a broker on a fixed port, for example the port of a previous broker.
 pub fn config_on(dir: &Path, port: u16) -> BrokerConfig {
-    BrokerConfig { listeners: vec![ListenerConfig::loopback(port)], ..BrokerConfig::new(dir) }
+    let mut config = BrokerConfig::new(dir);
+    config.listeners = vec![ListenerConfig::loopback(port)];
+    config
 }
 
 /// A connection.

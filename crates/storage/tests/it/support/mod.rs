@@ -91,7 +91,15 @@ pub fn topic_partition() -> TopicPartition {
 }
 
 pub fn small_segments(segment_bytes: i32) -> LogConfig {
-    LogConfig { segment_bytes, index_interval_bytes: 100, ..LogConfig::default() }
+    let mut config = LogConfig::default();
+    config.segment_bytes = segment_bytes;
+    config.index_interval_bytes = 100;
+    config
+}
+
+pub fn changed(mut config: LogConfig, change: impl FnOnce(&mut LogConfig)) -> LogConfig {
+    change(&mut config);
+    config
 }
 
 pub fn options(config: LogConfig) -> LogOptions {

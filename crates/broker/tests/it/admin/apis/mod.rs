@@ -14,7 +14,8 @@ const BROKER: i8 = 4;
 
 /// Starts a broker with the topic `t` of three partitions.
 async fn start(settings: &[(&str, &str)]) -> (Broker, Client) {
-    let mut config = BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("data") };
+    let mut config = BrokerConfig::new("data");
+    config.file_system = MemoryFileSystem::shared();
     settings.iter().for_each(|(name, value)| config.set(name, value).unwrap());
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
