@@ -13,8 +13,6 @@ use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
 };
 
-use crate::server_tls::invalid;
-
 /// Lets only CAs sign certificates. With rustls alone, a client whose own certificate is in the trust store could log in as any user.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
@@ -95,6 +93,10 @@ impl ClientCertVerifier for ClientVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.with_all_roots.supported_verify_schemes()
     }
+}
+
+pub(crate) fn invalid(error: impl std::fmt::Display) -> SecurityError {
+    SecurityError::new(format!("invalid TLS settings: {error}"))
 }
 
 #[cfg(test)]

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use milena_security::tls::SslSettings;
-use milena_security::{Result, SecurityError, bail};
+use milena_security::{Result, bail};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ServerConfig, ServerConnection};
 
-use crate::client_verifier::ClientVerifier;
+use crate::client_verifier::{ClientVerifier, invalid};
 use crate::principal_mapper::{SslPrincipalMapper, subject_of};
 
 /// The values of `ssl.client.auth`.
@@ -77,8 +77,4 @@ impl ServerTls {
             user => Ok(user),
         }
     }
-}
-
-pub(crate) fn invalid(error: impl std::fmt::Display) -> SecurityError {
-    SecurityError::new(format!("invalid TLS settings: {error}"))
 }
