@@ -53,6 +53,7 @@ impl SettingValues {
     }
 
     /// The default is `false`.
+    #[cfg(feature = "oidc")]
     pub(super) fn boolean(&self, key: &str) -> SecurityResult<bool> {
         let parse = |value: &str| {
             value.to_ascii_lowercase().parse().map_err(|_| SecurityError::new("expected `true` or `false`"))
