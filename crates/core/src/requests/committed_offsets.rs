@@ -66,9 +66,15 @@ pub(crate) struct TopicIds {
 
 impl TopicIds {
     pub(crate) fn new<'a>(topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>) -> Self {
-        let ids = topics.map(|(name, id)| (!id.is_zero()).then(|| (Arc::clone(name), id)));
-        let ids = ids.collect::<Option<BTreeMap<_, _>>>().unwrap_or_default();
-        Self { names: ids.iter().map(|(name, id)| (*id, Arc::clone(name))).collect(), ids }
+        let mut all = Self::default();
+        for (name, id) in topics {
+            if id.is_zero() {
+                return Self::default();
+            }
+            all.ids.insert(Arc::clone(name), id);
+        }
+        all.names.extend(all.ids.iter().map(|(name, id)| (*id, Arc::clone(name))));
+        all
     }
 
     fn id(&self, name: &str) -> Uuid {
@@ -130,7 +136,7 @@ pub(crate) struct FetchOffsets {
 }
 
 impl FetchOffsets {
-    /// Asks for partitions of one group. The broker returns a retriable error while a transaction with such an offset is open.
+    /// Asks for sorted partitions of one group. The broker returns a retriable error while a transaction with such an offset is open.
     ///
     /// With the id and the epoch of a `member`, the coordinator checks them (KIP-848).
     pub(crate) fn of_partitions<'a>(
@@ -139,20 +145,15 @@ impl FetchOffsets {
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
         topic_ids: &TopicIds,
     ) -> Self {
-        let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-        for TopicPartition { topic, partition } in partitions {
-            topics.entry(topic).or_default().push(*partition);
-        }
-        let topic = |(name, partition_indexes): (&str, _)| OffsetFetchRequestTopics {
-            name: name.to_owned(),
-            topic_id: topic_ids.id(name),
-            partition_indexes,
-        };
+        let topics =
+            by_topic(partitions.into_iter().map(|at| (at, at.partition))).map(|(name, partition_indexes)| {
+                OffsetFetchRequestTopics { topic_id: topic_ids.id(&name), name, partition_indexes }
+            });
         let group = OffsetFetchRequestGroup {
             group_id: group_id.to_owned(),
             member_id: member.map(|(id, _)| id.to_owned()),
             member_epoch: member.map_or(-1, |(_, epoch)| epoch),
-            topics: Some(topics.into_iter().map(topic).collect()),
+            topics: Some(topics.collect()),
         };
         let all = OffsetFetchRequest::VERSIONS;
         let versions = VersionRange::new(all.min, all.max.min(topic_ids.last_version()));
