@@ -201,7 +201,13 @@ impl Encoder {
         mut write: impl FnMut(&mut Self, &T) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         self.length(values.len(), flexible, field)?;
-        values.iter().try_for_each(|value| write(self, value))
+        // An iterator would add five functions to a debug build for each array of the protocol.
+        let mut unwritten = values;
+        while let [value, rest @ ..] = unwritten {
+            write(self, value)?;
+            unwritten = rest;
+        }
+        Ok(())
     }
 
     /// Writes an array or null.
