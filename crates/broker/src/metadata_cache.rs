@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use foldhash::{HashMap, HashMapExt};
+use milena_collections::SortedMap;
 use milena_protocol::Uuid;
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

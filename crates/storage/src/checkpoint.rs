@@ -8,9 +8,9 @@ use milena_protocol::Uuid;
 use milena_settings::properties;
 
 use crate::TopicPartition;
-use crate::collections::SortedMap;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{FileSystem, read_file, write_file_atomically};
+use milena_collections::SortedMap;
 
 /// Recovery points: all records before them are on disk.
 pub const RECOVERY_POINT_FILE: &str = "recovery-point-offset-checkpoint";

@@ -33,7 +33,6 @@
 #![forbid(unsafe_code)]
 
 pub mod checkpoint;
-pub mod collections;
 pub mod config;
 mod error;
 pub mod fs;

@@ -15,13 +15,13 @@ use crate::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, CleanShutdown, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, read_offsets, read_text, write_offsets,
 };
-use crate::collections::{SortedMap, SortedSet};
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{ErrorKind, IoContext, Result, StorageError};
 use crate::fs::{FileLock, OpenMode, SharedFileSystem, write_file_atomically};
 use crate::log::{CheckpointedOffsets, Cleanable, Log, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX};
+use milena_collections::{SortedMap, SortedSet};
 
 pub use self::changes::NewLog;
 

@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 
 use milena_protocol::records::{BatchHeader, EndTransactionMarker, NO_PRODUCER_EPOCH, NO_SEQUENCE};
 
-use crate::collections::{SortedMap, SortedSet};
 use crate::error::{Result, StorageError};
 use crate::transaction_index::AbortedTxn;
+use milena_collections::{SortedMap, SortedSet};
 
 pub(crate) use self::snapshot::{SNAPSHOT_SUFFIX, read_snapshot, write_snapshot};
 

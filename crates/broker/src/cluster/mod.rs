@@ -15,9 +15,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_security::ClientProperties;
-use milena_storage::collections::SortedMap;
 use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
-use milena_storage::collections::SortedSet;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::controller::{ControlBody, ControlFence, ControlRequest, ControlStamp, LocalBroker};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

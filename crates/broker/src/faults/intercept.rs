@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::ProduceRequest;
 use milena_protocol::{
     ApiKey, Decoder, EncodeError, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
 };
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

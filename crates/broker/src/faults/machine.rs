@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 use milena_storage::fs::DiskFaults;
 use parking_lot::Mutex;
 

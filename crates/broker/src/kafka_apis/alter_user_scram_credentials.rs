@@ -4,6 +4,7 @@
 
 use std::ops::RangeInclusive;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
@@ -12,7 +13,6 @@ use milena_protocol::messages::{
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::{MECHANISM_CODES, ScramKeys};
 use milena_server_security::{CredentialStore, ScramCredential};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};
 use crate::configs::DynamicSettings;

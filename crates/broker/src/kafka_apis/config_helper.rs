@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, LazyLock};
 
+use milena_collections::SortedSet;
 use milena_protocol::messages::{DescribeConfigsResourceResult as Entry, DescribeConfigsSynonym};
 use milena_protocol::{ErrorCode, HostPort};
 use milena_security::acl::AclOperation;
 use milena_settings::{ConfigType, Settings as _};
 use milena_storage::LogConfig;
-use milena_storage::collections::SortedSet;
 
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};

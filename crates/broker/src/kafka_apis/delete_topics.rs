@@ -3,10 +3,10 @@
 //! Topics are identified by name, and also by id from version 6. The log directories are renamed before the response, so that a topic with
 //! the same name can be created at once. A topic that the request contains more than once is not deleted, and has one result.
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
-use milena_storage::collections::SortedMap;
 
 use super::{ApiRow, RequestContext, row, timeout};
 use crate::authorizer::{Resource, Rights};

@@ -3,12 +3,12 @@
 //! Returns the one log directory of the broker, with the size of each log in it, or KAFKA_STORAGE_ERROR after it has failed. Not supported:
 //! cordoned directories (KIP-1066). A directory in memory has no total and usable bytes.
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use milena_protocol::messages::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};
 use crate::os::volume_bytes;

@@ -2,6 +2,7 @@
 //!
 //! All fields are supported. A partition without state has the start offset −1. The lag is −1 while a partition has no leader.
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -10,7 +11,6 @@ use milena_protocol::messages::{
     DescribeShareGroupOffsetsResponseTopic as TopicResult,
 };
 use milena_security::acl::AclOperation;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::share_requests::authorized_topic_id;
 use super::{ApiRow, RequestContext, distinct, each, row};

@@ -2,6 +2,7 @@
 //!
 //! Returns topics in the order of their names, up to a limit of partitions, with a cursor for the rest. There are no eligible leader replicas.
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_topic_partitions_response::Cursor;
 use milena_protocol::messages::{
@@ -10,7 +11,6 @@ use milena_protocol::messages::{
     DescribeTopicPartitionsResponseTopic as DescribedTopic,
 };
 use milena_security::acl::AclOperation;
-use milena_storage::collections::SortedSet;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};

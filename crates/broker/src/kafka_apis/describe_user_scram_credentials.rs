@@ -1,5 +1,6 @@
 //! DescribeUserScramCredentials (key 50), version 0 (KIP-554). The response has mechanisms and iterations, and no secret.
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
@@ -7,7 +8,6 @@ use milena_protocol::messages::{
 };
 use milena_security::sasl::scram::MECHANISM_CODES;
 use milena_server_security::CredentialStore;
-use milena_storage::collections::SortedMap;
 
 use super::{ApiRow, RequestContext, row};
 

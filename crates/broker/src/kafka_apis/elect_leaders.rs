@@ -3,11 +3,11 @@
 //! Supports preferred and unclean elections, for some or all partitions. `timeout_ms` is ignored: the response is sent when the new leaders
 //! are decided and written to disk.
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::elect_leaders_response::PartitionResult;
 use milena_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, ReplicaElectionResult};
 use milena_security::acl::AclOperation;
-use milena_storage::collections::SortedMap;
 
 use super::{ApiRow, RequestContext, each, error_fields, row};
 use crate::authorizer::{Resource, Rights};

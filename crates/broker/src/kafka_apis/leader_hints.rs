@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::SortedMap;
 
 use super::RequestContext;
 use crate::metadata_cache::NO_LEADER;

@@ -1,12 +1,12 @@
 //! ListPartitionReassignments (key 46), version 0. Handled by the controller.
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use milena_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ListPartitionReassignmentsTopics,
 };
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, row};
 

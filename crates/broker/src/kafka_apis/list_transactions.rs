@@ -2,10 +2,10 @@
 //!
 //! All filters are supported. Lists the transactional ids that this broker coordinates and that the client may describe.
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use milena_security::acl::AclOperation;
-use milena_storage::collections::SortedSet;
 use tokio::sync::Semaphore;
 
 use super::{ApiRow, RequestContext, row};

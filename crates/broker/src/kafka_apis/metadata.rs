@@ -9,13 +9,13 @@
 
 use std::sync::Arc;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};

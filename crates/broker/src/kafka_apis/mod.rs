@@ -95,11 +95,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::{
     ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Frame, Message, RequestHead, Response, Uuid,
     decode_request_head, encode_response,
 };
-use milena_storage::collections::{SortedMap, SortedSet};
 use tokio::time::Instant;
 
 use self::api_row::{ApiRow, Serving, row};

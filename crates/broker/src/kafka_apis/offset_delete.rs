@@ -2,12 +2,12 @@
 //!
 //! All fields are supported.
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use milena_security::acl::AclOperation;
-use milena_storage::collections::SortedSet;
 
 use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};

@@ -3,6 +3,7 @@
 //! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
 //! With `require_stable`, a partition with an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use milena_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -11,7 +12,6 @@ use milena_protocol::messages::offset_fetch_response::{
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};

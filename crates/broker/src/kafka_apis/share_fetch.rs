@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::share_fetch_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
 };
 use milena_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
 use milena_protocol::{ErrorCode, Frame};
-use milena_storage::collections::SortedMap;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::fetch::{FETCH_MAX_BYTES, MAX_WAIT};

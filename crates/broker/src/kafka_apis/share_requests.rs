@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
-use milena_storage::collections::SortedMap;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 

@@ -2,6 +2,7 @@
 //!
 //! Coordinators send it, and admin clients that abort a hanging transaction. The response waits for the in-sync replicas.
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
@@ -10,7 +11,6 @@ use milena_protocol::messages::{
 use milena_protocol::records::EndTransactionMarker;
 use milena_security::acl::AclOperation;
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedSet;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::PushTelemetryRequest;
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::SortedMap;
 
 use super::MetricsWriter;
 use crate::configs::ClientSubscription;

@@ -8,9 +8,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use foldhash::HashMap;
+use milena_collections::SortedMap;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 
 use crate::metadata_cache::{MetadataCache, MetadataSnapshot};

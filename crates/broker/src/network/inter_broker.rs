@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use milena_collections::SortedMap;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use milena_protocol::{
     ApiKey, Decoder, EncodeError, Frame, FrameReader, Message, Request, decode_response_header,
@@ -16,7 +17,6 @@ use milena_security::hash::random_text;
 use milena_security::sasl::Mechanism;
 use milena_security::sasl::scram::ScramClient;
 use milena_security::tls::{explain, server_name};
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Semaphore;

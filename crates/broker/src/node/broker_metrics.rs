@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_metrics::Metrics;
-use milena_storage::collections::SortedMap;
 use tokio::time::timeout;
 
 use super::context::BrokerContext;

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Request, Uuid};
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;

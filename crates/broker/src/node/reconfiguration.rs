@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::context::BrokerContext;
 use crate::BrokerError;

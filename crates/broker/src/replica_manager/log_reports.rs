@@ -1,7 +1,7 @@
 //! What a broker reports about its logs, so that the controller elects no replica that has lost records (KIP-966).
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
-use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::{EpochEntry, LogIntegrity, StorageError, TopicPartition};
 
 use super::{Partition, ReplicaManager};

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use foldhash::fast::FixedState;
+use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::SortedMap;
 use milena_storage::fs::DiskFaults;
 use milena_storage::{LogConfig, LogHandle, LogManager, NewLog, StorageError, TopicPartition};
 use parking_lot::Mutex;

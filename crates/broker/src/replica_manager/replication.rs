@@ -6,12 +6,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedMap;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;

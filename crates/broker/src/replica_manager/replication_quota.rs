@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 
 use crate::configs::{SharedConfigs, ThrottledReplicas};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::Uuid;
 use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use milena_protocol::records::{BatchBuilder, Seal};
 use milena_storage::FsyncPolicy;
-use milena_storage::collections::SortedMap;
 use milena_storage::fs::{DiskFaults, MemoryFileSystem, SharedFileSystem};
 use tokio::time::timeout;
 

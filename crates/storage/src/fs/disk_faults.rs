@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem};
-use crate::collections::SortedMap;
+use milena_collections::SortedMap;
 
 /// Switches for faults of a disk. Clones share them.
 ///

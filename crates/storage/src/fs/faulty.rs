@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::memory::{join, not_found};
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, os, read_up_to};
-use crate::collections::{SortedMap, SortedSet};
+use milena_collections::{SortedMap, SortedSet};
 
 /// An operation, for the callback of [`FaultyFileSystem::on_operation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile};
-use crate::collections::{SortedMap, SortedSet};
+use milena_collections::{SortedMap, SortedSet};
 
 /// Files in memory. Clones share them.
 ///

@@ -30,7 +30,7 @@ use super::memory::join;
 use super::{
     DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, is_out_of_descriptors,
 };
-use crate::collections::SortedMap;
+use milena_collections::SortedMap;
 
 /// Limits the open files of all file systems that it wraps. Clones share the limit.
 #[derive(Debug, Clone)]

@@ -25,12 +25,12 @@ use milena_protocol::records::{BatchHeader, Record, RecordBatch, Retained};
 use super::Log;
 use super::maintenance::{CLEANED, CleanedGroup};
 use super::validate::MAX_INFLATED_BYTES;
-use crate::collections::{SortedMap, SortedSet};
 use crate::config::LogConfig;
 use crate::error::Result;
 use crate::fs::SharedFileSystem;
 use crate::segment::{LogSegment, remove_files};
 use crate::transaction_index::AbortedTxn;
+use milena_collections::{SortedMap, SortedSet};
 
 /// Size of one write.
 const CHUNK_BYTES: usize = 1024 * 1024;

@@ -18,7 +18,6 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, write_partition_metadata};
-use crate::collections::SortedSet;
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{Result, StorageError};
 use crate::fs::SharedFileSystem;
@@ -26,6 +25,7 @@ use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::producer_state::{CompletedTxn, ProducerStateManager};
 use crate::segment::{LogSegment, RollParams};
+use milena_collections::SortedSet;
 
 pub use self::append::LogAppendInfo;
 pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};

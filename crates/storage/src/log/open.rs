@@ -15,7 +15,6 @@ use super::maintenance::{finish_swaps, parse_start_marker};
 use super::{CompactionState, FlushState, Log, LogIntegrity, LogOptions, SharedLog, UnstableTransactions};
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};
-use crate::collections::SortedSet;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
@@ -25,6 +24,7 @@ use crate::segment::{
     HAS_ABORTS_SUFFIX, INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file,
     remove_files, segment_file,
 };
+use milena_collections::SortedSet;
 
 /// Size of the log's end that is read for producers' recent batches, because a snapshot contains only the last batch of each. Enough for
 /// five batches of 1 MiB and some of other producers.

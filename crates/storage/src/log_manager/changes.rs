@@ -7,11 +7,11 @@ use milena_protocol::Uuid;
 
 use super::{LogHandle, LogManager};
 use crate::TopicPartition;
-use crate::collections::{SortedMap, SortedSet};
 use crate::config::LogConfig;
 use crate::error::{IoContext, Result, StorageError};
 use crate::log::{Log, LogOptions};
 use crate::topic_partition::is_valid_topic_name;
+use milena_collections::{SortedMap, SortedSet};
 
 /// The options for a new log.
 #[derive(Debug, Clone)]

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use milena_protocol::Uuid;
 
 use crate::TopicPartition;
-use crate::collections::SortedMap;
 use crate::error::{IoContext, Result};
 use crate::fs::{OpenMode, SharedFileSystem, read_file, write_file_atomically};
+use milena_collections::SortedMap;
 
 const JOURNAL_FILE: &str = "topic-id-journal";
 /// Enough for a million partitions with long names.

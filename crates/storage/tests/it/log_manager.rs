@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use milena_storage::checkpoint::MetaProperties;
-use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::fs::{
     CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, OpenFileCache, RealFileSystem,
     SharedFileSystem, read_file,

@@ -5,9 +5,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use foldhash::HashMap;
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::LeaderAndIsrResponse;
-use milena_storage::collections::SortedMap;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;

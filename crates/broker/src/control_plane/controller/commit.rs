@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milena_storage::collections::SortedSet;
+use milena_collections::SortedSet;
 
 use super::engine::{Batch, ControllerEngine, InFlightControlRequest, Partitions};
 use super::{ControlBody, ControlRequest, ControlStamp, Effect, RequestId};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_storage::collections::{SortedMap, SortedSet};
+use milena_collections::{SortedMap, SortedSet};
 
 use super::{Effect, ElectionKind, RequestId};
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
-use milena_storage::collections::SortedMap;
 
 use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;

@@ -3,8 +3,8 @@
 //! First, the new replicas are added and start to fetch. When all target replicas are in sync, one of them becomes the leader, and the old
 //! replicas are deleted. Both steps are saved, so a new controller can continue.
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
-use milena_storage::collections::SortedSet;
 
 use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use milena_collections::SortedSet;
 use milena_protocol::{ErrorCode, Uuid};
 use milena_settings::form::list_items;
 use milena_storage::LogConfig;
-use milena_storage::collections::SortedSet;
 
 use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;

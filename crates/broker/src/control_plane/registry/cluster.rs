@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 
 use crate::cluster_state::ClusterState;
 use crate::configs::DynamicSettings;

@@ -1,9 +1,9 @@
 //! [`GroupCoordinator`]: passes requests to the groups that this broker coordinates.
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
-use milena_storage::collections::SortedMap;
 
 use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
 use super::consumer_membership::{self, ConsumerHeartbeat};

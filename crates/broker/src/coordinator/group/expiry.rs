@@ -6,10 +6,10 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use milena_collections::SortedSet;
 use milena_protocol::messages::{
     ConsumerProtocolSubscription, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
-use milena_storage::collections::SortedSet;
 
 use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded};
 use super::context::{Cleanup, GroupContext, GroupTimer};

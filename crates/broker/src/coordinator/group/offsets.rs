@@ -1,8 +1,8 @@
 //! Operations on the committed offsets of a group.
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::classic::MemberInGeneration;
 use super::consumer_protocol::CONSUMER_PROTOCOL_TYPE;

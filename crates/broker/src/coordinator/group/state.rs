@@ -3,8 +3,8 @@
 use std::collections::hash_map::Entry;
 
 use foldhash::HashMap;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::consumer::ConsumerGroup;
 use super::records::GroupRecord;

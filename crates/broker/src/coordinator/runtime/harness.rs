@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Record, RecordBatches, Seal};
-use milena_storage::collections::SortedMap;
 use tokio::time::Instant;
 
 use super::partition_task::Loading;

@@ -6,10 +6,10 @@ use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TransactionCheck;
-use milena_storage::collections::{SortedMap, SortedSet};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Seal};
-use milena_storage::collections::SortedMap;
 use tokio::time::Instant;
 
 use super::shard::{

@@ -4,9 +4,9 @@ use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::messages::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
-use milena_storage::collections::SortedMap;
 
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};

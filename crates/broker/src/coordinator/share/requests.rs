@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::*;
 use milena_protocol::{ErrorCode, Request, Uuid};
-use milena_storage::collections::SortedMap;
 
 use super::records::{
     OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,

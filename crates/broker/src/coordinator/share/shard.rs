@@ -3,8 +3,8 @@
 use std::convert::Infallible;
 use std::ops::Bound;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::{ShareSnapshotValue, ShareUpdateValue};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::records::{
     OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,

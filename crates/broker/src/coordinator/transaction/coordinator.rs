@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_transactions_response::TransactionState;
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedSet;
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 

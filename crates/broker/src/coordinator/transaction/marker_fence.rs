@@ -3,7 +3,7 @@
 //! Below transaction version 2, such a late marker has the epochs of the producer's next transaction, and would end it. Kafka has no
 //! protection against that. Here the sender counts its failed requests, and sends the count in its client id.
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 use parking_lot::Mutex;
 
 const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";

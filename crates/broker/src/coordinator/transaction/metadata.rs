@@ -1,11 +1,11 @@
 //! [`TransactionMetadata`]: the state of one transactional id, and its record in `__transaction_state` (Kafka: `TransactionLog`).
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::transaction_log_value::PartitionsSchema;
 use milena_protocol::messages::{TransactionLogKey, TransactionLogValue};
 use milena_protocol::{DecodeError, Decoder, EncodeError, ErrorCode, Message, RecordKey};
 use milena_storage::TopicPartition;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord, ProducerInstance};

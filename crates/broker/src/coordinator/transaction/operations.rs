@@ -1,9 +1,9 @@
 //! The coordinator's decisions about one transactional id. Each writes at most one record.
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedSet;
 
 use super::metadata::{LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TransactionStatus};
 use super::shard::{TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state};

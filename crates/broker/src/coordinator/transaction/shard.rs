@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::metadata::{NO_TIMEOUT, TransactionMetadata, TransactionRecord, TransactionStatus};

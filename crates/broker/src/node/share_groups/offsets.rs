@@ -1,9 +1,9 @@
 //! What the coordinator of a share group asks of the share coordinators.
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::initialize_share_group_state_request::PartitionData as InitialState;
 use milena_protocol::messages::*;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::persister::StatePersister;
 use crate::coordinator::group::{ShareStateChange, TopicIdPartition, share_state};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
-use milena_storage::collections::SortedMap;
 use tokio::time::{Instant, sleep};
 
 use crate::coordinator::group::TopicIdPartition;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
-use milena_storage::collections::SortedMap;
 use tokio::time::sleep;
 
 use crate::coordinator::runtime::OperationKey;

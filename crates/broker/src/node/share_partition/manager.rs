@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
-use milena_storage::collections::SortedMap;
 use parking_lot::Mutex;
 
 use super::in_flight::ShareSessionId;

@@ -4,8 +4,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
-use milena_storage::collections::{SortedMap, SortedSet};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use milena_collections::SortedSet;
 use milena_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedSet;
 use tokio::time::sleep;
 
 use crate::metadata_cache::{BrokerInfo, TRANSACTION_STATE_TOPIC};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
-use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::{AppendOrigin, TopicPartition};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::{TopicPartition, TransactionCheck};
 use tokio::time::{Instant, sleep};
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use milena_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::{LeaderEpochFileCache, TopicPartition};
 
 /// ListOffsets: the log start offset.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::cluster_state::effective_min_isr;
 

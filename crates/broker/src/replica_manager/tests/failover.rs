@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::messages::ProduceRequest;
 use milena_protocol::records::{RecordBatches, Seal};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::FsyncPolicy;
-use milena_storage::collections::SortedMap;
 use milena_storage::fs::{DiskFaults, MemoryFileSystem};
 use tokio::time::{interval, timeout};
 

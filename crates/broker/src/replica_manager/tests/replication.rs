@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::produce_response::PartitionProduceResponse;
@@ -14,7 +15,6 @@ use milena_protocol::messages::{
 };
 use milena_protocol::records::Seal;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::SortedMap;
 use milena_storage::fs::MemoryFileSystem;
 
 use crate::cluster_state::PartitionRegistration;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::cluster_state::{ClusterState, PartitionRegistration};
 use crate::control_plane::controller::{

@@ -1,7 +1,7 @@
 //! The controller's decisions, without a broker.
 
+use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::SortedMap;
 
 use std::sync::Arc;
 use std::time::Duration;

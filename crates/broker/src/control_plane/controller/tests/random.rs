@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
-use milena_storage::collections::{SortedMap, SortedSet};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

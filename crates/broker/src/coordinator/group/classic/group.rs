@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::GroupMetadataValue;
-use milena_storage::collections::{SortedMap, SortedSet};
 use tokio::time::Instant;
 
 use super::member::{

@@ -2,12 +2,12 @@
 
 use std::iter::repeat;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use milena_protocol::messages::consumer_group_current_member_assignment_value::{
     ConsumerGroupCurrentMemberAssignmentValue, TopicPartitions,
 };
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as RequestedPartitions;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 /// Partitions, each with the member epoch in which the member got it (KIP-1251).
 type AssignmentEpochs = SortedMap<TopicIdPartition, i32>;

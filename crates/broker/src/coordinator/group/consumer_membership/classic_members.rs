@@ -8,13 +8,13 @@ use std::iter::repeat;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use milena_protocol::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol,
 };
 use milena_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
-use milena_storage::collections::SortedMap;
 
 use super::draft::{GroupDraft, RebalanceTimeout, find_protocol, renew_session};
 use super::requests::{GroupRefusal, find_member};

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::AlterShareGroupOffsetsRequestTopic;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use super::draft::GroupDraft;
 use super::requests::{GroupRefusal, group_not_found, is_id_in_use};

@@ -1,9 +1,9 @@
 //! The topics of a consumer group in the cluster: their ids, names and sizes.
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use milena_protocol::messages::consumer_protocol_assignment::{ConsumerProtocolAssignment, TopicPartition};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::cluster_state::ClusterState;
 use crate::coordinator::group::consumer::{ConsumerGroup, ConsumerMember, CurrentAssignment, by_topic};

@@ -1,12 +1,12 @@
 //! [`ShareGroup`]: the state of one share group, and its records in `__consumer_offsets`, in Kafka's own format.
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::share_group_current_member_assignment_value::TopicPartitions;
 use milena_protocol::messages::share_group_state_partition_metadata_value::{TopicInfo, TopicPartitionsInfo};
 use milena_protocol::messages::share_group_target_assignment_member_value::TopicPartition;
 use milena_protocol::messages::*;
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::coordinator::group::consumer::{
     ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, by_topic, of_topic,

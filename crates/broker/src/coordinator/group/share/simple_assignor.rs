@@ -1,8 +1,8 @@
 //! The assignor `simple`. Each partition first gets one member, as with `uniform`. Each member that is left over then joins a
 //! partition with the fewest members.
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
-use milena_storage::collections::{SortedMap, SortedSet};
 
 use crate::configs::ConsumerGroupAssignor;
 use crate::coordinator::group::consumer::{self, PartitionSet, Subscriber};

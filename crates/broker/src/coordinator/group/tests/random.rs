@@ -1,7 +1,7 @@
 //! Random requests, refused writes, stalled followers and changes of the coordinator. The harness compares the state with the
 //! log after every turn. This test checks that all members of a generation get the assignment of the same leader.
 
-use milena_storage::collections::SortedMap;
+use milena_collections::SortedMap;
 
 use super::*;
 

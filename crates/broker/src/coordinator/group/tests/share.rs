@@ -1,7 +1,7 @@
 //! Share groups.
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use milena_storage::collections::SortedMap;
 
 use super::*;
 use crate::coordinator::group::consumer::{PartitionSet, Subscriber};

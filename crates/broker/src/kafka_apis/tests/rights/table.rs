@@ -2,8 +2,8 @@
 
 use std::ops::RangeBounds;
 
+use milena_collections::SortedSet;
 use milena_security::acl::{AclPermission, ResourceType};
-use milena_storage::collections::SortedSet;
 
 use super::*;
 use crate::coordinator::share::StateRequest;

@@ -4,6 +4,7 @@ use crate::replica_manager::replica::*;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::SortedMap;
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -13,7 +14,6 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::TopicPartition;
-use milena_storage::collections::SortedMap;
 
 const TOPIC: Uuid = Uuid([7; 16]);
 const BACKOFF: Duration = Duration::from_millis(5);

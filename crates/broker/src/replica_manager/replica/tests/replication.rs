@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -16,7 +17,6 @@ use milena_protocol::messages::{
 };
 use milena_protocol::records::{BatchBuilder, Seal};
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::collections::{SortedMap, SortedSet};
 use milena_storage::fs::{MemoryFileSystem, SharedFileSystem};
 use milena_storage::{AppendOrigin, Log, LogOptions, StorageError, TopicPartition};
 use rand::rngs::SmallRng;

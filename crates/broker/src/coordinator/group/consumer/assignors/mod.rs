@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use foldhash::HashMap;
+use milena_collections::SortedMap;
 use milena_protocol::Uuid;
-use milena_storage::collections::SortedMap;
 
 use super::current_assignment::PartitionSet;
 use crate::configs::ConsumerGroupAssignor;

@@ -1,7 +1,7 @@
 //! [`SortedMap`] and [`SortedSet`]: `BTreeMap` and `BTreeSet` with a fraction of their machine code.
 //!
-//! A broker has maps of more than a hundred types. A `BTreeMap` compiles to about 45 KB for each, which was a third of the broker. A
-//! `HashMap` is no replacement: responses and the simulation depend on the order of the keys.
+//! Client and broker each have maps of more than a hundred types, and a `BTreeMap` compiles to about 45 KB for each. A `HashMap` is no
+//! replacement: requests, responses and the simulation depend on the order of the keys.
 //!
 //! The methods behave like those of the standard library with the same names. Use the standard types in public APIs and with serde.
 
