@@ -89,20 +89,21 @@ impl<K, V> SortedMap<K, V> {
 
     /// Removes the entries for which `keep` returns false. Visits them in the order of their keys.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
-        self.retain_dyn(&mut keep);
+        self.extract_dyn(&mut |key, value| !keep(key, value));
     }
 
-    fn retain_dyn(&mut self, keep: &mut dyn FnMut(&K, &mut V) -> bool) {
-        let mut at = Position::default();
+    fn extract_dyn(&mut self, is_wanted: &mut dyn FnMut(&K, &mut V) -> bool) -> Vec<(K, V)> {
+        let (mut at, mut extracted) = (Position::default(), Vec::new());
         while at.chunk < self.chunks.len() {
             let (key, value) = &mut self.chunks[at.chunk][at.index];
-            if keep(key, value) {
-                at.index += 1;
+            if is_wanted(key, value) {
+                extracted.push(self.remove_at(at));
             } else {
-                self.remove_at(at);
+                at.index += 1;
             }
             at = self.skip_chunk_end(at);
         }
+        extracted
     }
 
     /// Moves a position after the last entry of a chunk to the start of the next chunk.
@@ -203,6 +204,23 @@ impl<K: Ord, V> SortedMap<K, V> {
     /// The place of a key, to insert a value if it has none.
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
         Entry { found: self.find(&key), map: self, key }
+    }
+
+    /// Removes the entries for which `is_wanted` returns true, and returns them in the order of their keys.
+    pub fn extract(&mut self, mut is_wanted: impl FnMut(&K, &mut V) -> bool) -> Vec<(K, V)> {
+        self.extract_dyn(&mut is_wanted)
+    }
+
+    /// The entries whose keys are in a range, to change the values.
+    pub fn range_mut(&mut self, keys: impl RangeBounds<K>) -> impl Iterator<Item = (&K, &mut V)> {
+        let Iter { front, back, .. } = self.range(keys);
+        let chunks = self.chunks.iter_mut().enumerate().take(back.chunk + 1).skip(front.chunk);
+        let entries = chunks.flat_map(move |(number, chunk)| {
+            let start = if number == front.chunk { front.index } else { 0 };
+            let end = if number == back.chunk { back.index } else { chunk.len() };
+            &mut chunk[start..end]
+        });
+        entries.map(|(key, value)| (&*key, value))
     }
 
     /// The entries whose keys are in a range.
@@ -457,6 +475,11 @@ impl<T: Ord> SortedSet<T> {
         self.0.remove(item).is_some()
     }
 
+    /// Removes the items for which `is_wanted` returns true, and returns them in their order.
+    pub fn extract(&mut self, mut is_wanted: impl FnMut(&T) -> bool) -> Vec<T> {
+        self.0.extract(|item, ()| is_wanted(item)).into_iter().map(|(item, ())| item).collect()
+    }
+
     /// The items in a range.
     pub fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(&self, items: R) -> SetIter<'_, T>
     where
@@ -564,9 +587,12 @@ mod tests {
                 let keys = (bound(&mut random, key), bound(&mut random, end));
                 assert!(map.range(keys).eq(model.range(keys)));
                 assert!(map.range(keys).rev().eq(model.range(keys).rev()));
+                assert!(map.range_mut(keys).eq(model.range_mut(keys)));
             }
             if step % 1_000 == 999 {
                 let keep = |other: &u32, _: &mut i32| !other.is_multiple_of(7) && other.abs_diff(key) > 150;
+                let is_wanted = |other: &u32, _: &mut i32| other.is_multiple_of(11);
+                assert_eq!(map.extract(is_wanted), Vec::from_iter(model.extract_if(.., is_wanted)));
                 map.retain(keep);
                 model.retain(keep);
                 assert!(map.iter_mut().eq(model.iter_mut()));

@@ -1,7 +1,8 @@
 //! [`Coordinators`]: finds the coordinators of groups and transactions (KIP-699).
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+use milena_collections::{SortedMap, SortedSet};
 
 use crate::cluster::NodeId;
 use crate::network::RequestToken;
@@ -33,10 +34,10 @@ enum Lookup {
 /// The known coordinators, and the lookups.
 #[derive(Debug, Default)]
 pub(super) struct Coordinators {
-    lookups: BTreeMap<CoordinatorKey, Lookup>,
+    lookups: SortedMap<CoordinatorKey, Lookup>,
     any_wanted: bool,
     /// The brokers that have named a coordinator that does not work.
-    doubted_sources: BTreeSet<NodeId>,
+    doubted_sources: SortedSet<NodeId>,
 }
 
 impl Coordinators {
@@ -125,7 +126,7 @@ impl Coordinators {
     }
 
     /// Takes the brokers that the next lookups should avoid.
-    pub(super) fn take_doubted_sources(&mut self) -> BTreeSet<NodeId> {
+    pub(super) fn take_doubted_sources(&mut self) -> SortedSet<NodeId> {
         std::mem::take(&mut self.doubted_sources)
     }
 }

@@ -1,9 +1,10 @@
 //! Submitted requests: the client finds the right broker, connects to it, sends the request, and retries.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 
 use super::coordinators::{Coordinators, SUSPICION_INTERVAL};
@@ -43,9 +44,9 @@ pub(super) struct UnsentRequests {
     request_timeout: Duration,
     pub(super) backoff: RetryBackoff,
     /// In the order of submission. The managers limit their number.
-    requests: BTreeMap<RequestToken, SubmittedRequest>,
+    requests: SortedMap<RequestToken, SubmittedRequest>,
     /// The request that each attempt belongs to.
-    attempts: BTreeMap<RequestToken, RequestToken>,
+    attempts: SortedMap<RequestToken, RequestToken>,
     /// At most one for each submitted request.
     ended: VecDeque<Completion>,
     wake_at: Instant,
@@ -58,8 +59,8 @@ impl UnsentRequests {
         Self {
             request_timeout: config.request_timeout,
             backoff: RetryBackoff::new(config.retry_backoff, config.retry_backoff_max, seed),
-            requests: BTreeMap::new(),
-            attempts: BTreeMap::new(),
+            requests: SortedMap::new(),
+            attempts: SortedMap::new(),
             ended: VecDeque::new(),
             wake_at: Instant::FAR_FUTURE,
             waiting: 0,
@@ -150,8 +151,7 @@ impl UnsentRequests {
         }
         let mut requests = std::mem::take(&mut self.requests);
         let is_late = |_: &RequestToken, submitted: &mut SubmittedRequest| now >= submitted.request.deadline;
-        let late: Vec<SubmittedRequest> = requests.extract_if(.., is_late).map(|(_, late)| late).collect();
-        for submitted in late {
+        for (_, submitted) in requests.extract(is_late) {
             self.time_out(submitted, metadata, network, coordinators, now);
         }
         let mut stranded = Vec::new();
@@ -249,7 +249,7 @@ impl UnsentRequests {
         let waits = |token: &RequestToken, submitted: &mut SubmittedRequest| {
             submitted.attempts.is_empty() && is_affected(*token, &submitted.target)
         };
-        for (_, submitted) in self.requests.extract_if(.., waits).collect::<Vec<_>>() {
+        for (_, submitted) in self.requests.extract(waits) {
             self.end(submitted, None, Err(failure.clone()));
         }
     }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use milena_collections::SortedMap;
+
 use super::{FetchBuffer, FetchOutcome, FetchedBatches, StartAt};
 use crate::client::{CallQueue, ClientHandle, Pending, Slot};
 use crate::cluster::TopicPartition;
@@ -26,7 +28,7 @@ pub type PendingOffsets = Pending<Offsets>;
 /// A call that waits for offsets.
 #[derive(Debug)]
 pub(super) struct OffsetsCall {
-    pub(super) starts: BTreeMap<TopicPartition, StartAt>,
+    pub(super) starts: SortedMap<TopicPartition, StartAt>,
     /// Whether a timestamp after the last record gives the end of the log, instead of no offset.
     pub(super) falls_back_to_end: bool,
     pub(super) deadline: Instant,
@@ -56,7 +58,7 @@ impl ConsumerHandle {
     /// error.
     pub fn find_offsets(
         &self,
-        starts: BTreeMap<TopicPartition, StartAt>,
+        starts: SortedMap<TopicPartition, StartAt>,
         deadline: Instant,
     ) -> PendingOffsets {
         self.call(starts, true, deadline)
@@ -70,7 +72,7 @@ impl ConsumerHandle {
 
     fn call(
         &self,
-        starts: BTreeMap<TopicPartition, StartAt>,
+        starts: SortedMap<TopicPartition, StartAt>,
         falls_back_to_end: bool,
         deadline: Instant,
     ) -> PendingOffsets {

@@ -1,10 +1,10 @@
 //! [`Fetcher`]: keeps one Fetch request in flight to each leader of an assigned partition. Kafka:
 //! `FetchRequestManager`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordsError;
@@ -34,9 +34,9 @@ const WAIT_MIN: Duration = Duration::from_millis(2);
 #[derive(Debug)]
 pub(super) struct Fetcher {
     config: Arc<ConsumerConfig>,
-    nodes: BTreeMap<NodeId, NodeFetch>,
+    nodes: SortedMap<NodeId, NodeFetch>,
     /// The broker whose fetch session contains the partition.
-    placed: BTreeMap<TopicPartition, NodeId>,
+    placed: SortedMap<TopicPartition, NodeId>,
     missing_topics: MissingTopics,
     /// When to mark the topics as used again. Otherwise the metadata would drop them.
     touch_topics_at: Instant,
@@ -64,17 +64,17 @@ struct NodeFetch {
     /// When a partition last left the session because its reader was behind.
     reader_behind_at: Option<Instant>,
     /// The partitions of the next fetch that were in no response since their assignment or seek.
-    unreported: BTreeSet<TopicPartition>,
+    unreported: SortedSet<TopicPartition>,
     /// The same for the fetch in flight, if that is incremental.
-    unreported_in_flight: BTreeSet<TopicPartition>,
+    unreported_in_flight: SortedSet<TopicPartition>,
 }
 
 impl Fetcher {
     pub(super) fn new(config: &Arc<ConsumerConfig>) -> Self {
         Self {
             config: Arc::clone(config),
-            nodes: BTreeMap::new(),
-            placed: BTreeMap::new(),
+            nodes: SortedMap::new(),
+            placed: SortedMap::new(),
             missing_topics: MissingTopics::default(),
             touch_topics_at: Instant::ORIGIN,
             name_rack_at: Instant::ORIGIN,
@@ -496,7 +496,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         let (network, now) = (&turn.client.network, turn.now);
         self.nodes.retain(|id, _| !network.is_suspected(*id) && !network.connection_failed(*id, now));
         let mut is_done = true;
-        for (id, node) in &mut self.nodes {
+        for (id, node) in self.nodes.iter_mut() {
             if node.session.is_open() && turn.client.network.ready(*id, now) {
                 let mut request = FetchRequest { replica_id: -1, ..Default::default() };
                 node.session.close(&mut request);

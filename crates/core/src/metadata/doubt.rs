@@ -1,9 +1,9 @@
 //! Which responses may be outdated. The client counts those that contradict the view, until it believes them (metadata_64).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::Uuid;
 
 use crate::cluster::{Cluster, TopicInfo};
@@ -16,7 +16,7 @@ pub(super) struct ResponseTrust {
     /// Changes that are not applied yet, because the response may be outdated.
     pub(super) doubts: Doubts,
     /// The version of the view after the last response of each broker.
-    heard_at: BTreeMap<NodeId, u64>,
+    heard_at: SortedMap<NodeId, u64>,
     /// A broker that may lag behind, until the updater has passed it to the network client.
     pub(super) distrusted: Option<NodeId>,
 }
@@ -41,9 +41,9 @@ impl ResponseTrust {
 #[derive(Debug, Default)]
 pub(super) struct Doubts {
     /// The consecutive responses with an older leader epoch, by topic and partition.
-    pub(super) older_epochs: BTreeMap<(Arc<str>, i32), Doubt>,
+    pub(super) older_epochs: SortedMap<(Arc<str>, i32), Doubt>,
     /// The consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
-    pub(super) unknown_topics: BTreeMap<Arc<str>, Doubt>,
+    pub(super) unknown_topics: SortedMap<Arc<str>, Doubt>,
     pub(super) former_ids: FormerTopicIds,
 }
 
@@ -98,9 +98,9 @@ const RESPONSES_AFTER_REFUSAL: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct FormerTopicIds {
     /// The newest id is the first one.
-    ids: BTreeMap<Arc<str>, Vec<Uuid>>,
+    ids: SortedMap<Arc<str>, Vec<Uuid>>,
     /// The consecutive responses with another id than the known one.
-    responses: BTreeMap<Arc<str>, Doubt>,
+    responses: SortedMap<Arc<str>, Doubt>,
     /// Whether a broker has refused a request for an unknown topic or id, since the last response without doubts.
     has_refusal: bool,
 }

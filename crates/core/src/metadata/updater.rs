@@ -1,9 +1,9 @@
 //! Sends metadata requests (Kafka: `DefaultMetadataUpdater`). A silent broker does not delay a refresh: the updater asks another one.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedSet;
 use milena_protocol::messages::MetadataRequest;
 use milena_protocol::{ApiKey, VersionRange};
 
@@ -43,7 +43,7 @@ pub struct MetadataUpdater {
     /// At most one request for all topics and one for some topics.
     under_way: Vec<UnderWay>,
     /// The nodes whose request has failed since the last success or backoff. The updater prefers the other nodes.
-    failed: BTreeSet<NodeId>,
+    failed: SortedSet<NodeId>,
     /// Since when a refresh has been due without a successful response (KIP-1102).
     due_since: Option<Instant>,
     /// Whether a refresh is due but no connection is ready. The updater then waits for the next event or `wake_at`.
@@ -67,7 +67,7 @@ impl MetadataUpdater {
             rebootstrap: config.rebootstrap,
             rebootstrap_trigger: config.rebootstrap_trigger,
             under_way: Vec::new(),
-            failed: BTreeSet::new(),
+            failed: SortedSet::new(),
             due_since: None,
             blocked: false,
             wake_at: Instant::FAR_FUTURE,

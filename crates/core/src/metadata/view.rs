@@ -1,10 +1,11 @@
 //! The metadata as callers' threads see it, and their requests for topics and refreshes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use event_listener::{Event, EventListener};
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 
@@ -61,7 +62,7 @@ impl AuthenticationFailures {
 /// Requests of callers that the driver has not handled yet.
 #[derive(Debug, Default)]
 pub(super) struct Mailbox {
-    pub(super) topics: BTreeSet<Arc<str>>,
+    pub(super) topics: SortedSet<Arc<str>>,
     pub(super) update: Option<RefreshReason>,
 }
 

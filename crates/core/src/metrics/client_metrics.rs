@@ -1,11 +1,11 @@
 //! [`ClientMetrics`]: the sensors of a client, and their snapshot.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::DerefMut;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_protocol::ApiKey;
 use parking_lot::Mutex;
@@ -36,10 +36,10 @@ pub struct ClientMetrics {
 pub struct Sensors {
     clock: SampleClock,
     client: SensorSet,
-    nodes: BTreeMap<NodeId, Arc<SensorSet>>,
-    topics: BTreeMap<Arc<str>, Arc<SensorSet>>,
+    nodes: SortedMap<NodeId, Arc<SensorSet>>,
+    topics: SortedMap<Arc<str>, Arc<SensorSet>>,
     /// Only partitions with recent records or with a lag, unless `keeps_idle_partitions`.
-    partitions: BTreeMap<TopicPartition, Arc<SensorSet>>,
+    partitions: SortedMap<TopicPartition, Arc<SensorSet>>,
     pub(crate) keeps_idle_partitions: bool,
     /// Describes the client in its telemetry.
     pub(crate) resource: MetricLabels,
@@ -58,9 +58,9 @@ impl ClientMetrics {
         let sensors = Sensors {
             clock: SampleClock::new(config.metrics_sample_window, config.metrics_samples),
             client: SensorSet::default(),
-            nodes: BTreeMap::new(),
-            topics: BTreeMap::new(),
-            partitions: BTreeMap::new(),
+            nodes: SortedMap::new(),
+            topics: SortedMap::new(),
+            partitions: SortedMap::new(),
             keeps_idle_partitions: config.has_debug_metrics,
             resource: MetricLabels::default(),
             polls: PollTimes::default(),

@@ -1,8 +1,8 @@
 //! OffsetCommit and OffsetFetch.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -60,8 +60,8 @@ impl From<i64> for OffsetAndMetadata {
 /// The ids of a request's topics. Empty if a topic has none: the request then uses names.
 #[derive(Debug, Default)]
 pub(crate) struct TopicIds {
-    ids: BTreeMap<Arc<str>, Uuid>,
-    names: BTreeMap<Uuid, Arc<str>>,
+    ids: SortedMap<Arc<str>, Uuid>,
+    names: SortedMap<Uuid, Arc<str>>,
 }
 
 impl TopicIds {
@@ -206,7 +206,7 @@ impl OutboundRequest for FetchOffsets {
 }
 
 /// The coordinator's result for each partition of a group. `None` if there is no committed offset.
-pub(crate) type FetchedOffsets = BTreeMap<TopicPartition, Result<Option<OffsetAndMetadata>, ErrorCode>>;
+pub(crate) type FetchedOffsets = SortedMap<TopicPartition, Result<Option<OffsetAndMetadata>, ErrorCode>>;
 
 /// Reads the partitions of one topic. They have the same fields in all versions, but two types.
 macro_rules! offsets_of_topic {

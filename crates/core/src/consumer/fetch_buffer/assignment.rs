@@ -1,6 +1,8 @@
 //! Changes of the application's partitions: assign, revoke, seek and pause.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+
+use milena_collections::SortedSet;
 
 use super::buffered_partition::{
     BufferedPartition, Ownership, PartitionHealth, PartitionProgress, UnreadRecords,
@@ -30,7 +32,7 @@ impl FetchBuffer {
     }
 
     /// Adds partitions of a group. They are not fetched before [`open`](Self::open).
-    pub(in crate::consumer) fn announce(&self, partitions: &BTreeSet<TopicPartition>) {
+    pub(in crate::consumer) fn announce(&self, partitions: &SortedSet<TopicPartition>) {
         self.with(|state| {
             state.has_been_member = true;
             for partition in partitions {
@@ -40,17 +42,17 @@ impl FetchBuffer {
     }
 
     /// Starts reading announced partitions.
-    pub(in crate::consumer) fn open(&self, partitions: &BTreeSet<TopicPartition>) {
+    pub(in crate::consumer) fn open(&self, partitions: &SortedSet<TopicPartition>) {
         self.with(|state| state.set_ownership(partitions, Ownership::Owned));
     }
 
     /// Returns no more records of these partitions, but keeps their positions for a commit.
-    pub(in crate::consumer) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
+    pub(in crate::consumer) fn revoke(&self, partitions: &SortedSet<TopicPartition>) {
         self.with(|state| state.set_ownership(partitions, Ownership::Revoked));
     }
 
     /// Removes partitions with their records, positions and pauses.
-    pub(in crate::consumer) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
+    pub(in crate::consumer) fn remove(&self, partitions: &SortedSet<TopicPartition>) {
         self.with(|state| state.remove(partitions));
     }
 
@@ -180,7 +182,7 @@ impl BufferState {
         self.partitions.insert(partition, buffered);
     }
 
-    fn set_ownership(&mut self, partitions: &BTreeSet<TopicPartition>, ownership: Ownership) {
+    fn set_ownership(&mut self, partitions: &SortedSet<TopicPartition>, ownership: Ownership) {
         for partition in partitions {
             self.end_lease_of(partition);
             self.drop_queue(partition);
@@ -192,7 +194,7 @@ impl BufferState {
         }
     }
 
-    fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
+    fn remove(&mut self, partitions: &SortedSet<TopicPartition>) {
         self.set_ownership(partitions, Ownership::Revoked);
         for partition in partitions {
             if self

@@ -14,11 +14,12 @@ mod reading;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::Waker;
 
+use milena_collections::{SortedMap, SortedSet};
 use parking_lot::Mutex;
 
 use super::{ConsumerConfig, FetchId, FetchedBatches, ResponseCompactor};
@@ -64,10 +65,10 @@ pub(super) struct FetchBuffer {
 
 #[derive(Debug, Default)]
 struct BufferState {
-    partitions: BTreeMap<TopicPartition, BufferedPartition>,
+    partitions: SortedMap<TopicPartition, BufferedPartition>,
     /// Partitions whose changes the driver has not seen yet.
-    changed: BTreeSet<TopicPartition>,
-    nodes: BTreeMap<NodeId, NodeShare>,
+    changed: SortedSet<TopicPartition>,
+    nodes: SortedMap<NodeId, NodeShare>,
     compactor: ResponseCompactor,
     last_id: FetchId,
     /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
@@ -175,8 +176,8 @@ impl FetchBuffer {
         if state.partitions.len() > CHECKED_PARTITIONS_MAX {
             return;
         }
-        let ready: BTreeSet<&TopicPartition> = state.reader.ready.iter().collect();
-        let mut memory: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let ready: SortedSet<&TopicPartition> = state.reader.ready.iter().collect();
+        let mut memory: SortedMap<NodeId, usize> = SortedMap::new();
         for (partition, buffered) in &state.partitions {
             let mut bytes = 0;
             for received in &buffered.unread.queue {

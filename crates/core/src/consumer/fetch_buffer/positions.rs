@@ -4,8 +4,9 @@
 //! auto.offset.reset=latest or by_duration, the start depends on the time. If the group does not get it, the next member starts later,
 //! and skips the records in between.
 
-use std::collections::BTreeSet;
+use std::ops::Bound;
 
+use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 
 use super::buffered_partition::{BufferedPartition, PartitionProgress, Received};
@@ -98,7 +99,7 @@ impl FetchBuffer {
     }
 
     /// Whether the last poll of the shared reader has returned records of one of these partitions.
-    pub(in crate::consumer) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+    pub(in crate::consumer) fn is_being_handled(&self, partitions: &SortedSet<TopicPartition>) -> bool {
         self.with(|state| {
             state.reader.last_polled.as_ref().is_some_and(|partition| partitions.contains(partition))
         })
@@ -194,14 +195,12 @@ impl FetchBuffer {
     pub(in crate::consumer) fn begin_commit_of_polled(
         &self,
         of: Option<&TopicPartition>,
-        released: &BTreeSet<TopicPartition>,
+        released: &SortedSet<TopicPartition>,
     ) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
         self.with(|state| {
             let covers_polled = !state.stores_offsets && (of.is_some() || !state.is_split);
-            let wanted = match of {
-                Some(partition) => state.partitions.range_mut(partition..=partition),
-                None => state.partitions.range_mut::<TopicPartition, _>(..),
-            };
+            let bound = of.map_or(Bound::Unbounded, Bound::Included);
+            let wanted = state.partitions.range_mut((bound, bound));
             let begin = |(partition, buffered): (&TopicPartition, &mut BufferedPartition)| {
                 let progress = &mut buffered.progress;
                 let position = if covers_polled { progress.position } else { progress.committable() }?;

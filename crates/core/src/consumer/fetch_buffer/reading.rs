@@ -230,7 +230,7 @@ impl BufferState {
             return;
         }
         let mut evicted = Vec::new();
-        for (partition, buffered) in &mut self.partitions {
+        for (partition, buffered) in self.partitions.iter_mut() {
             if let Some(first) = buffered.unread.queue.iter().find_map(Received::batches) {
                 buffered.id = self.last_id.advance();
                 buffered.start = first.resumption();

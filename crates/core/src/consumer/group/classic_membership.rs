@@ -2,11 +2,11 @@
 //!
 //! Kafka: `ConsumerCoordinator`, `AbstractCoordinator`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_collections::SortedSet;
 use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
 use milena_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
@@ -51,7 +51,7 @@ enum ClassicPhase {
     Leading(Instant),
     Syncing(RequestToken),
     /// This assignment has arrived, and is not applied yet.
-    Assigned(BTreeSet<TopicPartition>),
+    Assigned(SortedSet<TopicPartition>),
 }
 
 /// Joins the group, keeps the membership alive, and gives the application its partitions.
@@ -66,7 +66,7 @@ pub(super) struct ClassicMembership {
     /// The name of the assignor that the coordinator has chosen.
     protocol: String,
     /// The last assignment and its generation, for the sticky assignors.
-    last_owned: BTreeSet<TopicPartition>,
+    last_owned: SortedSet<TopicPartition>,
     last_generation: Option<i32>,
     heartbeats: Heartbeats,
     leader: Option<GroupLeader>,
@@ -81,7 +81,7 @@ impl ClassicMembership {
             rejoin: None,
             join_reason: "",
             protocol: String::new(),
-            last_owned: BTreeSet::new(),
+            last_owned: SortedSet::new(),
             last_generation: None,
             heartbeats: Heartbeats::new(config.heartbeat_interval, config.session_timeout),
             leader: None,
@@ -250,7 +250,7 @@ impl ClassicMembership {
 
     fn apply_assignment(&mut self, turn: &mut ConsumerTurn<'_>) {
         let MemberLifecycle { owned, topics, .. } = &mut self.lifecycle;
-        let revoked: BTreeSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
+        let revoked: SortedSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
         let added = self.last_owned.difference(owned.get()).cloned().collect();
         if !revoked.is_empty() {
             self.rejoin = Some("partitions were released for other members");
@@ -480,7 +480,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
 struct GroupLeader {
     assignor: Assignor,
     members: Vec<GroupMember>,
-    topics: BTreeSet<Arc<str>>,
+    topics: SortedSet<Arc<str>>,
     /// Whether the coordinator keeps the old assignment, because a static leader has joined again (KIP-814). The
     /// leader then only watches for changed topics.
     skips_assignment: bool,
@@ -520,7 +520,7 @@ impl GroupLeader {
         if self.skips_assignment {
             return Ok(Vec::new());
         }
-        let assigned: BTreeMap<_, _> = self.assignor.assign(&self.members, &self.assigned_for);
+        let assigned = self.assignor.assign(&self.members, &self.assigned_for);
         let encode = |(member_id, partitions): (String, Vec<_>)| {
             let assignment: Bytes = encode_assignment(&partitions)?;
             Ok(SyncGroupRequestAssignment { member_id, assignment })

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedMap;
 use milena_protocol::messages::OffsetCommitRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -174,8 +175,8 @@ impl CommitManager {
             }
             let recreated = call
                 .offsets
-                .extract_if(.., |partition, (_, id)| is_recreated(partition, *id, &turn.client.metadata));
-            if let Some((partition, _)) = recreated.last() {
+                .extract(|partition, (_, id)| is_recreated(partition, *id, &turn.client.metadata));
+            if let Some((partition, _)) = recreated.into_iter().next_back() {
                 call.recreated = Some(partition);
             }
             offsets.extend(call.offsets.clone());
@@ -223,7 +224,7 @@ impl CommitManager {
     fn complete(
         &mut self,
         mut commit: CommitInFlight,
-        results: &BTreeMap<TopicPartition, ErrorCode>,
+        results: &SortedMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
         // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends the retries.
@@ -245,7 +246,8 @@ impl CommitManager {
             for (partition, (offset, _)) in call.offsets.iter().filter(|(of, _)| error_of(of).is_none()) {
                 turn.state.buffer.confirm_commit(partition, offset.position(), call.last_id);
             }
-            call.complete(call.offsets.keys().find_map(error_of));
+            let error = call.offsets.keys().find_map(error_of);
+            call.complete(error);
         }
         match commit.offsets.keys().find_map(error_of) {
             Some(error) if error.code().is_some() && !error.is_retriable() => {
@@ -372,7 +374,7 @@ impl RequestManager<ConsumerState> for CommitManager {
             return bug!("{:?} is not the commit in flight", completion.token);
         };
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
-            Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
+            Ok(response) => SortedMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {
                 let remedy = if is_temporary(&failure) { Remedy::Retry } else { Remedy::None };
                 let error = Error::from_failure(failure, turn.client.metadata.cluster());
@@ -468,7 +470,7 @@ pub enum CommitMode {
 }
 
 /// Offsets to commit, with the ids of the topics that they were read from. An unknown id is [`Uuid::ZERO`].
-pub(super) type OffsetsToCommit = BTreeMap<TopicPartition, (OffsetAndMetadata, Uuid)>;
+pub(super) type OffsetsToCommit = SortedMap<TopicPartition, (OffsetAndMetadata, Uuid)>;
 
 pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -> OffsetsToCommit {
     let entry =

@@ -3,10 +3,10 @@
 //! The coordinator assigns the partitions. The member sends only heartbeats. Kafka: `ConsumerMembershipManager`,
 //! `ConsumerHeartbeatRequestManager`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use milena_protocol::messages::consumer_group_heartbeat_response::Assignment;
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -280,7 +280,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
 const CALLBACK_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Partitions with the ids of their topics. A topic that was deleted and created again has other partitions.
-type IdentifiedPartitions = BTreeSet<(Uuid, TopicPartition)>;
+type IdentifiedPartitions = SortedSet<(Uuid, TopicPartition)>;
 
 /// The assignment that the coordinator wants, and the one that the member has.
 #[derive(Debug, Default)]
@@ -309,13 +309,13 @@ impl Reconciliation {
         &mut self,
         metadata: &mut Metadata,
         now: Instant,
-    ) -> Option<(BTreeSet<TopicPartition>, BTreeSet<TopicPartition>)> {
+    ) -> Option<(SortedSet<TopicPartition>, SortedSet<TopicPartition>)> {
         if now < self.retry_at || self.compared_in.replace(metadata.version()) == Some(metadata.version()) {
             return None;
         }
         let applied = &self.applied;
         // The metadata may lack a topic for a while. That must not revoke its partitions.
-        let names: BTreeMap<Uuid, &Arc<str>> =
+        let names: SortedMap<Uuid, &Arc<str>> =
             applied.iter().map(|(id, partition)| (*id, &partition.topic)).collect();
         let (mut wanted, mut is_complete) = (IdentifiedPartitions::new(), true);
         for topic in &self.target.as_ref()?.topic_partitions {
@@ -341,7 +341,7 @@ impl Reconciliation {
     }
 
     /// Completes the change in progress, after which the member has `owned`. Returns false if there was none.
-    fn complete(&mut self, owned: &BTreeSet<TopicPartition>, now: Instant) -> bool {
+    fn complete(&mut self, owned: &SortedSet<TopicPartition>, now: Instant) -> bool {
         let Some(mut applied) = self.applying.take() else { return false };
         if applied.len() > owned.len() {
             applied.retain(|(_, partition)| owned.contains(partition));
@@ -353,9 +353,9 @@ impl Reconciliation {
 
     /// Returns the partitions that heartbeats report.
     fn acknowledged(&self) -> Vec<TopicPartitions> {
-        let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
+        let mut topics: SortedMap<Uuid, Vec<i32>> = SortedMap::new();
         // Partitions whose callback runs count, too. Otherwise the coordinator could give them to another member.
-        let held: BTreeSet<_> = self.applied.iter().chain(self.applying.iter().flatten()).collect();
+        let held: SortedSet<_> = self.applied.iter().chain(self.applying.iter().flatten()).collect();
         for (id, partition) in held {
             topics.entry(*id).or_default().push(partition.partition);
         }

@@ -1,10 +1,11 @@
 //! [`GroupChannel`]: the state that the application and the driver of a member share.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{GroupMetadata, TopicSelection};
@@ -117,7 +118,7 @@ pub(super) struct ChannelState {
     /// Whether the callback of the last completed event has returned an error.
     pub(super) has_callback_failed: bool,
     /// Partitions whose `revoked` callback has returned, until they are removed. Later commits leave them out.
-    pub(super) released: BTreeSet<TopicPartition>,
+    pub(super) released: SortedSet<TopicPartition>,
     errors: VecDeque<Error>,
     pub(super) waker: Option<Waker>,
 }
@@ -228,7 +229,7 @@ impl GroupChannel {
     }
 
     /// Whether the application may have unhandled records of these partitions. If so, its next poll wakes the driver.
-    pub(super) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+    pub(super) fn is_being_handled(&self, partitions: &SortedSet<TopicPartition>) -> bool {
         let mut state = self.lock();
         if let Some(readers) = &state.readers {
             return partitions.iter().any(|partition| readers.right(partition) == Some(ReaderRight::Commit));
@@ -254,7 +255,7 @@ impl GroupChannel {
     }
 
     /// Starts reading partitions whose `assigned` callback has returned.
-    pub(super) fn open(&self, partitions: BTreeSet<TopicPartition>) {
+    pub(super) fn open(&self, partitions: SortedSet<TopicPartition>) {
         // The subscription may have changed while the coordinator made this assignment.
         self.hide_unsubscribed();
         self.buffer.open(&partitions);
@@ -262,13 +263,13 @@ impl GroupChannel {
     }
 
     /// Returns no more records of these partitions. Their offsets can still be committed.
-    pub(super) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
+    pub(super) fn revoke(&self, partitions: &SortedSet<TopicPartition>) {
         self.buffer.revoke(partitions);
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Commit));
     }
 
     /// Forgets these partitions with their positions (field_31).
-    pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
+    pub(super) fn remove(&self, partitions: &SortedSet<TopicPartition>) {
         self.buffer.remove(partitions);
         self.lock().released.clear();
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Nothing));
@@ -313,12 +314,12 @@ pub(super) enum ReaderRight {
 #[derive(Debug, Default)]
 pub(super) struct PartitionReaders {
     /// The partitions to read, with the pause before a dropped reader is replaced.
-    assigned: BTreeMap<TopicPartition, Duration>,
+    assigned: SortedMap<TopicPartition, Duration>,
     /// Partitions that need a reader.
-    waiting: BTreeSet<TopicPartition>,
+    waiting: SortedSet<TopicPartition>,
     /// Partitions that need a reader from the given time on.
-    delayed: BTreeSet<(Instant, TopicPartition)>,
-    readers: BTreeMap<TopicPartition, ReaderRight>,
+    delayed: SortedSet<(Instant, TopicPartition)>,
+    readers: SortedMap<TopicPartition, ReaderRight>,
 }
 
 impl PartitionReaders {
@@ -332,7 +333,7 @@ impl PartitionReaders {
     }
 
     /// Ends the reading of partitions. Their readers keep at most `right`.
-    pub(super) fn revoke(&mut self, partitions: &BTreeSet<TopicPartition>, right: ReaderRight) {
+    pub(super) fn revoke(&mut self, partitions: &SortedSet<TopicPartition>, right: ReaderRight) {
         self.delayed.retain(|(_, partition)| !partitions.contains(partition));
         for partition in partitions {
             self.assigned.remove(partition);

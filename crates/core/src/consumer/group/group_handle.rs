@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use milena_collections::SortedSet;
+
 use super::classic_membership::ClassicMembership;
 use super::commit_manager::{CommitCall, CommitManager, OffsetsToCommit, to_commit};
 use super::consumer_membership::ConsumerMembership;
@@ -477,7 +479,7 @@ impl GroupHandle {
             let partition = Some(partition.clone());
             return Err(TransactionFailure { partition, ..TransactionFailure::temporary(text) });
         }
-        let moved: BTreeSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
+        let moved: SortedSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
         positions.extend(buffer.unsaved_starts());
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
         let is_subscribed = state.is_member || state.subscription.selection.is_some();

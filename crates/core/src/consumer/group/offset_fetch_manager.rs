@@ -1,8 +1,9 @@
 //! [`OffsetFetchManager`]: fetches committed offsets. Kafka: a part of `CommitRequestManager`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::OffsetFetchRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -29,7 +30,7 @@ pub(super) struct CommittedCall {
 #[derive(Debug)]
 struct PositionLookup {
     token: RequestToken,
-    partitions: BTreeMap<TopicPartition, FetchId>,
+    partitions: SortedMap<TopicPartition, FetchId>,
     topic_ids: TopicIds,
 }
 
@@ -40,10 +41,10 @@ pub(super) struct OffsetFetchManager {
     new_calls: CallReceiver<CommittedCall>,
     lookup: Option<PositionLookup>,
     /// Partitions that are asked for again after the backoff.
-    failed: BTreeSet<TopicPartition>,
+    failed: SortedSet<TopicPartition>,
     retry: RetrySchedule,
     /// The application's look-ups, each with a request of its own.
-    calls: BTreeMap<RequestToken, CommittedCall>,
+    calls: SortedMap<RequestToken, CommittedCall>,
 }
 
 impl OffsetFetchManager {
@@ -52,9 +53,9 @@ impl OffsetFetchManager {
             config: Arc::clone(config),
             new_calls,
             lookup: None,
-            failed: BTreeSet::new(),
+            failed: SortedSet::new(),
             retry: RetrySchedule::default(),
-            calls: BTreeMap::new(),
+            calls: SortedMap::new(),
         }
     }
 
@@ -66,13 +67,13 @@ impl OffsetFetchManager {
     /// Fetches the committed offsets of all partitions that need one, in one request.
     fn look_up_positions(&mut self, turn: &mut ConsumerTurn<'_>) {
         let ConsumerState { group, subscription, .. } = &mut *turn.state;
-        let due = group.unpositioned.extract_if(.., |partition| !group.committing.contains(partition));
+        let due = group.unpositioned.extract(|partition| !group.committing.contains(partition));
         let with_id = |partition| {
             let known =
                 subscription.get(&partition).filter(|known| known.state == FetchState::AwaitCommitted)?;
             Some((partition, known.id))
         };
-        let partitions: BTreeMap<TopicPartition, FetchId> = due.filter_map(with_id).collect();
+        let partitions: SortedMap<TopicPartition, FetchId> = due.into_iter().filter_map(with_id).collect();
         if partitions.is_empty() {
             return;
         }
@@ -200,7 +201,7 @@ impl RequestManager<ConsumerState> for OffsetFetchManager {
             self.calls.insert(self.submit(request, call.deadline, turn), call);
         }
         if turn.now >= self.retry.next_at {
-            turn.state.group.unpositioned.append(&mut self.failed);
+            turn.state.group.unpositioned.extend(std::mem::take(&mut self.failed));
         }
         if self.lookup.is_none() {
             self.look_up_positions(turn);

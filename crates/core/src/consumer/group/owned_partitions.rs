@@ -1,7 +1,8 @@
 //! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use milena_collections::SortedSet;
 
 use super::group_channel::GroupChannel;
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent};
@@ -28,12 +29,12 @@ enum ChangeStep {
 pub(super) struct OwnedPartitions {
     config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
-    partitions: BTreeSet<TopicPartition>,
+    partitions: SortedSet<TopicPartition>,
     step: Option<ChangeStep>,
     /// The partitions of the current step.
-    changing: BTreeSet<TopicPartition>,
+    changing: SortedSet<TopicPartition>,
     /// The partitions to add after the revocation.
-    to_add: Option<BTreeSet<TopicPartition>>,
+    to_add: Option<SortedSet<TopicPartition>>,
 }
 
 impl OwnedPartitions {
@@ -41,9 +42,9 @@ impl OwnedPartitions {
         Self {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
-            partitions: BTreeSet::new(),
+            partitions: SortedSet::new(),
             step: None,
-            changing: BTreeSet::new(),
+            changing: SortedSet::new(),
             to_add: None,
         }
     }
@@ -60,15 +61,15 @@ impl OwnedPartitions {
         }
     }
 
-    pub(super) fn get(&self) -> &BTreeSet<TopicPartition> {
+    pub(super) fn get(&self) -> &SortedSet<TopicPartition> {
         &self.partitions
     }
 
     /// Applies an assignment: first revokes partitions, if there are any, and then adds the new ones.
     pub(super) fn change(
         &mut self,
-        revoked: BTreeSet<TopicPartition>,
-        added: BTreeSet<TopicPartition>,
+        revoked: SortedSet<TopicPartition>,
+        added: SortedSet<TopicPartition>,
         turn: &mut ConsumerTurn<'_>,
     ) {
         tracing::info!(
@@ -88,14 +89,14 @@ impl OwnedPartitions {
 
     /// Revokes partitions. Polls return no more of their records. The change waits until the application has handled the records
     /// that it has, and until their offsets are committed.
-    pub(super) fn revoke(&mut self, partitions: BTreeSet<TopicPartition>, turn: &mut ConsumerTurn<'_>) {
+    pub(super) fn revoke(&mut self, partitions: SortedSet<TopicPartition>, turn: &mut ConsumerTurn<'_>) {
         self.channel.revoke(&partitions);
         turn.state.group.is_revoking = true;
         self.changing = partitions;
         self.step = Some(ChangeStep::AwaitHandling(turn.now + self.config.max_poll_interval));
     }
 
-    fn add(&mut self, partitions: BTreeSet<TopicPartition>, turn: &ConsumerTurn<'_>) -> ChangeStep {
+    fn add(&mut self, partitions: SortedSet<TopicPartition>, turn: &ConsumerTurn<'_>) -> ChangeStep {
         turn.state.buffer.announce(&partitions);
         self.partitions.extend(partitions.iter().cloned());
         self.changing = partitions;

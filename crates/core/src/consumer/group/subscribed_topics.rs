@@ -1,9 +1,9 @@
 //! [`SubscribedTopics`]: the topics that the application subscribes to.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 
 use super::group_channel::GroupChannel;
@@ -20,7 +20,7 @@ pub(super) struct SubscribedTopics {
     channel: Arc<GroupChannel>,
     selection: Option<TopicSelection>,
     /// The named topics, or the existing ones that a filter matches.
-    names: BTreeSet<Arc<str>>,
+    names: SortedSet<Arc<str>>,
     /// The metadata version that `names` is based on. None until the metadata is new enough for `selection`.
     resolved_for: Option<u64>,
     /// The metadata version when the subscription changed.
@@ -29,7 +29,7 @@ pub(super) struct SubscribedTopics {
     touch_at: Instant,
     missing: MissingTopics,
     /// The topics whose refusal the application knows.
-    refused: BTreeSet<Arc<str>>,
+    refused: SortedSet<Arc<str>>,
 }
 
 impl SubscribedTopics {
@@ -38,16 +38,16 @@ impl SubscribedTopics {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
             selection: None,
-            names: BTreeSet::new(),
+            names: SortedSet::new(),
             resolved_for: None,
             selected_in: 0,
             touch_at: Instant::ORIGIN,
             missing: MissingTopics::default(),
-            refused: BTreeSet::new(),
+            refused: SortedSet::new(),
         }
     }
 
-    pub(super) fn names(&self) -> &BTreeSet<Arc<str>> {
+    pub(super) fn names(&self) -> &SortedSet<Arc<str>> {
         &self.names
     }
 
@@ -108,10 +108,10 @@ impl SubscribedTopics {
         }
     }
 
-    fn resolve(&self, metadata: &Metadata) -> Option<BTreeSet<Arc<str>>> {
+    fn resolve(&self, metadata: &Metadata) -> Option<SortedSet<Arc<str>>> {
         match self.selection.as_ref()? {
             TopicSelection::Names(names) => Some(names.clone()),
-            TopicSelection::BrokerRegex(_) => Some(BTreeSet::new()),
+            TopicSelection::BrokerRegex(_) => Some(SortedSet::new()),
             TopicSelection::Matching(filter) => {
                 // The first response may belong to a request from before the subscription, which lacks most topics.
                 let is_fresh = metadata.version() > self.selected_in + u64::from(metadata.update_requested());

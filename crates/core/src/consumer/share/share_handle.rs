@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::SmallRng;
@@ -37,8 +38,8 @@ impl ShareEngine {
             config: Arc::clone(&config),
             member_id: member_id.clone(),
             buffer: Arc::clone(&buffer),
-            assignment: BTreeSet::new(),
-            changed: BTreeSet::new(),
+            assignment: SortedSet::new(),
+            changed: SortedSet::new(),
         };
         let common = &config.consumer.client;
         let (engine, client) = Self::without_managers(common, MetadataTopics::Wanted, state, seed, now);
@@ -87,7 +88,7 @@ impl ShareHandle {
     /// Replaces the subscription. The next poll joins the group. Without topics, the member leaves it.
     pub fn subscribe(&self, topics: BTreeSet<Arc<str>>) {
         self.change(|buffer| {
-            buffer.topics = Arc::new(topics);
+            buffer.topics = Arc::new(topics.into_iter().collect());
             buffer.enter(if buffer.topics.is_empty() { SharePhase::Idle } else { buffer.phase });
         });
     }

@@ -1,9 +1,9 @@
 //! [`ShareSession`]: the session with one broker, and its requests. Kafka: `ShareSessionHandler`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::share_fetch_response::{LeaderIdAndEpoch, PartitionData};
 use milena_protocol::messages::{
     ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
@@ -40,7 +40,7 @@ pub(super) struct SessionRequest {
     pub(super) overdue_at: Instant,
     pub(super) acknowledgements: Vec<Acknowledgement>,
     /// The partitions that a fetch adds or forgets. None for ShareAcknowledge.
-    pub(super) changes: Option<BTreeSet<PartitionKey>>,
+    pub(super) changes: Option<SortedSet<PartitionKey>>,
 }
 
 /// The last fetch of a session.
@@ -60,11 +60,11 @@ pub(super) struct ShareSession {
     pub(super) lane: NodeLane,
     /// The epoch of the next request, or of the one in flight.
     epoch: i32,
-    wanted: BTreeSet<PartitionKey>,
+    wanted: SortedSet<PartitionKey>,
     /// The partitions that the next fetch must add or forget.
-    changes: BTreeSet<PartitionKey>,
+    changes: SortedSet<PartitionKey>,
     /// The partitions with records that this client still holds.
-    sources: BTreeMap<PartitionKey, Weak<LockSource>>,
+    sources: SortedMap<PartitionKey, Weak<LockSource>>,
     /// The acknowledgements to send, in order.
     pub(super) queue: Vec<Acknowledgement>,
     pub(super) in_flight: Option<SessionRequest>,
@@ -78,9 +78,9 @@ impl ShareSession {
         Self {
             lane: (node, Lane::Share).into(),
             epoch: OPENING,
-            wanted: BTreeSet::new(),
-            changes: BTreeSet::new(),
-            sources: BTreeMap::new(),
+            wanted: SortedSet::new(),
+            changes: SortedSet::new(),
+            sources: SortedMap::new(),
             queue: Vec::new(),
             in_flight: None,
             last_fetch: LastFetch::default(),
@@ -144,7 +144,7 @@ impl ShareSession {
     }
 
     /// Moves to the next epoch after a response. The next fetch repeats the `unconfirmed` changes.
-    pub(super) fn advance(&mut self, unconfirmed: Option<BTreeSet<PartitionKey>>) {
+    pub(super) fn advance(&mut self, unconfirmed: Option<SortedSet<PartitionKey>>) {
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         self.changes.extend(unconfirmed.into_iter().flatten());
     }
@@ -155,7 +155,7 @@ impl ShareSession {
             return Vec::new();
         }
         let is_renewal = self.queue.first().is_some_and(Acknowledgement::is_renewal);
-        let mut taken = BTreeMap::new();
+        let mut taken = SortedMap::new();
         let fits = |next: &&Acknowledgement| {
             let key = next.source.key;
             let before = taken.range((key, i64::MIN)..=(key, next.last)).next_back();
@@ -250,7 +250,7 @@ impl ShareSession {
         &mut self,
         request: ClientRequest,
         acknowledgements: Vec<Acknowledgement>,
-        changes: Option<BTreeSet<PartitionKey>>,
+        changes: Option<SortedSet<PartitionKey>>,
         turn: &mut ShareTurn<'_>,
     ) {
         let overdue_at = turn.now + request.may_wait + OVERDUE_AFTER;
@@ -275,10 +275,10 @@ impl Drop for ShareSession {
 fn batches_of<B>(
     acknowledgements: &[Acknowledgement],
     batch: impl Fn(i64, i64, Vec<i8>) -> B,
-) -> BTreeMap<PartitionKey, Vec<B>> {
+) -> SortedMap<PartitionKey, Vec<B>> {
     let mut sorted: Vec<&Acknowledgement> = acknowledgements.iter().collect();
     sorted.sort_by_key(|one| one.first);
-    let mut batches = BTreeMap::<_, Vec<B>>::new();
+    let mut batches = SortedMap::<_, Vec<B>>::new();
     for one in sorted {
         batches.entry(one.source.key).or_default().push(batch(one.first, one.last, vec![one.kind as i8]));
     }
@@ -288,8 +288,8 @@ fn batches_of<B>(
 fn by_topic_id<T, P>(
     entries: impl IntoIterator<Item = (PartitionKey, T)>,
     partition: impl Fn(i32, T) -> P,
-) -> std::collections::btree_map::IntoIter<Uuid, Vec<P>> {
-    let mut topics = BTreeMap::<_, Vec<P>>::new();
+) -> impl Iterator<Item = (Uuid, Vec<P>)> {
+    let mut topics = SortedMap::<_, Vec<P>>::new();
     for ((topic_id, index), entry) in entries {
         topics.entry(topic_id).or_default().push(partition(index, entry));
     }
@@ -303,7 +303,7 @@ pub(super) struct ShareResponse {
     /// None for ShareAcknowledge.
     pub(super) fetch_throttle_ms: Option<i32>,
     pub(super) lock_timeout_ms: i32,
-    pub(super) partitions: BTreeMap<PartitionKey, PartitionData>,
+    pub(super) partitions: SortedMap<PartitionKey, PartitionData>,
     /// The new leaders.
     pub(super) endpoints: Vec<Node>,
 }
@@ -326,7 +326,7 @@ impl From<ShareFetchResponse> for ShareResponse {
 
 impl From<ShareAcknowledgeResponse> for ShareResponse {
     fn from(response: ShareAcknowledgeResponse) -> Self {
-        let mut partitions = BTreeMap::new();
+        let mut partitions = SortedMap::new();
         for topic in response.responses {
             for data in topic.partitions {
                 let (leader_id, leader_epoch) =

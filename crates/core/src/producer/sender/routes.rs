@@ -1,8 +1,9 @@
 //! The leaders of the active partitions, and how batches and new records avoid former, suspected and slow ones.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+
+use milena_collections::{SortedMap, SortedSet};
 
 use super::{ProducerTurn, Sender, take_out_of_request};
 use crate::cluster::Cluster;
@@ -20,7 +21,7 @@ use crate::work;
 /// The active partitions, grouped by leader.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    pub(super) nodes: BTreeMap<NodeId, NodeQueue>,
+    pub(super) nodes: SortedMap<NodeId, NodeQueue>,
     pub(super) leaderless: Vec<QueueId>,
     /// The snapshot that the routes were computed from. Compared by pointer.
     pub(super) cluster: Option<Arc<Cluster>>,
@@ -72,7 +73,7 @@ impl Routes {
     /// Panics unless each active partition has exactly one route, which leads to its leader.
     pub(super) fn check_invariants(&self, active: &[QueueId], partitions: &Partitions) {
         let with_leader = self.nodes.iter().map(|(node, queue)| (Some(*node), &queue.partitions));
-        let mut unrouted: BTreeSet<QueueId> = active.iter().copied().collect();
+        let mut unrouted: SortedSet<QueueId> = active.iter().copied().collect();
         assert_eq!((unrouted.len(), self.routed), (active.len(), active.len()), "the active partitions");
         for (node, ids) in with_leader.chain([(None, &self.leaderless)]) {
             for id in ids {
@@ -239,7 +240,7 @@ fn may_take_back(partition: &PartitionState, retries: u32) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct SuspectedMemory {
     /// The reason for each partition.
-    partitions: BTreeMap<QueueId, Arc<str>>,
+    partitions: SortedMap<QueueId, Arc<str>>,
     /// The inputs of `partitions`: the version of the routes, and the number of changes of suspicions.
     as_of: (u64, u64),
 }
@@ -274,7 +275,7 @@ impl Sender {
     }
 
     /// The partitions whose records cannot be sent, each with the reason.
-    fn find_suspected(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
+    fn find_suspected(&self, network: &NetworkClient) -> SortedMap<QueueId, Arc<str>> {
         let why = |partition: &PartitionState| match partition.leader {
             Some(leader) if network.is_suspected(leader) => {
                 Some(format!("broker {leader} ({}) does not answer", network.address(leader)))
@@ -301,7 +302,7 @@ const INTERVAL_PER_PARTITION: Duration = Duration::from_micros(50);
 #[derive(Debug, Default)]
 pub(super) struct PartitionerLoad {
     /// The topics whose partitioners currently have weights.
-    topics: BTreeSet<Arc<str>>,
+    topics: SortedSet<Arc<str>>,
     /// The number of changes of suspicions at the last update.
     as_of: u64,
     next_at: Instant,
@@ -324,7 +325,7 @@ impl Sender {
         self.load.as_of = suspicions;
         let Some(cluster) = self.routes.cluster.clone() else { return };
         let lengths = self.queue_lengths(suspects);
-        let mut loaded = BTreeSet::new();
+        let mut loaded = SortedSet::new();
         for (name, lengths) in &lengths {
             let Some(topic) = cluster.topic(name) else { continue };
             let usable = topic.available.iter().filter(|id| {
@@ -353,8 +354,8 @@ impl Sender {
     }
 
     /// The queue lengths of the topics whose partitioner is in use, or of all topics.
-    fn queue_lengths(&self, of_all: bool) -> BTreeMap<Arc<str>, BTreeMap<i32, u64>> {
-        let mut lengths: BTreeMap<Arc<str>, BTreeMap<i32, u64>> = BTreeMap::new();
+    fn queue_lengths(&self, of_all: bool) -> SortedMap<Arc<str>, SortedMap<i32, u64>> {
+        let mut lengths: SortedMap<Arc<str>, SortedMap<i32, u64>> = SortedMap::new();
         let active = self.active.iter().filter_map(|id| self.partitions.expected(*id));
         for partition in active.filter(|partition| of_all || partition.queue.partitioner.is_in_use()) {
             work::count(1);

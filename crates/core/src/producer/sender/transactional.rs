@@ -33,7 +33,7 @@ impl Sender {
                 self.check_addition(id, state, now);
             }
         }
-        for (node, queue) in &mut self.routes.nodes {
+        for (node, queue) in self.routes.nodes.iter_mut() {
             queue.awaits_first_request = state.settings.is_v2 && !state.transaction.leaders.contains(node);
         }
         !has_timed_out && handling != RecordHandling::Discard && now >= state.transaction.held_until

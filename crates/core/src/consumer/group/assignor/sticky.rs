@@ -1,6 +1,8 @@
 //! The sticky assignors for members with the same topics. The sizes differ by at most one, with the minimum number of movements.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
+
+use milena_collections::{SortedMap, SortedSet};
 
 use super::claims::{Claims, RackMatch};
 use super::java_order::iteration_order;
@@ -14,7 +16,7 @@ pub(super) struct StickyAssignment {
     /// The partitions of each member.
     pub(super) assigned: Vec<Vec<TopicPartition>>,
     /// The partitions with a new owner. `None` if they were not determined.
-    transferred: Option<BTreeSet<TopicPartition>>,
+    transferred: Option<SortedSet<TopicPartition>>,
 }
 
 impl StickyAssignment {
@@ -31,11 +33,11 @@ impl StickyAssignment {
     }
 
     /// The partitions that move from one member to another.
-    fn moved_from(&self, members: &[GroupMember]) -> BTreeSet<TopicPartition> {
-        let (mut given_up, mut added) = (BTreeSet::new(), BTreeSet::new());
+    fn moved_from(&self, members: &[GroupMember]) -> SortedSet<TopicPartition> {
+        let (mut given_up, mut added) = (SortedSet::new(), SortedSet::new());
         for (member, assigned) in members.iter().zip(&self.assigned) {
-            let owned: BTreeSet<&TopicPartition> = member.owned.iter().collect();
-            let assigned: BTreeSet<&TopicPartition> = assigned.iter().collect();
+            let owned: SortedSet<&TopicPartition> = member.owned.iter().collect();
+            let assigned: SortedSet<&TopicPartition> = assigned.iter().collect();
             given_up.extend(owned.difference(&assigned).copied());
             added.extend(assigned.difference(&owned).copied());
         }
@@ -47,7 +49,7 @@ pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Stic
     let order = iteration_order(members.iter().map(|member| member.id.as_str()));
     let claims = Claims::new(members, &order, topics);
     let racks = RackMatch::new(members, topics);
-    let wanted: Vec<BTreeSet<_>> = members.iter().map(|member| member.topics.iter().collect()).collect();
+    let wanted: Vec<SortedSet<_>> = members.iter().map(|member| member.topics.iter().collect()).collect();
     if wanted.windows(2).any(|pair| pair[0] != pair[1]) {
         return StickyAssignment::new(sticky_general::assign(members, topics, claims, &racks));
     }
@@ -73,8 +75,8 @@ struct EqualShares<'a> {
     larger_shares: usize,
     assigned: Vec<Vec<TopicPartition>>,
     /// Partitions that a member must release, unless they are assigned to it again.
-    given_up: BTreeMap<TopicPartition, usize>,
-    transferred: BTreeSet<TopicPartition>,
+    given_up: SortedMap<TopicPartition, usize>,
+    transferred: SortedSet<TopicPartition>,
     below_min: Vec<usize>,
     at_min: VecDeque<usize>,
 }
@@ -96,8 +98,8 @@ impl<'a> EqualShares<'a> {
             max_share: total.div_ceil(count),
             larger_shares: total % count,
             assigned: vec![Vec::new(); count],
-            given_up: BTreeMap::new(),
-            transferred: BTreeSet::new(),
+            given_up: SortedMap::new(),
+            transferred: SortedSet::new(),
             below_min: Vec::new(),
             at_min: VecDeque::new(),
         }
@@ -133,7 +135,7 @@ impl<'a> EqualShares<'a> {
     }
 
     fn assign_rest(&mut self) {
-        let assigned: BTreeSet<&TopicPartition> = self.assigned.iter().flatten().collect();
+        let assigned: SortedSet<&TopicPartition> = self.assigned.iter().flatten().collect();
         let mut unassigned: Vec<TopicPartition> =
             self.topics.partitions().filter(|partition| !assigned.contains(partition)).collect();
         let members = self.members;
