@@ -117,15 +117,17 @@ impl HttpClient {
     /// # Errors
     /// See [`get`](Self::get).
     pub fn post_form(&self, fields: &[(&str, &str)], authorization: Option<&Secret>) -> Result<HttpResponse> {
+        let body = Bytes::from_owner(encode_form(fields));
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
+        headers.insert(header::CONTENT_LENGTH, body.len().into());
         if let Some(value) = authorization {
             let Ok(value) = HeaderValue::from_maybe_shared(Bytes::from_owner(value.clone())) else {
                 bail!("the credentials have a control character");
             };
             headers.insert(header::AUTHORIZATION, value);
         }
-        self.send_blocking(Method::POST, headers, Bytes::from_owner(encode_form(fields)))
+        self.send_blocking(Method::POST, headers, body)
     }
 
     /// Uses a new thread, because tokio cannot start a runtime on a thread that runs one.
