@@ -20,7 +20,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How often to check the cluster while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum size of a response.
-const ANSWER_MAX: usize = 64 << 20;
+const RESPONSE_MAX: usize = 64 << 20;
 
 /// These versions are supported by Kafka 4 and the embedded broker.
 const METADATA: i16 = 12;
@@ -84,7 +84,7 @@ impl Wire {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length).context("waiting for an answer")?;
         let length = usize::try_from(i32::from_be_bytes(length)).context("a negative length")?;
-        ensure!(length <= ANSWER_MAX, "an answer of {length} bytes");
+        ensure!(length <= RESPONSE_MAX, "an answer of {length} bytes");
         let mut body = vec![0; length];
         self.stream.read_exact(&mut body).context("reading an answer")?;
         let mut decoder = Decoder::new(Bytes::from(body));
@@ -109,10 +109,10 @@ impl Wire {
 }
 
 impl View {
-    fn of(answer: &MetadataResponse, topic: &str) -> Self {
+    fn of(response: &MetadataResponse, topic: &str) -> Self {
         let brokers =
-            answer.brokers.iter().map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port)));
-        let found = answer.topics.iter().find(|found| found.name.as_deref() == Some(topic));
+            response.brokers.iter().map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port)));
+        let found = response.topics.iter().find(|found| found.name.as_deref() == Some(topic));
         let mut partitions: Vec<_> = found.into_iter().flat_map(|topic| &topic.partitions).collect();
         partitions.sort_by_key(|partition| partition.partition_index);
         let partitions = partitions.into_iter().map(|partition| Partition {
@@ -122,7 +122,7 @@ impl View {
         });
         Self {
             brokers: brokers.collect(),
-            controller: answer.controller_id,
+            controller: response.controller_id,
             partitions: partitions.collect(),
         }
     }
@@ -197,8 +197,8 @@ pub fn create_topic(bootstrap: &str, topic: &str, placement: &Placement) -> Resu
     let name = topic.to_owned();
     let new = CreatableTopic { name, num_partitions, replication_factor, assignments, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![new], timeout_ms: 30_000, ..Default::default() };
-    let answer = controller(bootstrap, topic)?.ask(&request, CREATE_TOPICS)?;
-    let result = answer.topics.first().context("no answer for the topic")?;
+    let response = controller(bootstrap, topic)?.ask(&request, CREATE_TOPICS)?;
+    let result = response.topics.first().context("no answer for the topic")?;
     let why = result.error_message.as_deref().unwrap_or("no reason given");
     ensure!(result.error_code == ErrorCode::NONE, "creating {topic}: {:?}, {why}", result.error_code);
     wait_until_whole(bootstrap, topic, placement.partitions())
@@ -211,8 +211,8 @@ pub fn create_topic(bootstrap: &str, topic: &str, placement: &Placement) -> Resu
 pub fn delete_topic(bootstrap: &str, topic: &str) -> Result<()> {
     let request =
         DeleteTopicsRequest { topic_names: vec![topic.to_owned()], timeout_ms: 30_000, ..Default::default() };
-    let answer = controller(bootstrap, topic)?.ask(&request, DELETE_TOPICS)?;
-    let result = answer.responses.first().context("no answer for the topic")?;
+    let response = controller(bootstrap, topic)?.ask(&request, DELETE_TOPICS)?;
+    let result = response.responses.first().context("no answer for the topic")?;
     ensure!(result.error_code == ErrorCode::NONE, "deleting {topic}: {:?}", result.error_code);
     Ok(())
 }

@@ -76,10 +76,10 @@ fn produce(wire: &mut Wire, records: u64) -> Result<Vec<f64>> {
             ..Default::default()
         };
         let begun = Instant::now();
-        let answer = wire.ask(&request, PRODUCE)?;
+        let response = wire.ask(&request, PRODUCE)?;
         latencies.push(begun.elapsed().as_secs_f64() * 1e3);
-        let answer = answer.responses.first().and_then(|topic| topic.partition_responses.first());
-        let code = answer.context("no answer for the partition")?.error_code;
+        let response = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        let code = response.context("no answer for the partition")?.error_code;
         ensure!(code == ErrorCode::NONE, "a record failed: {code}");
     }
     Ok(latencies)

@@ -197,8 +197,8 @@ impl SimulatedBroker {
     ) -> impl Future<Output = Result<(), ControllerError>> + Send + use<> {
         let controller = self.session.broker.controller.clone();
         async move {
-            let answer = controller.create_topics(vec![topic], false, wait).await.pop();
-            answer.map_or(Ok(()), |answer| answer.map(drop))
+            let response = controller.create_topics(vec![topic], false, wait).await.pop();
+            response.map_or(Ok(()), |response| response.map(drop))
         }
     }
 
@@ -211,8 +211,8 @@ impl SimulatedBroker {
         let controller = self.session.broker.controller.clone();
         async move {
             let topic = TopicSelector::Id(id);
-            let answer = controller.delete_topics(vec![topic], wait).await.pop();
-            answer.map_or(Ok(()), |answer| answer.map(drop))
+            let response = controller.delete_topics(vec![topic], wait).await.pop();
+            response.map_or(Ok(()), |response| response.map(drop))
         }
     }
 

@@ -38,7 +38,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("the metrics are at http://{}/metrics", listener.local_addr()?);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                answer(&stream, &page()).unwrap_or_else(|error| println!("a scrape has failed: {error}"));
+                respond(&stream, &page()).unwrap_or_else(|error| println!("a scrape has failed: {error}"));
             }
         });
     }
@@ -55,7 +55,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// A real service returns the page from a route of its web framework.
-fn answer(mut stream: &TcpStream, page: &str) -> io::Result<()> {
+fn respond(mut stream: &TcpStream, page: &str) -> io::Result<()> {
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     let _end_of_request = BufReader::new(stream).lines().map_while(Result::ok).find(String::is_empty);
     let content_type = Metrics::PROMETHEUS_CONTENT_TYPE;

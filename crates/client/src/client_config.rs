@@ -65,7 +65,7 @@ impl ClientConfig {
         self
     }
 
-    /// How long the client waits for the answer to a request (request.timeout.ms; 30 s).
+    /// How long the client waits for the response to a request (request.timeout.ms; 30 s).
     #[must_use]
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.settings.config.request_timeout = timeout;

@@ -224,7 +224,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             event = wake => event,
             () = timeout => None,
         };
-        // After a pause of the process, timeouts have expired although answers have arrived. Read these answers first, as
+        // After a pause of the process, timeouts have expired although answers have arrived. Read these responses first, as
         // Kafka's client does. Otherwise the engine would suspect all brokers and close their connections.
         // It would also send new records on connections that the brokers have closed meanwhile (unhealthy_64).
         if self.clock.now() >= last_turn_at + LATE {
@@ -391,7 +391,7 @@ mod tests {
         }
     }
 
-    /// An engine that sends a request, and then blocks its thread until the answer has arrived and the timeout has expired.
+    /// An engine that sends a request, and then blocks its thread until the response has arrived and the timeout has expired.
     /// It reports which of them it handles first.
     struct StandsStill {
         clock: Arc<Clock>,
@@ -459,7 +459,7 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let clock = Arc::new(Clock::new());
-        let ((answer, answered), (report, reported)) =
+        let ((response, answered), (report, reported)) =
             (std::sync::mpsc::channel(), std::sync::mpsc::channel());
         let connection = ConnectionId(1);
         let engine = StandsStill {
@@ -489,7 +489,7 @@ mod tests {
         let (mut peer, _) = listener.accept()?;
         peer.read_exact(&mut [0; 8])?;
         peer.write_all(&[0, 0, 0, 4, 0, 0, 0, 1])?;
-        answer.send(())?;
+        response.send(())?;
         assert!(reported.recv()?, "the timeout was handled before the answer");
         Ok(())
     }

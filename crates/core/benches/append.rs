@@ -151,11 +151,11 @@ fn connected(args: &Args) -> (Harness<ProducerEngine>, Arc<ProducerShared>, Arc<
     let mut peer = Peer::new(1);
     peer.cluster.create("t", &vec![1; args.partitions]);
     peer.script(ApiKey::InitProducerId, |request, _| {
-        let answer =
+        let response =
             milena_protocol::messages::InitProducerIdResponse { producer_id: 1, ..Default::default() };
-        request.answer(&answer)
+        request.respond(&response)
     });
-    peer.script(ApiKey::Produce, |request, _| request.answer(&answer(&request.decode()).0));
+    peer.script(ApiKey::Produce, |request, _| request.respond(&respond(&request.decode()).0));
     let (engine, shared) = ProducerEngine::new(config, 1, START);
     let mut harness = Harness::new(engine, peer);
     shared.metadata().want_topic("t");
@@ -244,7 +244,7 @@ fn drive(
     let cpu = thread_cpu();
     let (mut batches, mut requests) = (0, 0);
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    let mut answers: Vec<(ConnectionId, milena_protocol::Frame)> = Vec::new();
+    let mut responses: Vec<(ConnectionId, milena_protocol::Frame)> = Vec::new();
     let (jobs, waiting) = channel::<Box<dyn Job>>();
     let (done, compressed) = channel();
     compress(waiting, done, Arc::clone(shared));
@@ -255,19 +255,19 @@ fn drive(
         engine.poll(now(start));
         while let Some(command) = engine.poll_command() {
             match command {
-                Command::Transmit { connection, frame, .. } => answers.push((connection, frame)),
+                Command::Transmit { connection, frame, .. } => responses.push((connection, frame)),
                 Command::Run(job) => drop(jobs.send(job)),
                 _ => {}
             }
         }
-        if answers.is_empty() {
+        if responses.is_empty() {
             if shared.signal().poll_notified(&mut Context::from_waker(&waker)).is_pending() {
                 let next = engine.next_timeout().map(|at| at - now(start));
                 thread::park_timeout(next.unwrap_or(secs(1)));
             }
             continue;
         }
-        for (connection, frame) in answers.drain(..) {
+        for (connection, frame) in responses.drain(..) {
             let (event, count) = acknowledge(connection, cluster, &frame);
             requests += 1;
             batches += count;
@@ -307,25 +307,25 @@ fn acknowledge(
         return (Event::Received { connection, frame: frame.to_bytes().slice(4..) }, 0);
     }
     let request = ProduceRequest::decode(&mut decoder, head.api_version).expect("a request");
-    let (response, batches) = answer(&request);
+    let (response, batches) = respond(&request);
     let frame =
         encode_response(ApiKey::Produce, head.api_version, head.correlation_id, &response).expect("fits");
     (Event::Received { connection, frame: frame.to_bytes().slice(4..) }, batches)
 }
 
-fn answer(request: &ProduceRequest) -> (ProduceResponse, u64) {
+fn respond(request: &ProduceRequest) -> (ProduceResponse, u64) {
     let mut batches = 0;
     let mut response = ProduceResponse::default();
     for topic in &request.topic_data {
-        let mut answers = TopicProduceResponse { topic_id: topic.topic_id, ..Default::default() };
-        answers.name.clone_from(&topic.name);
+        let mut responses = TopicProduceResponse { topic_id: topic.topic_id, ..Default::default() };
+        responses.name.clone_from(&topic.name);
         for data in &topic.partition_data {
             batches += 1;
-            answers
+            responses
                 .partition_responses
                 .push(PartitionProduceResponse { index: data.index, ..Default::default() });
         }
-        response.responses.push(answers);
+        response.responses.push(responses);
     }
     (response, batches)
 }

@@ -52,7 +52,7 @@ fn lingering(partitions: usize) -> Harness<ProducerEngine> {
     let mut peer = Peer::new(1);
     peer.cluster.create("t", &vec![1; partitions]);
     peer.script(ApiKey::InitProducerId, |request, _| {
-        request.answer(&InitProducerIdResponse { producer_id: 1, ..Default::default() })
+        request.respond(&InitProducerIdResponse { producer_id: 1, ..Default::default() })
     });
     let (engine, shared) = ProducerEngine::new(config, 1, START);
     let mut harness = Harness::new(engine, peer);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
-pub use groups::{CommitAnswer, GroupHistory, SentCommit, Tenure};
+pub use groups::{CommitResponse, GroupHistory, SentCommit, Tenure};
 pub use share_groups::{QueuedRecord, ShareHistory};
 pub use transactions::{OutputRecord, TransactionAttempt, TransactionHistory};
 

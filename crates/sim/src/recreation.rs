@@ -142,12 +142,12 @@ where
     sleep(ms(20)).await;
     let view = sim.registry.watch().borrow().clone();
     let host = view.controller.and_then(|controller| sim.host(controller.id));
-    let (answer, answered) = tokio::sync::oneshot::channel();
+    let (response, answered) = tokio::sync::oneshot::channel();
     let asked = host.and_then(|host| {
         host.spawn(|broker| {
             let done = ask(broker);
             broker.spawn(async move {
-                let _nobody_waits = answer.send(done.await);
+                let _nobody_waits = response.send(done.await);
             })
         })
     });

@@ -123,7 +123,7 @@ fn leader_and_isr(request: &LeaderAndIsrRequest) -> String {
 }
 
 /// Describes the response to such a request.
-pub(crate) fn answer(seen: Seen, frame: &Bytes) -> Option<String> {
+pub(crate) fn respond(seen: Seen, frame: &Bytes) -> Option<String> {
     let mut decoder = Decoder::new(frame.slice(4..));
     decode_response_header(&mut decoder, seen.api, seen.version).ok()?;
     let mut summary = format!("{} answered", seen.api.name());
@@ -133,8 +133,8 @@ pub(crate) fn answer(seen: Seen, frame: &Bytes) -> Option<String> {
     match seen.api {
         ApiKey::Produce => {
             let response = ProduceResponse::decode(&mut decoder, seen.version).ok()?;
-            for answer in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
-                add(answer.index, answer.error_code, format!(", at {}", answer.base_offset));
+            for outcome in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
+                add(outcome.index, outcome.error_code, format!(", at {}", outcome.base_offset));
             }
         }
         ApiKey::Fetch => {
@@ -151,12 +151,12 @@ pub(crate) fn answer(seen: Seen, frame: &Bytes) -> Option<String> {
         ApiKey::AlterPartition => {
             let response = AlterPartitionResponse::decode(&mut decoder, seen.version).ok()?;
             add(-1, response.error_code, String::new());
-            for answer in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            for outcome in response.topics.iter().flat_map(|topic| &topic.partitions) {
                 let now = format!(
                     ", epoch {}, version {}, in sync {:?}",
-                    answer.leader_epoch, answer.partition_epoch, answer.isr
+                    outcome.leader_epoch, outcome.partition_epoch, outcome.isr
                 );
-                add(answer.partition_index, answer.error_code, now);
+                add(outcome.partition_index, outcome.error_code, now);
             }
         }
         api => return group_messages(api)?.1(&mut decoder, seen.version),

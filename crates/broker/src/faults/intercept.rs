@@ -155,10 +155,10 @@ impl InterceptAction {
         Self(Action::Disconnect)
     }
 
-    /// Responds with the result of `answer`, without handling the request. A produce request with acks=0 gets no response.
+    /// Responds with the result of `response`, without handling the request. A produce request with acks=0 gets no response.
     #[must_use]
-    pub fn respond<R: Request>(answer: impl Fn(&R) -> R::Response + Send + Sync + 'static) -> Self {
-        Self(Action::Respond(R::API_KEY, Arc::new(move |body, call| call.respond(body, &answer))))
+    pub fn respond<R: Request>(response: impl Fn(&R) -> R::Response + Send + Sync + 'static) -> Self {
+        Self(Action::Respond(R::API_KEY, Arc::new(move |body, call| call.respond(body, &response))))
     }
 
     /// Handles the request, and passes the response to `change` before sending it.

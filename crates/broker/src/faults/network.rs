@@ -139,7 +139,7 @@ impl FaultyNetwork {
     /// Changes the faults and wakes all connections. When this returns, listeners have stopped or resumed accepting connections.
     fn change<T>(&self, change: impl FnOnce(&mut NetworkState) -> T) -> T {
         let mut state = self.state.lock();
-        let answer = change(&mut state);
+        let response = change(&mut state);
         self.version.fetch_add(1, Ordering::Release);
         let NetworkState { faults, unclosed, unclosed_listeners, listeners, .. } = &mut *state;
         let is_cut = |link, direction| faults.values().any(|fault| fault.cuts(link, direction));
@@ -157,7 +157,7 @@ impl FaultyNetwork {
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
         waiting.into_values().for_each(Waker::wake);
-        answer
+        response
     }
 
     pub(super) fn new_link(&self) -> LinkId {

@@ -96,9 +96,9 @@ async fn add_partitions(
         add.partitions
             .extend(topic.partitions.iter().map(|number| TopicPartition::new(&topic.name, *number)));
     }
-    let answer =
+    let response =
         context.broker.transactions.add_partitions(&transaction.transactional_id, add).await.receive().await;
-    results(&transaction.topics, |topic, partition| match &answer {
+    results(&transaction.topics, |topic, partition| match &response {
         Ok(missing) if missing.contains(&TopicPartition::new(topic, partition)) => {
             ErrorCode::TRANSACTION_ABORTABLE
         }
@@ -120,7 +120,7 @@ fn results(
     })
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &AddPartitionsToTxnRequest, error_code: ErrorCode) -> AddPartitionsToTxnResponse {
     let results_by_topic_v3_and_below = results(&request.v3_and_below_topics, |_, _| error_code);
     AddPartitionsToTxnResponse { error_code, results_by_topic_v3_and_below, ..Default::default() }

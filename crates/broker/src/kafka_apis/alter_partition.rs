@@ -18,14 +18,14 @@ async fn handle(context: &RequestContext, request: AlterPartitionRequest) -> Alt
     let requested: Vec<(Uuid, Vec<i32>)> = request.topics.iter().map(partition_numbers).collect();
     let changes = request.topics.into_iter().flat_map(changes).collect();
     let controller = &context.broker.controller;
-    let answers = match controller.alter_partition(request.broker_id, request.broker_epoch, changes).await {
-        Ok(answers) => answers,
+    let responses = match controller.alter_partition(request.broker_id, request.broker_epoch, changes).await {
+        Ok(responses) => responses,
         Err(error) => return refused(error.code),
     };
-    let mut answers = answers.into_iter();
+    let mut responses = responses.into_iter();
     let topics = requested.into_iter().map(|(topic_id, partition_numbers)| TopicData {
         topic_id,
-        partitions: partition_numbers.into_iter().zip(&mut answers).map(to_response).collect(),
+        partitions: partition_numbers.into_iter().zip(&mut responses).map(to_response).collect(),
     });
     AlterPartitionResponse { topics: topics.collect(), ..Default::default() }
 }
@@ -51,8 +51,10 @@ fn changes(topic: AskedTopic) -> impl Iterator<Item = IsrChange> {
     })
 }
 
-fn to_response((partition_index, answer): (i32, Result<PartitionRegistration, ErrorCode>)) -> PartitionData {
-    match answer {
+fn to_response(
+    (partition_index, response): (i32, Result<PartitionRegistration, ErrorCode>),
+) -> PartitionData {
+    match response {
         Ok(state) => PartitionData {
             partition_index,
             leader_id: state.leader,

@@ -28,9 +28,9 @@ async fn handle(
         let name = topic.name;
         topic.partitions.into_iter().map(move |p| (name.clone(), p.partition_index, p.replicas))
     });
-    let answers = context.broker.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
-    let mut answers = match answers {
-        Ok(answers) => answers.into_iter(),
+    let outcomes = context.broker.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
+    let mut outcomes = match outcomes {
+        Ok(outcomes) => outcomes.into_iter(),
         Err(error) => {
             return AlterPartitionReassignmentsResponse {
                 error_code: error.code,
@@ -41,7 +41,7 @@ async fn handle(
     };
     let responses = requested.into_iter().map(|(name, numbers)| ReassignableTopicResponse {
         name,
-        partitions: numbers.into_iter().zip(&mut answers).map(to_response).collect(),
+        partitions: numbers.into_iter().zip(&mut outcomes).map(to_response).collect(),
     });
     AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: !keeps_factor,
@@ -51,9 +51,9 @@ async fn handle(
 }
 
 fn to_response(
-    (partition_index, answer): (i32, Result<(), ControllerError>),
+    (partition_index, response): (i32, Result<(), ControllerError>),
 ) -> ReassignablePartitionResponse {
-    let (error_code, error_message) = match answer {
+    let (error_code, error_message) = match response {
         Ok(()) => (ErrorCode::NONE, None),
         Err(error) => (error.code, Some(error.message)),
     };

@@ -9,7 +9,7 @@ use milena_security::acl::AclOperation;
 
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
-use crate::coordinator::runtime::PendingAnswer;
+use crate::coordinator::runtime::PendingResponse;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const API: ApiRow = row!(ConsumerGroupDescribeRequest, 0..=1, replies, [rights], error_response);
@@ -19,19 +19,19 @@ async fn handle(
     request: ConsumerGroupDescribeRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for group_id in distinct(request.group_ids, String::clone) {
-        let answer = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
+        let response = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
             Ok(_) => context.broker.groups.describe_consumer_group(group_id.clone()).await,
-            Err(denied) => PendingAnswer::failed(denied.code()),
+            Err(denied) => PendingResponse::failed(denied.code()),
         };
-        answers.push((group_id, answer));
+        responses.push((group_id, response));
     }
     let principal = context.session.principal.clone();
     Ok(context.reply_later(async move {
-        let mut groups = Vec::with_capacity(answers.len());
-        for (group_id, answer) in answers {
-            let mut group = answer.receive().await.unwrap_or_else(|code| failed_group(group_id, code));
+        let mut groups = Vec::with_capacity(responses.len());
+        for (group_id, response) in responses {
+            let mut group = response.receive().await.unwrap_or_else(|code| failed_group(group_id, code));
             if topics_of(&group)
                 .any(|name| rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err())
             {
@@ -61,7 +61,7 @@ fn failed_group(group_id: String, error_code: ErrorCode) -> DescribedGroup {
     DescribedGroup { group_id, error_code, ..Default::default() }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &ConsumerGroupDescribeRequest, code: ErrorCode) -> ConsumerGroupDescribeResponse {
     let groups = each(&request.group_ids, |group_id| failed_group(group_id.clone(), code));
     ConsumerGroupDescribeResponse { groups, ..Default::default() }

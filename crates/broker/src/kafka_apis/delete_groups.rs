@@ -11,7 +11,7 @@ use milena_security::acl::AclOperation;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
-use crate::coordinator::runtime::PendingAnswer;
+use crate::coordinator::runtime::PendingResponse;
 use crate::network::{CloseReason, Reply};
 use crate::node::share_groups::delete_share_group;
 
@@ -22,19 +22,19 @@ async fn handle(
     request: DeleteGroupsRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for group_id in request.groups_names {
-        let answer = match rights.authorize(AclOperation::Delete, Resource::Group(&group_id)) {
+        let response = match rights.authorize(AclOperation::Delete, Resource::Group(&group_id)) {
             Ok(_) => context.broker.groups.delete(group_id.clone()).await,
-            Err(denied) => PendingAnswer::failed(denied.code()),
+            Err(denied) => PendingResponse::failed(denied.code()),
         };
-        answers.push((group_id, answer));
+        responses.push((group_id, response));
     }
     let broker = Arc::clone(&context.broker);
     Ok(context.reply_later(async move {
-        let mut results = Vec::with_capacity(answers.len());
-        for (group_id, answer) in answers {
-            let deleted = match answer.receive().await {
+        let mut results = Vec::with_capacity(responses.len());
+        for (group_id, response) in responses {
+            let deleted = match response.receive().await {
                 Err(ErrorCode::GROUP_ID_NOT_FOUND) => delete_share_group(&broker, &group_id).await,
                 deleted => deleted,
             };
@@ -45,7 +45,7 @@ async fn handle(
     }))
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &DeleteGroupsRequest, code: ErrorCode) -> DeleteGroupsResponse {
     let results = each(&request.groups_names, |group| DeletableGroupResult {
         group_id: group.clone(),

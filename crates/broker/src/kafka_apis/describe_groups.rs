@@ -10,7 +10,7 @@ use milena_security::acl::AclOperation;
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::GroupDescription;
-use crate::coordinator::runtime::PendingAnswer;
+use crate::coordinator::runtime::PendingResponse;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const API: ApiRow = row!(DescribeGroupsRequest, 0..=6, replies, [rights], error_response);
@@ -25,18 +25,18 @@ async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let fails_for_unknown = context.version() >= NOT_FOUND_VERSION;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for group_id in distinct(request.groups, String::clone) {
-        let answer = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
+        let response = match rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
             Ok(_) => context.broker.groups.describe(group_id.clone()).await,
-            Err(denied) => PendingAnswer::failed(denied.code()),
+            Err(denied) => PendingResponse::failed(denied.code()),
         };
-        answers.push((group_id, answer));
+        responses.push((group_id, response));
     }
     Ok(context.reply_later(async move {
-        let mut groups = Vec::with_capacity(answers.len());
-        for (group_id, answer) in answers {
-            let described = described(group_id, answer.receive().await, fails_for_unknown);
+        let mut groups = Vec::with_capacity(responses.len());
+        for (group_id, response) in responses {
+            let described = described(group_id, response.receive().await, fails_for_unknown);
             let is_requested = request.include_authorized_operations && described.error_code.is_ok();
             let authorized_operations =
                 rights.authorized_operations(is_requested, Resource::Group(&described.group_id));
@@ -48,11 +48,11 @@ async fn handle(
 
 fn described(
     group_id: String,
-    answer: Result<Option<GroupDescription>, ErrorCode>,
+    response: Result<Option<GroupDescription>, ErrorCode>,
     fails_for_unknown: bool,
 ) -> DescribedGroup {
     let mut described = DescribedGroup { group_id, ..Default::default() };
-    match answer {
+    match response {
         Ok(Some(group)) => {
             described.group_state = group.state.to_owned();
             described.protocol_type = group.protocol_type;
@@ -79,7 +79,7 @@ fn described(
     described
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &DescribeGroupsRequest, code: ErrorCode) -> DescribeGroupsResponse {
     let groups = each(&request.groups, |group| DescribedGroup {
         group_id: group.clone(),

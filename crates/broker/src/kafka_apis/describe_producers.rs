@@ -60,7 +60,7 @@ fn response(
     DescribeProducersResponse { topics, ..Default::default() }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &DescribeProducersRequest, code: ErrorCode) -> DescribeProducersResponse {
     response(request, |_, _| Err(code))
 }

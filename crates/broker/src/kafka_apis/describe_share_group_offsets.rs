@@ -44,10 +44,10 @@ async fn describe(
     let (broker, group_id) = (&context.broker, &group.group_id);
     broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(group_id))?;
-    let answer = broker
+    let response = broker
         .groups
         .submit_to_share_group(group_id, |context, id| Ok(share_state::initialized_partitions(context, id)));
-    let mut initialized = answer.await.receive().await?;
+    let mut initialized = response.await.receive().await?;
     initialized.retain(|name, _| rights.can_describe_topic(name));
     let mut wanted = if group.topics.is_none() { initialized.clone() } else { SortedMap::new() };
     for topic in group.topics.iter().flatten() {
@@ -80,7 +80,7 @@ async fn describe(
     Ok(topics)
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(
     request: &DescribeShareGroupOffsetsRequest,
     error_code: ErrorCode,

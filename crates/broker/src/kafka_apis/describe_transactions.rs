@@ -51,7 +51,7 @@ fn failed(id: &str, error_code: ErrorCode) -> TransactionState {
     TransactionState { error_code, transactional_id: id.to_owned(), ..Default::default() }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &DescribeTransactionsRequest, code: ErrorCode) -> DescribeTransactionsResponse {
     DescribeTransactionsResponse {
         transaction_states: each(&request.transactional_ids, |id| failed(id, code)),

@@ -44,13 +44,13 @@ async fn handle(
         });
         named.collect()
     });
-    let answers = match context.broker.controller.elect_leaders(kind, partitions).await {
-        Ok(answers) => answers,
+    let responses = match context.broker.controller.elect_leaders(kind, partitions).await {
+        Ok(responses) => responses,
         Err(error) => return refused(error.code),
     };
     let mut topics: SortedMap<String, Vec<PartitionResult>> = SortedMap::new();
-    for ((topic, partition_id), answer) in answers {
-        let (error_code, error_message) = error_fields(&answer);
+    for ((topic, partition_id), response) in responses {
+        let (error_code, error_message) = error_fields(&response);
         topics.entry(topic).or_default().push(PartitionResult { partition_id, error_code, error_message });
     }
     let replica_election_results = topics

@@ -66,18 +66,18 @@ async fn handle(
 ) -> Result<Reply, CloseReason> {
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     let deadline = Instant::now() + wait;
-    Ok(Reply::InTurn(Box::pin(answer(request, context, rights, deadline))))
+    Ok(Reply::InTurn(Box::pin(respond(request, context, rights, deadline))))
 }
 
-async fn answer(
+async fn respond(
     request: FetchRequest,
     context: RequestContext,
     rights: Rights,
     deadline: Instant,
 ) -> Result<(Frame, Option<MemoryReservation>), CloseReason> {
     let refused = |error_code| {
-        let answer = context.reply(FetchResponse { error_code, ..Default::default() })?;
-        Ok((answer, None))
+        let outcome = context.reply(FetchResponse { error_code, ..Default::default() })?;
+        Ok((outcome, None))
     };
     let is_client = *context.session.listener != *context.broker.config.inter_broker_listener();
     if replica_id(&request, &context) >= 0

@@ -126,7 +126,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
     }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse {
     if request.coordinator_keys.is_empty() {
         let (node_id, port) = (NO_LEADER, NO_LEADER);

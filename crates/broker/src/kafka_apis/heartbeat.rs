@@ -19,9 +19,9 @@ async fn handle(context: RequestContext, request: HeartbeatRequest) -> Result<Re
         generation: request.generation_id,
         supports_member_epochs: false,
     };
-    let answer = context.broker.groups.heartbeat(member).await;
+    let response = context.broker.groups.heartbeat(member).await;
     Ok(context.reply_later(async move {
-        let error_code = answer.receive().await.err().unwrap_or(ErrorCode::NONE);
+        let error_code = response.receive().await.err().unwrap_or(ErrorCode::NONE);
         HeartbeatResponse { error_code, ..Default::default() }
     }))
 }

@@ -41,15 +41,15 @@ pub(super) async fn serve(
         }),
         Action::Disconnect => Err(CloseReason("an injected fault".to_owned())),
         Action::Error(code) => (row.error_response)(&mut body, call, code).map(Reply::Now).map_err(failed),
-        Action::Respond(_, answer) => answer(&mut body, call).map(Reply::Now).map_err(failed),
+        Action::Respond(_, respond) => respond(&mut body, call).map(Reply::Now).map_err(failed),
         Action::Change(_, change) => Ok(match (row.serve)(context, body).await? {
-            Reply::Now(answer) => Reply::Now(changed(&change, answer, call)?),
+            Reply::Now(response) => Reply::Now(changed(&change, response, call)?),
             Reply::Later(later) => {
                 Reply::Later(Box::pin(async move { changed(&change, later.await?, call) }))
             }
             Reply::InTurn(later) => Reply::InTurn(Box::pin(async move {
-                let (answer, reservation) = later.await?;
-                Ok((change(&answer, call).map_err(failed)?, reservation))
+                let (response, reservation) = later.await?;
+                Ok((change(&response, call).map_err(failed)?, reservation))
             })),
         }),
     }
@@ -57,10 +57,10 @@ pub(super) async fn serve(
 
 fn changed(
     change: &ChangeResponse,
-    answer: Option<Frame>,
+    response: Option<Frame>,
     call: InterceptedCall,
 ) -> Result<Option<Frame>, CloseReason> {
-    answer.map(|answer| change(&answer, call).map_err(failed)).transpose()
+    response.map(|response| change(&response, call).map_err(failed)).transpose()
 }
 
 fn never() -> Reply {

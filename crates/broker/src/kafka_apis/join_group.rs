@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember};
 
 use super::{ApiRow, RequestContext, row};
-use crate::coordinator::group::{JoinAnswer, JoinGroup, JoinedGeneration};
+use crate::coordinator::group::{JoinGroup, JoinResult, JoinedGeneration};
 use crate::network::{CloseReason, Reply};
 
 pub(super) const API: ApiRow = row!(JoinGroupRequest, 0..=9, replies, [Read on group], error_code);
@@ -17,7 +17,7 @@ pub(super) const API: ApiRow = row!(JoinGroupRequest, 0..=9, replies, [Read on g
 const KNOWN_MEMBER_VERSION: i16 = 4;
 /// From this version, a missing protocol name is null. Earlier versions use an empty string.
 const NULL_PROTOCOL_VERSION: i16 = 7;
-/// From this version, the answer can tell a static leader to keep the assignment (KIP-814).
+/// From this version, the response can tell a static leader to keep the assignment (KIP-814).
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
 async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Reply, CloseReason> {
@@ -39,11 +39,11 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
-    let answer = context.broker.groups.join(join).await;
+    let pending = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
-        match answer.receive().await {
-            Ok(JoinAnswer::Joined(joined)) => response(joined, version),
-            Ok(JoinAnswer::MemberIdRequired(id)) => {
+        match pending.receive().await {
+            Ok(JoinResult::Joined(joined)) => response(joined, version),
+            Ok(JoinResult::MemberIdRequired(id)) => {
                 error_response(ErrorCode::MEMBER_ID_REQUIRED, id, version)
             }
             Err(error) => error_response(error, member_id, version),

@@ -42,7 +42,7 @@ impl LargeRequests {
     /// Handles a request, and later creates its response, on blocking threads.
     pub(super) async fn serve(self, serving: Serving) -> Result<Reply, CloseReason> {
         Ok(match self.drive(serving).await?? {
-            Reply::Now(answer) => Reply::Now(answer),
+            Reply::Now(response) => Reply::Now(response),
             Reply::Later(later) => Reply::Later(Box::pin(async move { self.drive(later).await? })),
             Reply::InTurn(later) => Reply::InTurn(Box::pin(async move { self.drive(later).await? })),
         })

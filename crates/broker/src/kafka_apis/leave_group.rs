@@ -27,9 +27,9 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<R
     } else {
         vec![LeavingMember { member_id: request.member_id, instance_id: None }]
     };
-    let answer = context.broker.groups.leave(request.group_id, members.clone()).await;
+    let response = context.broker.groups.leave(request.group_id, members.clone()).await;
     Ok(context.reply_later(async move {
-        match answer.receive().await {
+        match response.receive().await {
             Ok(left) if names_members => {
                 let members = members.into_iter().zip(left).map(|(member, left)| MemberResponse {
                     member_id: member.member_id,

@@ -48,7 +48,7 @@ fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights)
     let topics = request.topics.iter().map(|topic| {
         let name =
             rights.authorize(AclOperation::Describe, Resource::Topic(&topic.name)).map_err(ErrorCode::from);
-        let answer = |requested: &ListOffsetsPartition| {
+        let response = |requested: &ListOffsetsPartition| {
             let found = name.and_then(|name| {
                 if repeated.contains(&(requested.partition_index, name.name())) {
                     return Err(ErrorCode::INVALID_REQUEST);
@@ -68,7 +68,7 @@ fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights)
                 leader_epoch: if context.version() >= 4 { found.leader_epoch } else { -1 },
             }
         };
-        let partitions = each(&topic.partitions, answer);
+        let partitions = each(&topic.partitions, response);
         ListOffsetsTopicResponse { name: topic.name.clone(), partitions }
     });
     ListOffsetsResponse { topics: topics.collect(), ..Default::default() }

@@ -84,15 +84,15 @@ async fn auto_create(
     if names.is_empty() {
         return refused;
     }
-    let mut answers = create(&context.broker, names).await;
-    answers.retain(|(name, code)| {
+    let mut responses = create(&context.broker, names).await;
+    responses.retain(|(name, code)| {
         if code.is_ok() {
             tracing::info!(topic = name, "created, because a client requested its metadata");
         }
         // Another request has created the topic in the meantime.
         !code.is_ok() && *code != ErrorCode::TOPIC_ALREADY_EXISTS
     });
-    answers.into_iter().chain(refused).collect()
+    responses.into_iter().chain(refused).collect()
 }
 
 /// Answers one request from one snapshot of the metadata cache.
@@ -204,7 +204,7 @@ impl MetadataQuery<'_> {
         let reachable = |id: &i32| {
             self.snapshot.broker(*id).is_some_and(|broker| broker.endpoint(self.listener).is_some())
         };
-        let mut answer = MetadataResponsePartition {
+        let mut response = MetadataResponsePartition {
             error_code: error,
             partition_index: partition.partition,
             leader_id: if error.is_ok() { partition.leader } else { NO_LEADER },
@@ -215,15 +215,15 @@ impl MetadataQuery<'_> {
         };
         // Clients of version 0 fail if they cannot find a broker of the partition in the response.
         if self.version == 0 {
-            answer.replica_nodes.retain(reachable);
-            answer.isr_nodes.retain(reachable);
-            let missing = answer.replica_nodes.len() < partition.replicas.len()
-                || answer.isr_nodes.len() < partition.isr.len();
+            response.replica_nodes.retain(reachable);
+            response.isr_nodes.retain(reachable);
+            let missing = response.replica_nodes.len() < partition.replicas.len()
+                || response.isr_nodes.len() < partition.isr.len();
             if error.is_ok() && missing {
-                answer.error_code = ErrorCode::REPLICA_NOT_AVAILABLE;
+                response.error_code = ErrorCode::REPLICA_NOT_AVAILABLE;
             }
         }
-        answer
+        response
     }
 }
 

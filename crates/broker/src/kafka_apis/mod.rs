@@ -427,11 +427,11 @@ impl RequestContext {
 }
 
 /// Maps each part of a request to a part of the response.
-fn each<T, U>(asked: &[T], answer: impl Fn(&T) -> U) -> Vec<U> {
+fn each<T, U>(asked: &[T], respond: impl Fn(&T) -> U) -> Vec<U> {
     // There are a hundred callers, and a loop compiles to much less code than `collect`.
     let mut parts = Vec::with_capacity(asked.len());
     for part in asked {
-        parts.push(answer(part));
+        parts.push(respond(part));
     }
     parts
 }

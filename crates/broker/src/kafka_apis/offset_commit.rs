@@ -1,6 +1,6 @@
 //! OffsetCommit (key 8), versions 2 to 10.
 //!
-//! Supported: commits of group members and of consumers without a group; topics by name, and by id from version 10. The answer is
+//! Supported: commits of group members and of consumers without a group; topics by name, and by id from version 10. The response is
 //! sent when all in-sync replicas have the offsets. Not supported: `retention_time_ms` of versions 2 to 4. Offsets always expire
 //! after offsets.retention.minutes.
 
@@ -63,9 +63,9 @@ async fn handle(
         generation: request.generation_id_or_member_epoch,
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
-    let answer = context.broker.groups.commit(committer, accepted, None).await;
+    let response = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
-        if let Err(error) = answer.receive().await {
+        if let Err(error) = response.receive().await {
             let error = commit_error(error, version);
             // Kafka reports an error of the whole commit instead of OFFSET_METADATA_TOO_LARGE.
             let of_coordinator = [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE];
@@ -131,7 +131,7 @@ pub(super) fn known_topic(
     snapshot.topic(name).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &OffsetCommitRequest, code: ErrorCode) -> OffsetCommitResponse {
     let topics = each(&request.topics, |topic| OffsetCommitResponseTopic {
         name: topic.name.clone(),

@@ -30,9 +30,9 @@ async fn handle(
     let is_denied = |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
     let denied: SortedSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
     let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
-    let answer = context.broker.groups.delete_offsets(request.group_id, authorized).await;
+    let response = context.broker.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {
-        let allowed = match answer.receive().await {
+        let allowed = match response.receive().await {
             Ok(allowed) => allowed,
             Err(error_code) => return OffsetDeleteResponse { error_code, ..Default::default() },
         };

@@ -16,7 +16,7 @@ use milena_security::acl::AclOperation;
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::FetchedOffsets;
-use crate::coordinator::runtime::PendingAnswer;
+use crate::coordinator::runtime::PendingResponse;
 use crate::metadata_cache::MetadataSnapshot;
 use crate::network::{CloseReason, Reply};
 
@@ -42,7 +42,7 @@ struct RequestedTopic {
 struct GroupFetch {
     /// None for all committed offsets.
     requested: Option<Vec<RequestedTopic>>,
-    answer: PendingAnswer<FetchedOffsets>,
+    response: PendingResponse<FetchedOffsets>,
 }
 
 async fn handle(
@@ -68,7 +68,7 @@ async fn handle(
         return Ok(context.reply_later(async move {
             let mut groups = Vec::with_capacity(fetches.len());
             for (group_id, fetch) in fetches {
-                let (error_code, topics) = match receive(fetch.answer, request.require_stable).await {
+                let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
                     Ok(offsets) => {
                         (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
                     }
@@ -88,7 +88,7 @@ async fn handle(
     let requested = request.topics.map(|topics| topics.into_iter().map(requested).collect());
     let fetch = start_fetch(&context, &rights, request.group_id, None, requested).await;
     Ok(context.reply_later(async move {
-        let (error_code, topics) = match receive(fetch.answer, request.require_stable).await {
+        let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
             Ok(offsets) => {
                 (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
             }
@@ -112,10 +112,10 @@ async fn handle(
 }
 
 async fn receive(
-    answer: PendingAnswer<FetchedOffsets>,
+    response: PendingResponse<FetchedOffsets>,
     require_stable: bool,
 ) -> Result<FetchedOffsets, ErrorCode> {
-    let mut offsets = answer.receive().await?;
+    let mut offsets = response.receive().await?;
     if !require_stable {
         offsets.unstable.clear();
     }
@@ -153,7 +153,7 @@ async fn start_fetch(
     mut requested: Option<Vec<RequestedTopic>>,
 ) -> GroupFetch {
     if let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
-        return GroupFetch { requested, answer: PendingAnswer::failed(denied.code()) };
+        return GroupFetch { requested, response: PendingResponse::failed(denied.code()) };
     }
     for RequestedTopic { topic, .. } in requested.iter_mut().flatten() {
         if let Ok(name) = topic
@@ -168,7 +168,7 @@ async fn start_fetch(
             .filter_map(|requested| Some((requested.topic.clone().ok()?, requested.partitions.clone())));
         known.collect()
     });
-    GroupFetch { requested, answer: context.broker.groups.offsets(group_id, member, topics).await }
+    GroupFetch { requested, response: context.broker.groups.offsets(group_id, member, topics).await }
 }
 
 /// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are left out.
@@ -241,7 +241,7 @@ fn none(partition_index: i32) -> OffsetFetchResponsePartitions {
     }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchResponse {
     if request.groups.is_empty() {
         // The first versions have no error code for the whole request.

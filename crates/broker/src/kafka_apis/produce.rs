@@ -158,10 +158,10 @@ async fn wait_for_replication(
 
 fn fail_partition(response: &mut ProduceResponse, delayed: &DelayedProduce, code: ErrorCode) {
     let topic = response.responses.get_mut(delayed.topic);
-    if let Some(answer) =
+    if let Some(outcome) =
         topic.and_then(|topic| topic.partition_responses.get_mut(delayed.partition_response))
     {
-        *answer = self::to_response(answer.index, Err(&code.into()));
+        *outcome = self::to_response(outcome.index, Err(&code.into()));
     }
 }
 
@@ -176,9 +176,9 @@ fn add_leader_hints(response: &mut ProduceResponse, context: &RequestContext) {
             true => Some(topic.name.as_str().into()),
             false => context.topic_name(topic.topic_id).ok(),
         };
-        for answer in &mut topic.partition_responses {
-            if let Some((leader_id, leader_epoch)) = hints.leader(answer.error_code, name, answer.index) {
-                answer.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+        for outcome in &mut topic.partition_responses {
+            if let Some((leader_id, leader_epoch)) = hints.leader(outcome.error_code, name, outcome.index) {
+                outcome.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
             }
         }
     }
@@ -434,7 +434,7 @@ const ABORTABLE_VERSION: i16 = 11;
 /// The first version of Produce that adds its partitions to the transaction.
 const ADDING_VERSION: i16 = 12;
 
-/// The coordinator's answer for the batches of one request.
+/// The coordinator's response for the batches of one request.
 pub(super) struct TransactionalBatches {
     version: i16,
     producer: ProducerInstance,

@@ -29,7 +29,7 @@ async fn handle(
     match begun {
         Ok(mut begun) => {
             begun.acknowledge(&context, acknowledgements!(request), request.is_renew_ack);
-            Ok(Reply::Later(Box::pin(async move { context.reply(answer(&context, begun).await).map(Some) })))
+            Ok(Reply::Later(Box::pin(async move { context.reply(respond(&context, begun).await).map(Some) })))
         }
         Err(error_code) => {
             context.reply(ShareAcknowledgeResponse { error_code, ..Default::default() }).map(Reply::from)
@@ -37,7 +37,7 @@ async fn handle(
     }
 }
 
-async fn answer(context: &RequestContext, mut request: ShareSessionRequest) -> ShareAcknowledgeResponse {
+async fn respond(context: &RequestContext, mut request: ShareSessionRequest) -> ShareAcknowledgeResponse {
     let results = request.wait_until_saved(context).await;
     let mut hints = LeaderHints::new(context);
     let responses = hints.by_topic(

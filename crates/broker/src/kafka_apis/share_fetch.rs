@@ -41,7 +41,7 @@ async fn handle(
 ) -> Result<Reply, CloseReason> {
     let deadline = Instant::now() + timeout(request.max_wait_ms).min(MAX_WAIT);
     Ok(match begin(&context, &request, rights) {
-        Ok(begun) => Reply::InTurn(Box::pin(answer(context, request, begun, deadline))),
+        Ok(begun) => Reply::InTurn(Box::pin(respond(context, request, begun, deadline))),
         Err(error_code) => {
             let reading = context.session.reading.clone();
             context.reply_later(async move {
@@ -101,7 +101,7 @@ fn begin(
     Ok(begun)
 }
 
-async fn answer(
+async fn respond(
     context: RequestContext,
     request: ShareFetchRequest,
     mut begun: ShareSessionRequest,

@@ -31,11 +31,11 @@ async fn handle(
 async fn describe(context: &RequestContext, id: &str, rights: &Rights) -> Result<DescribedGroup, ErrorCode> {
     context.broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(id))?;
-    let answer = context
+    let response = context
         .broker
         .groups
         .submit_to_share_group(id, |context, id| Ok(share_members::describe(context, id)));
-    let group = answer.await.receive().await?;
+    let group = response.await.receive().await?;
     // Members are assigned only topics to which they subscribe.
     for name in group.members.iter().flat_map(|member| &member.subscribed_topic_names) {
         rights.authorize(AclOperation::Describe, Resource::Topic(name))?;
@@ -47,7 +47,7 @@ fn failed_group(id: &str, error_code: ErrorCode) -> DescribedGroup {
     DescribedGroup { group_id: id.to_owned(), error_code, ..Default::default() }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &ShareGroupDescribeRequest, code: ErrorCode) -> ShareGroupDescribeResponse {
     ShareGroupDescribeResponse {
         groups: each(&request.group_ids, |id| failed_group(id, code)),

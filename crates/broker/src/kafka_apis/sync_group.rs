@@ -26,9 +26,9 @@ async fn handle(context: RequestContext, request: SyncGroupRequest) -> Result<Re
             .map(|given| (given.member_id, given.assignment))
             .collect(),
     };
-    let answer = context.broker.groups.sync(sync).await;
+    let response = context.broker.groups.sync(sync).await;
     Ok(context.reply_later(async move {
-        match answer.receive().await {
+        match response.receive().await {
             Ok(synced) => SyncGroupResponse {
                 protocol_type: synced.protocol_type,
                 protocol_name: synced.protocol,

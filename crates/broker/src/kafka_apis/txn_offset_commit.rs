@@ -121,7 +121,7 @@ fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
     }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &TxnOffsetCommitRequest, error_code: ErrorCode) -> TxnOffsetCommitResponse {
     let topics = each(&request.topics, |topic| TxnOffsetCommitResponseTopic {
         name: topic.name.clone(),

@@ -68,7 +68,7 @@ fn result(marker: &WritableTxnMarker, error_of: impl Fn(&str, i32) -> ErrorCode)
     WritableTxnMarkerResult { producer_id: marker.producer_id, topics }
 }
 
-/// The answer to a request that fails as a whole.
+/// The response to a request that fails as a whole.
 fn error_response(request: &WriteTxnMarkersRequest, code: ErrorCode) -> WriteTxnMarkersResponse {
     WriteTxnMarkersResponse { markers: each(&request.markers, |marker| result(marker, |_, _| code)) }
 }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::connection_quotas::ConnectionSlot;
 use super::login::{Login, response_and_failure, take_secret_frame};
 use super::transport::{ConnectionEnd, ReadHalf, Transport, WriteBatch, WriteHalf, read_until_closed};
-use super::{Answer, CloseReason, ConnectionSession, ListenerContext, Reply, stopped};
+use super::{CloseReason, ConnectionSession, ListenerContext, Reply, ResponseFrame, stopped};
 use crate::faults::FaultyStream;
 use crate::principal::Principal;
 use crate::tasks::{BoxFuture, MemoryReservation};
@@ -373,7 +373,7 @@ impl<'a> Connection<'a> {
         while let Some(QueuedReply { reply, memory }) = queue.recv().await {
             batch.memory.push(memory);
             match reply {
-                Reply::Now(answer) => batch.add(answer),
+                Reply::Now(response) => batch.add(response),
                 Reply::Later(later) => batch.add(later.await?),
                 Reply::InTurn(later) => batch.add_large(later.await?),
             }
@@ -393,9 +393,9 @@ impl<'a> Connection<'a> {
         while batch.bytes < WRITE_BATCH {
             let Ok(QueuedReply { reply, memory }) = queue.try_recv() else { return Ok(()) };
             match reply {
-                Reply::Now(answer) => batch.add(answer),
+                Reply::Now(response) => batch.add(response),
                 Reply::Later(mut later) => match poll_once(&mut later).await {
-                    Some(answer) => batch.add(answer?),
+                    Some(response) => batch.add(response?),
                     None => {
                         self.write(batch, write).await?;
                         batch.add(later.await?);
@@ -466,9 +466,9 @@ fn too_slow(what: &str) -> ConnectionEnd {
     )))
 }
 
-async fn poll_once(later: &mut BoxFuture<'static, Answer>) -> Option<Answer> {
+async fn poll_once(later: &mut BoxFuture<'static, ResponseFrame>) -> Option<ResponseFrame> {
     std::future::poll_fn(|context| match later.as_mut().poll(context) {
-        Poll::Ready(answer) => Poll::Ready(Some(answer)),
+        Poll::Ready(response) => Poll::Ready(Some(response)),
         Poll::Pending => Poll::Ready(None),
     })
     .await

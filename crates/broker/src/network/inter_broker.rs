@@ -297,14 +297,14 @@ impl ResponseTimeout {
     /// Returns the result of `exchange`, or `None` after the timeout.
     pub(crate) async fn wait_for<T>(&mut self, exchange: impl Future<Output = T>) -> Option<T> {
         let sent_at = Instant::now();
-        let answer = timeout(self.0, exchange).await.ok();
-        self.0 = match answer {
+        let response = timeout(self.0, exchange).await.ok();
+        self.0 = match response {
             Some(_) => {
                 (sent_at.elapsed() * EXCHANGE_FACTOR).clamp(MIN_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT)
             }
             None => (self.0 * 2).min(MAX_RESPONSE_TIMEOUT),
         };
-        answer
+        response
     }
 }
 

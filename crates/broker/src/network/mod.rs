@@ -44,7 +44,7 @@ pub(crate) use peer_log::PeerLog;
 pub(crate) use session::ConnectionSession;
 
 /// The response to a request. `None` for a produce request with acks=0.
-pub(crate) type Answer = Result<Option<Frame>, CloseReason>;
+pub(crate) type ResponseFrame = Result<Option<Frame>, CloseReason>;
 
 /// The result of a request after everything is done that must happen before the next request of the connection.
 pub(crate) enum Reply {
@@ -52,15 +52,15 @@ pub(crate) enum Reply {
     Now(Option<Frame>),
     /// The response comes later. The future may wait for time and events, but not for another request of the connection. It is polled when
     /// all previous responses are written.
-    Later(BoxFuture<'static, Answer>),
+    Later(BoxFuture<'static, ResponseFrame>),
     /// Like `Later`, for a large response. The future reserves memory that is freed when the response is written. It starts only when all
     /// previous responses are written, so that a client that does not read them occupies no memory.
     InTurn(BoxFuture<'static, Result<(Frame, Option<MemoryReservation>), CloseReason>>),
 }
 
 impl From<Frame> for Reply {
-    fn from(answer: Frame) -> Self {
-        Self::Now(Some(answer))
+    fn from(response: Frame) -> Self {
+        Self::Now(Some(response))
     }
 }
 

@@ -24,7 +24,7 @@ use crate::tasks::{BoxFuture, ClientMemory, TaskGate};
 /// Responds with the correlation id: to odd ones at once, to even ones after `release` is notified. −1 closes the connection.
 struct Echo {
     release: Arc<Notify>,
-    answer_padding: usize,
+    response_padding: usize,
     handled: Arc<AtomicUsize>,
 }
 
@@ -37,17 +37,17 @@ impl RequestHandler for Echo {
         let head = decode_request_head(&mut Decoder::new(frame)).unwrap();
         let id = head.correlation_id;
         self.handled.fetch_add(1, Ordering::Relaxed);
-        let api_keys = vec![Default::default(); self.answer_padding];
+        let api_keys = vec![Default::default(); self.response_padding];
         let response = ApiVersionsResponse { api_keys, ..Default::default() };
-        let answer = encode_response(ApiKey::ApiVersions, 0, id, &response).unwrap();
+        let outcome = encode_response(ApiKey::ApiVersions, 0, id, &response).unwrap();
         let release = self.release.clone();
         Box::pin(async move {
             match id {
                 -1 => Err(CloseReason("asked for".to_owned())),
-                id if id % 2 == 1 => Ok(Reply::Now(Some(answer))),
+                id if id % 2 == 1 => Ok(Reply::Now(Some(outcome))),
                 _ => Ok(Reply::Later(Box::pin(async move {
                     release.notified().await;
-                    Ok(Some(answer))
+                    Ok(Some(outcome))
                 }))),
             }
         })
@@ -81,10 +81,10 @@ async fn serve_with(
     )
 }
 
-async fn serve(config: SocketConfig, answer_padding: usize) -> Server {
+async fn serve(config: SocketConfig, response_padding: usize) -> Server {
     let release = Arc::new(Notify::new());
     let handled = Arc::new(AtomicUsize::new(0));
-    let echo = Echo { release: release.clone(), answer_padding, handled: handled.clone() };
+    let echo = Echo { release: release.clone(), response_padding, handled: handled.clone() };
     let (sockets, address) = serve_with(config, Arc::new(echo)).await;
     Server { sockets, address, release, handled }
 }
@@ -94,7 +94,7 @@ fn request(id: i32) -> Bytes {
 }
 
 /// Reads a response and returns its correlation id. `None` at the end of the stream.
-async fn answer(stream: &mut TcpStream) -> Option<i32> {
+async fn next_response(stream: &mut TcpStream) -> Option<i32> {
     let length = stream.read_i32().await.ok()?;
     let mut body = vec![0; length as usize];
     stream.read_exact(&mut body).await.ok()?;
@@ -113,12 +113,12 @@ async fn pipelined_requests_are_answered_in_order() {
     stream.write_all(&pipelined).await.unwrap();
     // The responses to 3 and 5 are ready first, but must wait for 2.
     server.release.notify_one();
-    assert_eq!(answer(&mut stream).await, Some(2));
-    assert_eq!(answer(&mut stream).await, Some(3));
-    assert_eq!(answer(&mut stream).await, Some(5));
+    assert_eq!(next_response(&mut stream).await, Some(2));
+    assert_eq!(next_response(&mut stream).await, Some(3));
+    assert_eq!(next_response(&mut stream).await, Some(5));
     server.release.notify_one();
-    assert_eq!(answer(&mut stream).await, Some(4));
-    assert_eq!(answer(&mut stream).await, Some(7));
+    assert_eq!(next_response(&mut stream).await, Some(4));
+    assert_eq!(next_response(&mut stream).await, Some(7));
 }
 
 #[tokio::test]
@@ -127,9 +127,9 @@ async fn requests_before_a_half_close_are_answered() {
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(&[request(1), request(3)].concat()).await.unwrap();
     stream.shutdown().await.unwrap();
-    assert_eq!(answer(&mut stream).await, Some(1));
-    assert_eq!(answer(&mut stream).await, Some(3));
-    assert_eq!(answer(&mut stream).await, None);
+    assert_eq!(next_response(&mut stream).await, Some(1));
+    assert_eq!(next_response(&mut stream).await, Some(3));
+    assert_eq!(next_response(&mut stream).await, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -143,10 +143,10 @@ async fn only_an_idle_connection_is_closed() {
 
     let mut waiting = TcpStream::connect(server.address).await.unwrap();
     waiting.write_all(&request(2)).await.unwrap();
-    let early = tokio::time::timeout(Duration::from_secs(3_000), answer(&mut waiting)).await;
+    let early = tokio::time::timeout(Duration::from_secs(3_000), next_response(&mut waiting)).await;
     assert!(early.is_err(), "the connection is still open without a response");
     server.release.notify_one();
-    assert_eq!(answer(&mut waiting).await, Some(2));
+    assert_eq!(next_response(&mut waiting).await, Some(2));
     assert!(is_closed(&mut waiting).await, "the connection is idle now");
 }
 
@@ -166,7 +166,7 @@ async fn bad_input_34_full_listener_closes_the_oldest_idle_client() {
     let connect = async || TcpStream::connect(server.address).await.unwrap();
     let ask = async |stream: &mut TcpStream| {
         let sent = stream.write_all(&request(1)).await;
-        if sent.is_err() { None } else { answer(stream).await }
+        if sent.is_err() { None } else { next_response(stream).await }
     };
     let mut waits = connect().await;
     waits.write_all(&request(2)).await.unwrap();
@@ -187,7 +187,7 @@ async fn bad_input_34_full_listener_closes_the_oldest_idle_client() {
     assert_eq!((ask(&mut third).await, ask(&mut second).await), (Some(1), Some(1)));
     assert!(is_closed(&mut talks).await);
     server.release.notify_one();
-    assert_eq!(answer(&mut waits).await, Some(2));
+    assert_eq!(next_response(&mut waits).await, Some(2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -197,7 +197,7 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let brokers = SocketServer::bind(&loopback, &Host::alone(1), false).await.unwrap();
     let (for_clients, for_brokers) = (clients.address, brokers.address);
     let (release, handled) = (Arc::default(), Arc::default());
-    let handler: Arc<dyn RequestHandler> = Arc::new(Echo { release, answer_padding: 0, handled });
+    let handler: Arc<dyn RequestHandler> = Arc::new(Echo { release, response_padding: 0, handled });
     let gate = TaskGate::new(tokio::runtime::Handle::current());
     let config = SocketConfig { max_connections: 1, ..Default::default() };
     let _sockets = SocketServer::start(
@@ -212,14 +212,14 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     // The first client is never idle, because its second request is not answered.
     let mut client = TcpStream::connect(for_clients).await.unwrap();
     client.write_all(&[request(1), request(2)].concat()).await.unwrap();
-    assert_eq!(answer(&mut client).await, Some(1));
+    assert_eq!(next_response(&mut client).await, Some(1));
     let mut one_too_many = TcpStream::connect(for_clients).await.unwrap();
     one_too_many.write_all(&request(1)).await.unwrap();
-    let waited = tokio::time::timeout(10 * MIN_IDLE, answer(&mut one_too_many)).await;
+    let waited = tokio::time::timeout(10 * MIN_IDLE, next_response(&mut one_too_many)).await;
     assert!(waited.is_err(), "the connection is neither served nor closed");
     let mut broker = TcpStream::connect(for_brokers).await.unwrap();
     broker.write_all(&request(3)).await.unwrap();
-    assert_eq!(answer(&mut broker).await, Some(3));
+    assert_eq!(next_response(&mut broker).await, Some(3));
 }
 
 #[tokio::test]
@@ -254,11 +254,11 @@ async fn requests_before_an_invalid_one_are_answered() {
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     let pipelined: Vec<u8> = [1, 2, 3, -1, 5].into_iter().flat_map(|id| request(id).to_vec()).collect();
     stream.write_all(&pipelined).await.unwrap();
-    assert_eq!(answer(&mut stream).await, Some(1));
+    assert_eq!(next_response(&mut stream).await, Some(1));
     server.release.notify_one();
-    assert_eq!(answer(&mut stream).await, Some(2));
-    assert_eq!(answer(&mut stream).await, Some(3));
-    assert_eq!(answer(&mut stream).await, None);
+    assert_eq!(next_response(&mut stream).await, Some(2));
+    assert_eq!(next_response(&mut stream).await, Some(3));
+    assert_eq!(next_response(&mut stream).await, None);
 }
 
 #[tokio::test]
@@ -266,10 +266,10 @@ async fn shutdown_answers_pending_requests_but_drop_does_not() {
     let server = serve(SocketConfig::default(), 0).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(&[request(1), request(2)].concat()).await.unwrap();
-    assert_eq!(answer(&mut stream).await, Some(1));
+    assert_eq!(next_response(&mut stream).await, Some(1));
     let stopping = tokio::spawn(server.sockets.shutdown(Duration::from_secs(20)));
     server.release.notify_one();
-    assert_eq!(answer(&mut stream).await, Some(2));
+    assert_eq!(next_response(&mut stream).await, Some(2));
     assert!(is_closed(&mut stream).await);
     stopping.await.unwrap();
     assert!(TcpStream::connect(server.address).await.is_err());
@@ -277,7 +277,7 @@ async fn shutdown_answers_pending_requests_but_drop_does_not() {
     let server = serve(SocketConfig::default(), 0).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(&[request(1), request(2)].concat()).await.unwrap();
-    assert_eq!(answer(&mut stream).await, Some(1));
+    assert_eq!(next_response(&mut stream).await, Some(1));
     drop(server);
     assert!(is_closed(&mut stream).await);
 }
@@ -297,7 +297,7 @@ async fn bad_input_34_waiting_requests_count_as_pipelined_bytes() {
     stream.write_all(&request(2).repeat(10)).await.unwrap();
     for answered in 1..=10 {
         server.release.notify_one();
-        assert_eq!(answer(&mut stream).await, Some(2));
+        assert_eq!(next_response(&mut stream).await, Some(2));
         assert!(server.handled.load(Ordering::Relaxed) <= answered + 2);
     }
 }
@@ -321,12 +321,12 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
         let sent = bytes.clone();
         others.push(tokio::spawn(async move {
             other.write_all(&sent).await.unwrap();
-            answer(&mut other).await
+            next_response(&mut other).await
         }));
     }
     let mut small = connect().await;
     small.write_all(&request(3)).await.unwrap();
-    assert_eq!(answer(&mut small).await, Some(3), "small requests need no reserved memory");
+    assert_eq!(next_response(&mut small).await, Some(3), "small requests need no reserved memory");
     // The first client sends nothing more, so it is closed. The others get the memory one after the other.
     assert!(is_closed(&mut first).await);
     assert!(first.write_all(rest).await.is_err() || is_closed(&mut first).await);
@@ -339,7 +339,7 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
     let server = serve(config, 0).await;
     let mut alone = TcpStream::connect(server.address).await.unwrap();
     alone.write_all(&[&bytes[..], &bytes].concat()).await.unwrap();
-    assert_eq!((answer(&mut alone).await, answer(&mut alone).await), (Some(1), Some(1)));
+    assert_eq!((next_response(&mut alone).await, next_response(&mut alone).await), (Some(1), Some(1)));
 }
 
 #[tokio::test]
@@ -353,15 +353,15 @@ async fn bad_input_34_large_waiting_request_keeps_common_memory() {
     let mut waiting = TcpStream::connect(server.address).await.unwrap();
     server.release.notify_one();
     waiting.write_all(&large_request(2).repeat(2)).await.unwrap();
-    assert_eq!(answer(&mut waiting).await, Some(2));
+    assert_eq!(next_response(&mut waiting).await, Some(2));
     while server.handled.load(Ordering::Relaxed) < 2 {
         tokio::task::yield_now().await;
     }
     let mut other = TcpStream::connect(server.address).await.unwrap();
     other.write_all(&large_request(1)).await.unwrap();
-    assert_eq!(answer(&mut other).await, Some(1));
+    assert_eq!(next_response(&mut other).await, Some(1));
     server.release.notify_one();
-    assert_eq!(answer(&mut waiting).await, None, "the other request needed its memory");
+    assert_eq!(next_response(&mut waiting).await, None, "the other request needed its memory");
 }
 
 /// Passes all frames to the test, without responses.
@@ -411,7 +411,7 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
         let started = Instant::now();
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(&large_request(1)).await.unwrap();
-        (answer(&mut stream).await, started.elapsed())
+        (next_response(&mut stream).await, started.elapsed())
     };
     let mut stopped = Vec::new();
     for _ in 0..10 {
@@ -428,8 +428,8 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
     for _ in 0..30 {
         modest.push(begin_request(&server, MB).await);
     }
-    let (answer, waited) = ask().await;
-    assert_eq!(answer, Some(1));
+    let (response, waited) = ask().await;
+    assert_eq!(response, Some(1));
     assert!(
         (RESERVATION_GRACE_PERIOD..=RESERVATION_GRACE_PERIOD + 7 * STALL_TIMEOUT).contains(&waited),
         "{waited:?}"
@@ -461,8 +461,8 @@ impl RequestHandler for Large {
                 // Each key is 6 bytes long.
                 let api_keys = vec![Default::default(); padding / 6];
                 let response = ApiVersionsResponse { api_keys, ..Default::default() };
-                let answer = encode_response(ApiKey::ApiVersions, 0, id, &response).unwrap();
-                Ok((answer, Some(reservation)))
+                let outcome = encode_response(ApiKey::ApiVersions, 0, id, &response).unwrap();
+                Ok((outcome, Some(reservation)))
             })))
         })
     }
@@ -500,20 +500,20 @@ async fn bad_input_34_unread_responses_give_way_to_other_clients() {
     }
     let started = Instant::now();
     let mut small = ask(&[5, 7]).await;
-    assert_eq!((answer(&mut small).await, answer(&mut small).await), (Some(5), Some(7)));
+    assert_eq!((next_response(&mut small).await, next_response(&mut small).await), (Some(5), Some(7)));
     assert_eq!((started.elapsed(), large_ones.load(Ordering::Relaxed)), (Duration::ZERO, 1));
 
     let mut honest = ask(&[6, 8]).await;
-    assert_eq!(answer(&mut honest).await, Some(6));
+    assert_eq!(next_response(&mut honest).await, Some(6));
     let waited = started.elapsed();
     assert!(
         (RESERVATION_GRACE_PERIOD..=RESERVATION_GRACE_PERIOD + 5 * STALL_TIMEOUT).contains(&waited),
         "{waited:?}"
     );
-    assert_eq!(answer(&mut honest).await, Some(8));
+    assert_eq!(next_response(&mut honest).await, Some(8));
     assert_eq!(large_ones.load(Ordering::Relaxed), 7, "each other client got one large response");
-    assert_eq!(answer(&mut unread).await, None, "the rest of the responses was dropped");
+    assert_eq!(next_response(&mut unread).await, None, "the rest of the responses was dropped");
     for mut other in others {
-        assert_eq!((answer(&mut other).await, answer(&mut other).await), (Some(3), None));
+        assert_eq!((next_response(&mut other).await, next_response(&mut other).await), (Some(3), None));
     }
 }

@@ -119,9 +119,9 @@ impl WriteBatch {
         self.add(Some(frame));
     }
 
-    pub(super) fn add(&mut self, answer: Option<Frame>) {
+    pub(super) fn add(&mut self, response: Option<Frame>) {
         self.responses += 1;
-        if let Some(frame) = answer {
+        if let Some(frame) = response {
             self.bytes += frame.len();
             self.chunks.extend(frame.into_chunks());
         }

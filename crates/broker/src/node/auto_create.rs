@@ -31,7 +31,7 @@ pub(super) async fn create_with(
         return names.into_iter().zip(create_on_this_broker(broker, topics).await).collect();
     }
     match create_on_controller(broker, topics).await {
-        Ok(answers) => answers,
+        Ok(responses) => responses,
         Err(error) => {
             tracing::warn!(%error, "cannot send CreateTopics to the controller: the client tries again");
             // A retriable error: there may be a controller when the client tries again.

@@ -29,14 +29,14 @@ pub(crate) async fn start_controlled_shutdown(broker: &BrokerContext) {
         }
         let asked = tokio::select! {
             biased;
-            answer = timeout(REQUEST_TIMEOUT, ask(broker)) => answer,
+            response = timeout(REQUEST_TIMEOUT, ask(broker)) => response,
             () = wait_for_new_controller(broker) => Ok(Err(io::Error::other("another controller was elected"))),
         };
         let reason = match asked {
-            Ok(Ok(answer)) if !answer.error_code.is_ok() => answer.error_code.to_string(),
-            Ok(Ok(answer)) if answer.remaining_partitions.is_empty() => return,
-            Ok(Ok(answer)) => {
-                format!("{} partitions have no other leader", answer.remaining_partitions.len())
+            Ok(Ok(response)) if !response.error_code.is_ok() => response.error_code.to_string(),
+            Ok(Ok(response)) if response.remaining_partitions.is_empty() => return,
+            Ok(Ok(response)) => {
+                format!("{} partitions have no other leader", response.remaining_partitions.len())
             }
             Ok(Err(error)) => error.to_string(),
             Err(_) => ErrorCode::REQUEST_TIMED_OUT.to_string(),

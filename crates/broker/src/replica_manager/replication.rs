@@ -184,7 +184,7 @@ impl FetcherTask {
             let exchange = await_response(self.leader, &mut self.response_timeout, exchange);
             tokio::select! {
                 biased;
-                answer = exchange => self = match self.answered(answer).await {
+                response = exchange => self = match self.answered(response).await {
                     Some(task) => task,
                     None => return,
                 },
@@ -209,25 +209,25 @@ impl FetcherTask {
     }
 
     /// Applies a response, on a blocking thread unless it is a short copy into the page cache.
-    async fn answered(mut self, answer: Option<FetcherResponse>) -> Option<Self> {
-        if answer.is_none() {
+    async fn answered(mut self, response: Option<FetcherResponse>) -> Option<Self> {
+        if response.is_none() {
             self.connection = None;
         }
-        if answer.as_ref().is_some_and(|answer| self.may_wait(answer)) {
+        if response.as_ref().is_some_and(|response| self.may_wait(response)) {
             let handled = blocking(move || {
-                self.handle(answer);
+                self.handle(response);
                 self
             });
             return handled.await.ok();
         }
         let disk_writes = self.deps.replica_manager.disk_writes.clone();
-        disk_writes.measure(|| self.handle(answer));
+        disk_writes.measure(|| self.handle(response));
         Some(self)
     }
 
-    fn may_wait(&self, answer: &FetcherResponse) -> bool {
+    fn may_wait(&self, outcome: &FetcherResponse) -> bool {
         // ListOffsets may lead to a truncation.
-        let FetcherResponse::Fetch(response) = answer else { return true };
+        let FetcherResponse::Fetch(response) = outcome else { return true };
         let manager = &self.deps.replica_manager;
         let now_ms = manager.clock.now_ms();
         !manager.disk_writes.is_fast()
@@ -245,10 +245,10 @@ impl FetcherTask {
             })
     }
 
-    fn handle(&mut self, answer: Option<FetcherResponse>) {
+    fn handle(&mut self, outcome: Option<FetcherResponse>) {
         let now = self.deps.replica_manager.now();
         let mut logs = LocalLogs(&self.deps.replica_manager);
-        match answer {
+        match outcome {
             Some(FetcherResponse::Fetch(response)) => {
                 self.fetcher.handle_fetch_response(response, &mut logs, now);
             }
@@ -424,24 +424,24 @@ impl AlterPartitionManager {
     fn answered(&self, changes: Vec<AlterPartitionItem>, response: &AlterPartitionResponse) -> bool {
         let now = self.deps.replica_manager.now();
         let mut retry = false;
-        let mut answers = HashMap::new();
+        let mut responses = HashMap::new();
         for topic in &response.topics {
-            answers.extend(topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)));
+            responses.extend(topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)));
         }
         for change in changes {
             let name = &change.partition;
             let partition =
                 self.deps.replica_manager.partition_of(&name.topic, change.topic_id, name.partition);
             let Ok(partition) = partition else { continue };
-            let result = match answers.get(&(change.topic_id, name.partition)) {
+            let result = match responses.get(&(change.topic_id, name.partition)) {
                 _ if !response.error_code.is_ok() => AlterPartitionResult::Failed(response.error_code),
                 None => AlterPartitionResult::Failed(ErrorCode::UNKNOWN_SERVER_ERROR),
-                Some(answer) if answer.error_code.is_ok() => AlterPartitionResult::Altered {
-                    leader_epoch: answer.leader_epoch,
-                    partition_epoch: answer.partition_epoch,
-                    isr: answer.isr.clone(),
+                Some(outcome) if outcome.error_code.is_ok() => AlterPartitionResult::Altered {
+                    leader_epoch: outcome.leader_epoch,
+                    partition_epoch: outcome.partition_epoch,
+                    isr: outcome.isr.clone(),
                 },
-                Some(answer) => AlterPartitionResult::Failed(answer.error_code),
+                Some(outcome) => AlterPartitionResult::Failed(outcome.error_code),
             };
             tracing::debug!(partition = %name, ?result, "response to AlterPartition");
             retry |= matches!(result, AlterPartitionResult::Failed(_));

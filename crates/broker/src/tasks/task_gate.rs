@@ -145,10 +145,10 @@ mod tests {
     async fn paused_task_continues() {
         let gate = TaskGate::new(Handle::current());
         let (requests, mut inbox) = unbounded_channel::<u32>();
-        let (answers, mut answered) = unbounded_channel();
+        let (responses, mut answered) = unbounded_channel();
         let task = gate.spawn(async move {
             while let Some(request) = inbox.recv().await {
-                answers.send(request).unwrap();
+                responses.send(request).unwrap();
             }
         });
         requests.send(1).unwrap();

@@ -183,11 +183,11 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
     assert_eq!(client.read_all("t", 0, 0).await.len(), 20);
     assert_eq!(client.fetch("large", 0, 0).await.records.unwrap().len(), large.len());
     for mut one in silent {
-        let mut answers = 0;
+        let mut responses = 0;
         while one.receive_frame().await.is_some() {
-            answers += 1;
+            responses += 1;
         }
-        assert!(answers < 100, "the connection was not closed");
+        assert!(responses < 100, "the connection was not closed");
     }
     assert_eq!(client.fetch("t", 0, 0).await.records.unwrap().len(), healthy);
 }

@@ -8,7 +8,7 @@ use milena_protocol::messages::{DeleteTopicState, DeleteTopicsRequest, FetchRequ
 use crate::support::{Client, batch, fetch_request, values};
 
 /// The result for a partition: its index, error and records.
-type Answer = (i32, ErrorCode, Vec<(i64, String)>);
+type PartitionResult = (i32, ErrorCode, Vec<(i64, String)>);
 
 struct Consumer {
     client: Client,
@@ -18,7 +18,7 @@ struct Consumer {
 
 impl Consumer {
     /// Fetches with the session. `named` has the changed partitions of topic `t`, with their offsets.
-    async fn fetch(&mut self, named: &[(i32, i64)], max_wait_ms: i32) -> Vec<Answer> {
+    async fn fetch(&mut self, named: &[(i32, i64)], max_wait_ms: i32) -> Vec<PartitionResult> {
         let mut request = FetchRequest {
             session_id: self.session_id,
             session_epoch: self.session_epoch,
@@ -42,7 +42,7 @@ impl Consumer {
     }
 }
 
-fn records(partition: i32, offset: i64, value: &str) -> Answer {
+fn records(partition: i32, offset: i64, value: &str) -> PartitionResult {
     (partition, ErrorCode::NONE, vec![(offset, value.to_owned())])
 }
 
@@ -63,8 +63,8 @@ async fn session_fetches_partitions_that_requests_do_not_name() {
     assert_eq!(consumer.fetch(&[], 30_000).await, [records(1, 0, "a")]);
     assert_eq!(consumer.fetch(&[(1, 1)], 0).await, []);
 
-    let (answers, _) = tokio::join!(consumer.fetch(&[], 30_000), other.produce("t", 2, batch(&["b"])));
-    assert_eq!(answers, [records(2, 0, "b")]);
+    let (responses, _) = tokio::join!(consumer.fetch(&[], 30_000), other.produce("t", 2, batch(&["b"])));
+    assert_eq!(responses, [records(2, 0, "b")]);
     assert_eq!(consumer.fetch(&[(2, 1)], 0).await, []);
 }
 

@@ -36,9 +36,9 @@ async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
         assert_eq!(*cluster_id.get_or_insert(broker.cluster_id()), broker.cluster_id());
         for number in 0..20 {
             let value = format!("round {round}, record {number}");
-            let answer = client.produce("t", 0, batch(&[&value])).await;
-            assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, expected.len() as i64));
-            expected.push((answer.base_offset, value));
+            let response = client.produce("t", 0, batch(&[&value])).await;
+            assert_eq!((response.error_code, response.base_offset), (ErrorCode::NONE, expected.len() as i64));
+            expected.push((response.base_offset, value));
         }
         assert_eq!(client.read_all("t", 0, 0).await, expected);
         if round % 2 == 0 {
@@ -93,10 +93,10 @@ async fn restarted_broker_has_the_same_port_and_topics() {
 
     let broker = Broker::start(config_on(dir.path(), port)).await.unwrap();
     assert_eq!(broker.address().port(), port);
-    let answer =
+    let response =
         Client::to(&broker).await.call(12, &MetadataRequest { topics: None, ..Default::default() }).await;
-    assert_eq!(answer.topics.len(), 1);
-    assert_eq!((answer.topics[0].topic_id, answer.topics[0].partitions.len()), (id, 3));
+    assert_eq!(response.topics.len(), 1);
+    assert_eq!((response.topics[0].topic_id, response.topics[0].partitions.len()), (id, 3));
 }
 
 #[tokio::test]

@@ -39,9 +39,9 @@ async fn all_versions_of_produce_and_fetch_work() {
             request.topic_data[0].topic_id = topic_id;
         }
         let response = client.call(version, &request).await;
-        let answer = &response.responses[0].partition_responses[0];
-        assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, expected.len() as i64));
-        expected.push((answer.base_offset, value));
+        let outcome = &response.responses[0].partition_responses[0];
+        assert_eq!((outcome.error_code, outcome.base_offset), (ErrorCode::NONE, expected.len() as i64));
+        expected.push((outcome.base_offset, value));
     }
     for version in 4..=18 {
         let mut request = fetch_request("t", 0, 0, 0);
@@ -51,10 +51,10 @@ async fn all_versions_of_produce_and_fetch_work() {
         }
         let response = client.call(version, &request).await;
         assert_eq!((response.error_code, response.session_id), (ErrorCode::NONE, 0));
-        let answer = &response.responses[0].partitions[0];
-        assert_eq!(answer.error_code, ErrorCode::NONE);
-        assert_eq!(answer.high_watermark, expected.len() as i64);
-        assert_eq!(values(answer.records.clone().unwrap()), expected, "version {version}");
+        let outcome = &response.responses[0].partitions[0];
+        assert_eq!(outcome.error_code, ErrorCode::NONE);
+        assert_eq!(outcome.high_watermark, expected.len() as i64);
+        assert_eq!(values(outcome.records.clone().unwrap()), expected, "version {version}");
     }
 }
 
@@ -68,8 +68,8 @@ async fn compressed_batches_are_stored_unchanged() {
     let mut offset = 0;
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         let sent = Bytes::from(builder.compress(codec, None, Vec::new()).unwrap().seal(Seal::default()));
-        let answer = client.produce("t", 0, sent.clone()).await;
-        assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, offset));
+        let outcome = client.produce("t", 0, sent.clone()).await;
+        assert_eq!((outcome.error_code, outcome.base_offset), (ErrorCode::NONE, offset));
         let fetched = client.fetch("t", 0, offset).await.records.unwrap();
         // The broker changes only the base offset and the leader epoch.
         assert_eq!(fetched[16..], sent[16..], "{codec:?}");
@@ -79,8 +79,8 @@ async fn compressed_batches_are_stored_unchanged() {
     let zstd =
         Bytes::from(builder.compress(Compression::Zstd, None, Vec::new()).unwrap().seal(Seal::default()));
     let response = client.call(6, &produce_request("t", 0, zstd, -1)).await;
-    let answer = &response.responses[0].partition_responses[0];
-    assert_eq!(answer.error_code, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
+    let outcome = &response.responses[0].partition_responses[0];
+    assert_eq!(outcome.error_code, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
 }
 
 #[tokio::test]
@@ -115,9 +115,9 @@ async fn invalid_batches_get_the_same_errors_as_in_kafka() {
         ("transaction", sealed(&["a"], transactional), ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
     ];
     for (what, records, expected) in cases {
-        let answer = client.produce("t", 0, records).await;
-        assert_eq!((answer.error_code, answer.base_offset), (expected, -1), "{what}");
-        assert!(answer.error_message.is_some(), "{what}");
+        let outcome = client.produce("t", 0, records).await;
+        assert_eq!((outcome.error_code, outcome.base_offset), (expected, -1), "{what}");
+        assert!(outcome.error_message.is_some(), "{what}");
     }
     for (topic, partition, expected) in [
         ("t", 2, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -153,8 +153,8 @@ async fn acks_0_closes_the_connection_after_an_error() {
 #[tokio::test]
 async fn replication_71_min_isr_is_at_most_the_replica_count() {
     let (_dir, _broker, mut client) = broker_with_topic(&[("min.insync.replicas", "2")]).await;
-    let answer = client.produce("t", 0, batch(&["a"])).await;
-    assert_eq!(answer.error_code, ErrorCode::NONE);
+    let response = client.produce("t", 0, batch(&["a"])).await;
+    assert_eq!(response.error_code, ErrorCode::NONE);
     assert_eq!(client.read_all("t", 0, 0).await, [(0, "a".to_owned())]);
 }
 
@@ -168,8 +168,8 @@ async fn replication_29_sequences_are_checked_per_producer() {
     let id = client.call(4, &request).await.producer_id;
     assert!(id >= 0);
     for sequence in 0..7 {
-        let answer = client.produce("t", 0, idempotent(&["a"], id, 3, sequence)).await;
-        assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, i64::from(sequence)));
+        let response = client.produce("t", 0, idempotent(&["a"], id, 3, sequence)).await;
+        assert_eq!((response.error_code, response.base_offset), (ErrorCode::NONE, i64::from(sequence)));
     }
     let checks = async |client: &mut Client| {
         // The last five batches are known. They are acknowledged again with their original offsets.
@@ -204,12 +204,12 @@ async fn log_append_time_is_the_time_of_the_broker() {
     let mut builder = BatchBuilder::new(Vec::new());
     builder.append(1_000, None, Some(b"a"), &[]);
     let before = now_ms();
-    let answer = client.produce("t", 0, builder.seal(Seal::default()).into()).await;
-    assert!(answer.log_append_time_ms >= before, "{answer:?}");
+    let response = client.produce("t", 0, builder.seal(Seal::default()).into()).await;
+    assert!(response.log_append_time_ms >= before, "{response:?}");
     let fetched = client.fetch("t", 0, 0).await.records.unwrap();
     let batch = RecordBatches::new(fetched).next().unwrap().unwrap();
     batch.check_crc().unwrap();
-    assert_eq!(batch.header().max_timestamp, answer.log_append_time_ms);
+    assert_eq!(batch.header().max_timestamp, response.log_append_time_ms);
 }
 
 #[tokio::test]
@@ -252,23 +252,23 @@ async fn fetch_returns_the_same_errors_as_kafka() {
 
     let mut request = fetch_request("t", 0, 0, 0);
     request.topics[0].partitions[0].current_leader_epoch = 5;
-    let answer = client.call(12, &request).await;
-    assert_eq!(answer.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_LEADER_EPOCH);
+    let response = client.call(12, &request).await;
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_LEADER_EPOCH);
     request.topics[0].partitions[0].current_leader_epoch = -1;
     request.topics[0].topic_id = milena_protocol::Uuid([9; 16]);
     request.topics[0].topic = String::new();
-    let answer = client.call(13, &request).await;
-    assert_eq!(answer.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+    let response = client.call(13, &request).await;
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
 
     // An unknown fetch session, and an unknown follower.
     let mut request = fetch_request("t", 0, 0, 0);
     (request.session_id, request.session_epoch) = (77, 5);
-    let answer = client.call(12, &request).await;
-    assert_eq!(answer.error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+    let response = client.call(12, &request).await;
+    assert_eq!(response.error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     let mut request = fetch_request("t", 0, 0, 0);
     request.replica_id = 2;
-    let answer = client.call(12, &request).await;
-    assert_eq!(answer.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let response = client.call(12, &request).await;
+    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -281,16 +281,16 @@ async fn broker_without_a_replica_returns_the_leader() {
     let mut client = Client::connect(others.unwrap().0.parse().unwrap()).await;
 
     let produced = client.call(12, &produce_request("t", 0, batch(&["a"]), 1)).await;
-    let answer = &produced.responses[0].partition_responses[0];
-    assert_eq!(answer.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((answer.current_leader.leader_id, produced.node_endpoints[0].node_id), (leader, leader));
+    let response = &produced.responses[0].partition_responses[0];
+    assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!((response.current_leader.leader_id, produced.node_endpoints[0].node_id), (leader, leader));
     let topic_id = client.metadata(&["t"]).await.topics[0].topic_id;
     let mut request = fetch_request("t", 0, 0, 0);
     (request.topics[0].topic, request.topics[0].topic_id) = (String::new(), topic_id);
     let fetched = client.call(17, &request).await;
-    let answer = &fetched.responses[0].partitions[0];
-    assert_eq!(answer.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((answer.current_leader.leader_id, fetched.node_endpoints[0].node_id), (leader, leader));
+    let response = &fetched.responses[0].partitions[0];
+    assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!((response.current_leader.leader_id, fetched.node_endpoints[0].node_id), (leader, leader));
     assert_eq!(client.fetch("t", 0, 0).await.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(client.list_offset("t", 0, -1).await.0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(client.fetch("t", 1, 0).await.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -331,8 +331,8 @@ async fn fetch_without_records_ends_after_max_wait_ms() {
     let started = std::time::Instant::now();
     let response = client.call(12, &fetch_request("t", 0, 0, 50)).await;
     assert!(started.elapsed() >= Duration::from_millis(50));
-    let answer = &response.responses[0].partitions[0];
-    assert_eq!((answer.error_code, answer.records.clone()), (ErrorCode::NONE, Some(Bytes::new())));
+    let outcome = &response.responses[0].partitions[0];
+    assert_eq!((outcome.error_code, outcome.records.clone()), (ErrorCode::NONE, Some(Bytes::new())));
 }
 
 #[tokio::test]

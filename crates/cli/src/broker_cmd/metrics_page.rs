@@ -89,7 +89,7 @@ impl MetricsPage {
                             }
                         }
                         let is_scrape = Arc::default();
-                        let scrape = answer(stream, access.clone(), Arc::clone(&is_scrape), ask.clone());
+                        let scrape = respond(stream, access.clone(), Arc::clone(&is_scrape), ask.clone());
                         oldest_first.push_back((connections.spawn(timeout(SCRAPE_TIMEOUT, scrape)), is_scrape));
                     }
                     Err(_) => sleep(ACCEPT_BACKOFF).await,
@@ -111,7 +111,7 @@ impl MetricsPage {
     }
 }
 
-async fn answer(
+async fn respond(
     stream: TcpStream,
     access: ScrapeAccess,
     is_scrape: Arc<AtomicBool>,

@@ -35,21 +35,21 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
     }
     let asking = tokio::task::spawn_blocking(move || ask(&dir, &asked));
     // The waiting thread does not prevent the process from ending.
-    let answer = tokio::time::timeout(limit, asking).await.map_err(|_| {
+    let response = tokio::time::timeout(limit, asking).await.map_err(|_| {
         anyhow!(
             "the cluster on {} has not answered for {limit:?}: it may still be starting, or running the command. \
              `milena cluster status` shows whether it answers at all, and --timeout lets it take longer",
             global.data.display()
         )
     })???;
-    if let Some(error) = answer.error {
+    if let Some(error) = response.error {
         return Err(anyhow!(error));
     }
-    if let Some(note) = answer.note {
+    if let Some(note) = response.note {
         say(&note);
     }
     if let ClusterCommand::Status { json } = command {
-        let text = if json { lines(&answer.brokers) } else { brokers(&answer.brokers) };
+        let text = if json { lines(&response.brokers) } else { brokers(&response.brokers) };
         let mut out = Sink::stdout();
         out.print(|out| out.write_all(text.as_bytes()))?;
         out.flush()?;
@@ -77,12 +77,12 @@ fn ask(dir: &Path, command: &Value) -> anyhow::Result<ControlResponse> {
     let mut line = serde_json::to_string(command)?;
     line.push('\n');
     stream.write_all(line.as_bytes()).with_context(asking)?;
-    let mut answer = String::new();
-    BufReader::new(stream).read_line(&mut answer).with_context(asking)?;
-    if answer.is_empty() {
+    let mut response = String::new();
+    BufReader::new(stream).read_line(&mut response).with_context(asking)?;
+    if response.is_empty() {
         return Err(anyhow!("the cluster on {} has ended before it answered", dir.display()));
     }
-    serde_json::from_str(&answer).with_context(asking)
+    serde_json::from_str(&response).with_context(asking)
 }
 
 /// Waits for brokers that are starting. Returns their control socket, if they have one.

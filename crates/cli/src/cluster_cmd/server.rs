@@ -107,15 +107,16 @@ mod unix {
             if (&mut read).take(MAX_LINE).read_line(&mut line).await? == 0 {
                 return Ok(());
             }
-            let answer = match ControlRequest::parse(&line) {
+            let response = match ControlRequest::parse(&line) {
                 Ok(ControlRequest::Watch { topic }) => return watch(&mut write, &executor, &topic).await,
                 Ok(ControlRequest::Execute { command, for_ms }) => executor.execute(command, for_ms).await,
                 Err(error) => Err(format!("not a command: {error}")),
             };
-            let answer = answer
+            let response = response
                 .unwrap_or_else(|error| ControlResponse { error: Some(error), ..ControlResponse::default() });
-            let answer = serde_json::to_string(&ControlResponse { ok: answer.error.is_none(), ..answer })?;
-            write.write_all(format!("{answer}\n").as_bytes()).await?;
+            let response =
+                serde_json::to_string(&ControlResponse { ok: response.error.is_none(), ..response })?;
+            write.write_all(format!("{response}\n").as_bytes()).await?;
         }
     }
 

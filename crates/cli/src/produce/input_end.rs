@@ -27,7 +27,7 @@ impl InputEnd {
         Ok(Self { signals: StopSignals::new()?, is_file: source.size().is_some() })
     }
 
-    /// Returns whether a signal came with the end of the input. Waits for a late one only if a record or a commit depends on the answer.
+    /// Returns whether a signal came with the end of the input. Waits for a late one only if a record or a commit depends on the response.
     pub(super) async fn wait_for_signal(mut self, stop: &Stop, decides_a_write: bool) -> bool {
         let delay = if decides_a_write && !self.is_file { SIGNAL_DELAY_MAX } else { TIMER_TICK };
         let quiet = async {

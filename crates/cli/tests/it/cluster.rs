@@ -212,15 +212,15 @@ fn control_socket_works_for_long_data_paths() {
     let path = std::fs::read_to_string(sandbox.data().join("milena.control")).unwrap();
     let mut socket = UnixStream::connect(&path).unwrap();
     socket.write_all(b"{\"command\":\"pause\",\"broker\":2}\nnonsense\n{\"command\":\"status\"}\n").unwrap();
-    let mut answers = BufReader::new(socket).lines();
-    let mut answer = || -> Value { serde_json::from_str(&answers.next().unwrap().unwrap()).unwrap() };
-    assert_eq!(answer(), serde_json::json!({ "ok": true }));
-    let refused = answer();
+    let mut responses = BufReader::new(socket).lines();
+    let mut receive = || -> Value { serde_json::from_str(&responses.next().unwrap().unwrap()).unwrap() };
+    assert_eq!(receive(), serde_json::json!({ "ok": true }));
+    let refused = receive();
     assert!(
         refused["ok"] == false && refused["error"].as_str().unwrap().contains("not a command"),
         "{refused}"
     );
-    assert_eq!(answer()["brokers"][1]["state"], "paused");
+    assert_eq!(receive()["brokers"][1]["state"], "paused");
     cluster.signal(Signal::TERM);
     assert!(cluster.finish().status.success());
     assert!(!Path::new(&path).exists(), "the socket is left behind");

@@ -106,7 +106,7 @@ impl Call {
         async move { results.await.map(PerItem) }
     }
 
-    /// The timeout for the broker in the request. It must not be longer than the client waits for the answer: otherwise the
+    /// The timeout for the broker in the request. It must not be longer than the client waits for the response: otherwise the
     /// client would repeat a request that the broker is still executing, and get an error such as TOPIC_ALREADY_EXISTS.
     pub(super) fn timeout_ms(&self) -> i32 {
         i32::try_from((self.deadline - self.started_at).min(self.admin.0.request_timeout).as_millis())
@@ -207,7 +207,7 @@ impl<T, O> AdminRequest<T, O> {
 pub struct CreateTopicsOptions;
 
 impl<T> AdminRequest<T, CreateTopicsOptions> {
-    /// Whether the controller only checks the request. The topic ids in its answer are not those of a later creation.
+    /// Whether the controller only checks the request. The topic ids in its response are not those of a later creation.
     pub fn validate_only(mut self, validate_only: bool) -> Self {
         self.options.validate_only = validate_only;
         self
@@ -298,14 +298,14 @@ impl<T> AdminRequest<T, DescribeProducersOptions> {
 pub struct PerItem<K, T>(pub(super) Vec<(K, Result<T>)>);
 
 impl<K: Ord + fmt::Display, T> PerItem<K, T> {
-    /// Sorts the results of a broker's answer into the order of the request.
+    /// Sorts the results of a broker's response into the order of the request.
     pub(super) fn in_order(asked: Vec<K>, answered: impl IntoIterator<Item = (K, Result<T>)>) -> Self {
         Self(in_order(asked, answered))
     }
 }
 
 impl<K, T> PerItem<K, T> {
-    /// For an answer that has its results in the order of the request, without the items.
+    /// For a response that has its results in the order of the request, without the items.
     pub(super) fn by_position(
         asked: Vec<K>,
         results: impl ExactSizeIterator<Item = Result<T>>,

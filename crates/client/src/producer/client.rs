@@ -62,7 +62,7 @@ pub(super) struct Extensions {
     pub(super) interceptors: Interceptors,
 }
 
-/// The answer of the program's partitioner for one record. The partitioner may have state, so it is asked only once.
+/// The response of the program's partitioner for one record. The partitioner may have state, so it is asked only once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PartitionChoice {
     is_made: bool,

@@ -27,7 +27,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// and a closed connection. More would only delay the results of the other items.
 const SHORT_RETRIES: u32 = 3;
 
-/// The errors that are retried for a broker that is neither a leader nor a coordinator. Others, such as an unknown topic, are its answer.
+/// The errors that are retried for a broker that is neither a leader nor a coordinator. Others, such as an unknown topic, are its response.
 const TRANSIENT_ERRORS: [ErrorCode; 4] = [
     ErrorCode::NOT_CONTROLLER,
     ErrorCode::LEADER_NOT_AVAILABLE,

@@ -282,10 +282,10 @@ impl ClientCore {
     /// Takes the addresses of coordinators from a response to FindCoordinator, also from that of an admin call.
     fn add_coordinators(&mut self, response: &ClientResponse) {
         if response.api == ApiKey::FindCoordinator
-            && let Ok(answer) = &response.result
-            && let Ok(found) = answer.decode::<FindCoordinatorRequest>()
+            && let Ok(outcome) = &response.result
+            && let Ok(found) = outcome.decode::<FindCoordinatorRequest>()
         {
-            for found in coordinators_in(found, answer.version) {
+            for found in coordinators_in(found, outcome.version) {
                 let is_valid = found.error_code.is_ok() && found.node_id >= 0 && !found.host.is_empty();
                 if is_valid && let Ok(port) = found.port.try_into() {
                     let node = Node { id: found.node_id, host: found.host.into(), port, rack: None };
@@ -317,7 +317,7 @@ impl ClientCore {
                     let pause = response
                         .result
                         .as_ref()
-                        .map_or(Duration::ZERO, |answer| throttle_time(response.api, answer));
+                        .map_or(Duration::ZERO, |outcome| throttle_time(response.api, outcome));
                     if !pause.is_zero() {
                         self.network.throttle(response.node, pause, now);
                     }

@@ -24,7 +24,7 @@ settings! {
     "security.protocol" security_protocol: SecurityProtocol = SecurityProtocol::Plaintext, SecurityProtocol::FORM;
     /// The mechanism of the login: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, `AWS_MSK_IAM` or `GSSAPI`.
     "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), TEXT;
-    /// If a request has no answer after this time, the client closes the connection.
+    /// If a request has no response after this time, the client closes the connection.
     "request.timeout.ms" request_timeout: Duration = Duration::from_secs(30), millis(0..);
     /// The first pause before a request is retried.
     "retry.backoff.ms" retry_backoff: Duration = Duration::from_millis(100), millis(0..);
@@ -67,7 +67,7 @@ settings! {
     "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis(0..);
     /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does not.
     "metrics.recording.level" has_debug_metrics: bool = false, RECORDING_LEVEL;
-    /// The minimum time without an answer before the client suspects that a broker is dead. 0 disables this.
+    /// The minimum time without a response before the client suspects that a broker is dead. 0 disables this.
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis(0..);
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. The limit for the
     /// elements in its arrays is a 32nd of this, and at least a million.

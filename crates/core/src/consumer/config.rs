@@ -52,7 +52,7 @@ settings! {
         pub client: ClientConfig,
     }
 
-    /// The broker delays the answer to a fetch until there are this many bytes, for at most
+    /// The broker delays the response to a fetch until there are this many bytes, for at most
     /// fetch.max.wait.ms.
     "fetch.min.bytes" fetch_min_bytes: i32 = 1, int(0..=INT_MAX);
     /// The maximum bytes of unread records from one broker. A first batch that is larger is still returned.
@@ -66,7 +66,7 @@ settings! {
     /// The rack of the consumer. It then reads from a replica in this rack, if the leader names one
     /// (KIP-392).
     "client.rack" rack: String = String::new(), TEXT;
-    /// How long a broker may delay the answer to a fetch.
+    /// How long a broker may delay the response to a fetch.
     "fetch.max.wait.ms" fetch_max_wait: Duration = Duration::from_millis(500), millis(0..);
     /// The timeout for requests of partitions and offsets.
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);

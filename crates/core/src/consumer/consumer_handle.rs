@@ -205,7 +205,7 @@ impl ConsumerHandle {
         next
     }
 
-    /// Ends the driver. Calls without an answer fail. Before that, the driver asks the brokers to close its fetch sessions, for
+    /// Ends the driver. Calls without a response fail. Before that, the driver asks the brokers to close its fetch sessions, for
     /// at most a second.
     pub fn close(&self, now: Instant) {
         self.calls.close();

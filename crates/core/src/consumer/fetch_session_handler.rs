@@ -257,7 +257,7 @@ mod tests {
         )
     }
 
-    fn answer(session_id: i32, error_code: ErrorCode) -> FetchResponse {
+    fn respond(session_id: i32, error_code: ErrorCode) -> FetchResponse {
         FetchResponse { session_id, error_code, ..Default::default() }
     }
 
@@ -268,7 +268,7 @@ mod tests {
             session.insert(&partition(id), at(10));
         }
         assert_eq!(next(&mut session), ((0, 0), vec![(0, 10), (1, 10), (2, 10)], vec![]));
-        assert_eq!(session.handle_response(&answer(5, ErrorCode::NONE)), Ok(()));
+        assert_eq!(session.handle_response(&respond(5, ErrorCode::NONE)), Ok(()));
         session
     }
 
@@ -276,7 +276,7 @@ mod tests {
     fn consumer_24_after_a_full_request_only_changes_are_sent() {
         let mut session = established();
         assert_eq!(next(&mut session), ((5, 1), vec![], vec![]));
-        assert_eq!(session.handle_response(&answer(5, ErrorCode::NONE)), Ok(()));
+        assert_eq!(session.handle_response(&respond(5, ErrorCode::NONE)), Ok(()));
         session.insert(&partition(0), at(20));
         session.insert(&partition(2), at(10));
         session.remove(&partition(1));
@@ -301,7 +301,7 @@ mod tests {
             let mut session = established();
             session.remove(&partition(1));
             next(&mut session);
-            assert_eq!(session.handle_response(&answer(0, code)), Err(code));
+            assert_eq!(session.handle_response(&respond(0, code)), Err(code));
             assert_eq!(next(&mut session), ((session_id, 0), vec![(0, 10), (2, 10)], vec![]), "{code}");
         }
     }
@@ -327,7 +327,7 @@ mod tests {
     fn broker_without_sessions_gets_all_partitions_each_time() {
         let mut session = established();
         next(&mut session);
-        assert_eq!(session.handle_response(&answer(0, ErrorCode::NONE)), Ok(()));
+        assert_eq!(session.handle_response(&respond(0, ErrorCode::NONE)), Ok(()));
         assert_eq!(next(&mut session), ((0, 0), vec![(0, 10), (1, 10), (2, 10)], vec![]));
     }
 

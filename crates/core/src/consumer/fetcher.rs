@@ -136,7 +136,7 @@ impl Fetcher {
         }
     }
 
-    /// Sends a fetch to a broker if none is in flight and there is room for the answer. Returns when to call this again, if no
+    /// Sends a fetch to a broker if none is in flight and there is room for the response. Returns when to call this again, if no
     /// event comes before.
     fn fetch(&mut self, id: NodeId, turn: &mut Turn<'_, ConsumerState>) -> Instant {
         let brokers = self.nodes.len();

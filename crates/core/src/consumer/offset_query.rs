@@ -36,7 +36,7 @@ pub(super) enum OffsetQuestion {
 
 /// The leader's result for one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct OffsetAnswer {
+pub(super) struct FoundOffset {
     /// `None` if there is no such offset.
     pub(super) offset: Option<i64>,
     pub(super) timestamp: Option<i64>,
@@ -45,7 +45,7 @@ pub(super) struct OffsetAnswer {
     pub(super) leader_epoch: Option<i32>,
 }
 
-impl OffsetAnswer {
+impl FoundOffset {
     /// Returns the epoch if it belongs to this offset. It does not belong to a computed one.
     pub(super) fn epoch_of(self, offset: i64) -> Option<i32> {
         self.offset_epoch.filter(|_| self.offset == Some(offset))
@@ -55,7 +55,7 @@ impl OffsetAnswer {
 /// What a request has found out about a partition.
 #[derive(Debug)]
 pub(super) enum QueryOutcome {
-    Ended(Result<OffsetAnswer, RequestFailure>),
+    Ended(Result<FoundOffset, RequestFailure>),
     /// The response has an error for the application. The query asks again.
     Refused(Error),
 }
@@ -176,8 +176,8 @@ impl OffsetQuery {
         else {
             return Vec::new();
         };
-        let answers = decode(question, completion, client, now);
-        if let Err(failure) = &answers
+        let responses = decode(question, completion, client, now);
+        if let Err(failure) = &responses
             && is_retriable_failure(failure)
         {
             client.metadata.request_update(RefreshReason::Requested);
@@ -189,10 +189,10 @@ impl OffsetQuery {
             };
             let id = queried.id;
             let with = |outcome| QueriedOffset { partition: partition.clone(), id, outcome };
-            let error = match answers.as_ref().map(|answers| answers.get(partition).copied()) {
-                Ok(Some((ErrorCode::NONE, answer))) => {
-                    let answer = OffsetAnswer { leader_epoch: asked.leader_epoch, ..answer };
-                    ended.push(with(QueryOutcome::Ended(Ok(answer))));
+            let error = match responses.as_ref().map(|responses| responses.get(partition).copied()) {
+                Ok(Some((ErrorCode::NONE, response))) => {
+                    let response = FoundOffset { leader_epoch: asked.leader_epoch, ..response };
+                    ended.push(with(QueryOutcome::Ended(Ok(response))));
                     continue;
                 }
                 Ok(Some((code, _))) => {
@@ -294,40 +294,40 @@ fn request_for(
     ClientRequest { may_repeat: true, ..request }
 }
 
-type Answers = SortedMap<TopicPartition, (ErrorCode, OffsetAnswer)>;
+type FoundOffsets = SortedMap<TopicPartition, (ErrorCode, FoundOffset)>;
 
 fn decode(
     question: OffsetQuestion,
     completion: &Completion,
     client: &mut ClientCore,
     now: Instant,
-) -> Result<Answers, RequestFailure> {
-    let mut answers = Answers::new();
+) -> Result<FoundOffsets, RequestFailure> {
+    let mut responses = FoundOffsets::new();
     match question {
         OffsetQuestion::Timestamp(_) => {
             for (partition, found) in listed_offsets(client.decode::<ListOffsetsRequest>(completion, now)?) {
-                let offset = found.unwrap_or_default().map(|found| OffsetAnswer {
+                let offset = found.unwrap_or_default().map(|found| FoundOffset {
                     offset: Some(found.offset),
                     timestamp: Some(found.timestamp),
                     offset_epoch: found.leader_epoch,
                     leader_epoch: None,
                 });
-                answers
+                responses
                     .insert(partition, (found.err().unwrap_or(ErrorCode::NONE), offset.unwrap_or_default()));
             }
         }
         OffsetQuestion::EndOfEpoch(_) => {
             for topic in client.decode::<OffsetForLeaderEpochRequest>(completion, now)?.topics {
-                answers.extend(of_topic(topic.topic, topic.partitions, |found| {
+                responses.extend(of_topic(topic.topic, topic.partitions, |found| {
                     let offset = (found.end_offset >= 0).then_some(found.end_offset);
                     let offset_epoch = (found.leader_epoch >= 0).then_some(found.leader_epoch);
                     (
                         found.partition,
-                        (found.error_code, OffsetAnswer { offset, offset_epoch, ..Default::default() }),
+                        (found.error_code, FoundOffset { offset, offset_epoch, ..Default::default() }),
                     )
                 }));
             }
         }
     }
-    Ok(answers)
+    Ok(responses)
 }

@@ -7,7 +7,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
 
 use super::consumer_handle::OffsetsCall;
-use super::offset_query::{OffsetAnswer, OffsetQuery, OffsetQuestion, QueriedOffset, QueryOutcome};
+use super::offset_query::{FoundOffset, OffsetQuery, OffsetQuestion, QueriedOffset, QueryOutcome};
 use super::start_at::{LookupStep, OffsetLookup};
 use super::{
     ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, OffsetAndTimestamp, Offsets, errors,
@@ -89,7 +89,7 @@ impl OffsetsManager {
             };
             let mut asked = OffsetQuery::default();
             for (partition, start) in starts {
-                call.take_step(partition, start.first_step(), OffsetAnswer::default(), &mut asked);
+                call.take_step(partition, start.first_step(), FoundOffset::default(), &mut asked);
             }
             self.queries.push(Query { purpose: Purpose::Call(call), asked });
         }
@@ -160,8 +160,8 @@ impl RequestManager<ConsumerState> for OffsetsManager {
             let ended = query.asked.handle_completion(&completion, turn.client, turn.now);
             for QueriedOffset { partition, id, outcome } in ended {
                 match (&mut query.purpose, outcome) {
-                    (Purpose::Call(call), QueryOutcome::Ended(Ok(answer))) => {
-                        call.take_answer(partition, answer, &mut query.asked);
+                    (Purpose::Call(call), QueryOutcome::Ended(Ok(response))) => {
+                        call.take_response(partition, response, &mut query.asked);
                     }
                     (Purpose::Call(call), QueryOutcome::Ended(Err(failure))) => {
                         call.fail(failure.into(), &mut query.asked)
@@ -219,7 +219,7 @@ impl Query {
                 return false;
             }
             Purpose::Call(call) => {
-                // An answer from before the call may be outdated.
+                // A response from before the call may be outdated.
                 let metadata = &turn.client.metadata;
                 let mut denied = metadata
                     .cluster()
@@ -257,11 +257,11 @@ impl WaitingCall {
         *asked = OffsetQuery::default();
     }
 
-    fn take_answer(&mut self, partition: TopicPartition, answer: OffsetAnswer, asked: &mut OffsetQuery) {
+    fn take_response(&mut self, partition: TopicPartition, response: FoundOffset, asked: &mut OffsetQuery) {
         if let Some(lookup) = self.lookups.remove(&partition)
-            && (answer.offset.is_some() || self.falls_back_to_end)
+            && (response.offset.is_some() || self.falls_back_to_end)
         {
-            self.take_step(partition, lookup.next_step(answer.offset), answer, asked);
+            self.take_step(partition, lookup.next_step(response.offset), response, asked);
         }
     }
 
@@ -269,13 +269,13 @@ impl WaitingCall {
         &mut self,
         partition: TopicPartition,
         step: LookupStep,
-        answer: OffsetAnswer,
+        response: FoundOffset,
         asked: &mut OffsetQuery,
     ) {
         match step {
             LookupStep::Found(offset) => {
-                let timestamp = answer.timestamp.unwrap_or(NO_TIMESTAMP);
-                let leader_epoch = answer.epoch_of(offset);
+                let timestamp = response.timestamp.unwrap_or(NO_TIMESTAMP);
+                let leader_epoch = response.epoch_of(offset);
                 self.found.insert(partition, OffsetAndTimestamp { offset, timestamp, leader_epoch });
             }
             LookupStep::Ask(lookup) => {
@@ -301,7 +301,7 @@ fn lookup_of(state: FetchState, config: &ConsumerConfig) -> Option<OffsetLookup>
 /// Continues at the offset from the leader, or requests the next offset if the lookup has several steps.
 fn take_position(
     partition: &TopicPartition,
-    result: Result<OffsetAnswer, RequestFailure>,
+    result: Result<FoundOffset, RequestFailure>,
     config: &ConsumerConfig,
     state: &mut ConsumerState,
 ) {
@@ -309,7 +309,7 @@ fn take_position(
         return bug!("{partition} gets a position, but is not assigned");
     };
     if let FetchState::AwaitRange { start } = known.state {
-        let (offset, found) = (known.position.offset, result.ok().and_then(|answer| answer.offset));
+        let (offset, found) = (known.position.offset, result.ok().and_then(|response| response.offset));
         return match (start, found) {
             (None, Some(_)) => {
                 state.subscription.set_state(partition, FetchState::AwaitRange { start: found });
@@ -318,11 +318,11 @@ fn take_position(
         };
     }
     let Some(lookup) = lookup_of(known.state, config) else { return };
-    let answer = match result {
-        Ok(answer) => answer,
+    let response = match result {
+        Ok(response) => response,
         Err(failure) => return state.fail(partition, errors::fetch_failed(partition, failure.into())),
     };
-    let offset = match lookup.next_step(answer.offset) {
+    let offset = match lookup.next_step(response.offset) {
         LookupStep::Found(offset) => offset,
         LookupStep::Ask(lookup) => {
             return state.subscription.set_state(partition, FetchState::AwaitOffset(lookup));
@@ -333,8 +333,8 @@ fn take_position(
     }
     state.move_to(
         partition,
-        FetchPosition { offset, offset_epoch: answer.epoch_of(offset) },
-        answer.leader_epoch,
+        FetchPosition { offset, offset_epoch: response.epoch_of(offset) },
+        response.leader_epoch,
     );
 }
 
@@ -342,7 +342,7 @@ fn take_position(
 /// from that of the old one.
 fn validate(
     partition: &TopicPartition,
-    result: Result<OffsetAnswer, RequestFailure>,
+    result: Result<FoundOffset, RequestFailure>,
     config: &ConsumerConfig,
     state: &mut ConsumerState,
 ) {
@@ -350,23 +350,23 @@ fn validate(
         return bug!("{partition} is validated, but is not assigned");
     };
     let position = known.position;
-    let answer = match result {
-        Ok(answer) => answer,
+    let response = match result {
+        Ok(response) => response,
         // The broker is too old for this request. The next fetch shows whether the position is valid.
         Err(RequestFailure::UnsupportedVersion { .. }) => {
             return state.subscription.complete(partition, FetchPosition::new(position.offset), None);
         }
         Err(failure) => return state.fail(partition, errors::fetch_failed(partition, failure.into())),
     };
-    let end = answer.offset.filter(|_| answer.offset_epoch.is_some());
+    let end = response.offset.filter(|_| response.offset_epoch.is_some());
     match end {
         Some(end) if end >= position.offset => {
-            state.subscription.complete(partition, position, answer.leader_epoch);
+            state.subscription.complete(partition, position, response.leader_epoch);
         }
         Some(end) if config.reset_lookup().is_some() => {
             tracing::warn!(%partition, offset = position.offset, end, "the new leader's log ends before the position");
-            let position = FetchPosition { offset: end, offset_epoch: answer.offset_epoch };
-            state.move_to(partition, position, answer.leader_epoch);
+            let position = FetchPosition { offset: end, offset_epoch: response.offset_epoch };
+            state.move_to(partition, position, response.leader_epoch);
         }
         Some(diverging_offset) => {
             state.fail(partition, errors::log_truncated(partition, position.offset, diverging_offset));

@@ -48,7 +48,7 @@ impl StartAt {
     }
 }
 
-/// A request to a partition's leader, and how to use the answer.
+/// A request to a partition's leader, and how to use the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OffsetLookup {
     /// The log start offset. The result is at least `min`.
@@ -82,7 +82,7 @@ impl OffsetLookup {
         }
     }
 
-    /// Returns the step after the leader's answer. `offset` is None if there is no record with that timestamp
+    /// Returns the step after the leader's response. `offset` is None if there is no record with that timestamp
     /// or a later one.
     pub(super) fn next_step(self, offset: Option<i64>) -> LookupStep {
         match (self, offset) {

@@ -18,11 +18,11 @@ const RELIABLE_EPOCHS_FROM: i16 = 9;
 
 /// After this many consecutive responses with an older leader epoch, the client accepts the older epoch. A single such response usually
 /// comes from a broker that lags behind. But if the cluster was restored from a backup, its epochs stay below the known one forever.
-const OLDER_EPOCH_ANSWERS_MAX: u32 = 5;
+const OLDER_EPOCH_RESPONSES_MAX: u32 = 5;
 
 /// After this many consecutive UNKNOWN_TOPIC_OR_PARTITION errors, the client removes a known topic. A single error may come from a broker
 /// that has not yet seen the topic's creation.
-const UNKNOWN_TOPIC_ANSWERS_MAX: u32 = 2;
+const UNKNOWN_TOPIC_RESPONSES_MAX: u32 = 2;
 
 /// The maximum number of partitions that one response may add by leaving gaps in the partition ids. Kafka numbers partitions without gaps,
 /// so a gap is an error of the broker, and must not make the client allocate much memory.
@@ -46,7 +46,7 @@ impl Merged {
     pub(super) fn has_doubts(&self) -> bool {
         self.ask_again.iter().any(|(topic, reason)| match reason {
             RefreshReason::OlderEpoch | RefreshReason::OtherTopicId => true,
-            RefreshReason::AnswerError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+            RefreshReason::ResponseError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                 self.cluster.topic(topic).is_some()
             }
             _ => false,
@@ -180,7 +180,7 @@ impl Merge<'_> {
             ErrorCode::INVALID_TOPIC_EXCEPTION => merged.remove_topic(name, Removal::Invalid),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if merged.cluster.topic(name).is_some() => {
                 let doubt = self.doubts.unknown_topics.entry(Arc::clone(name)).or_default();
-                if doubt.confirm(self.source, UNKNOWN_TOPIC_ANSWERS_MAX) {
+                if doubt.confirm(self.source, UNKNOWN_TOPIC_RESPONSES_MAX) {
                     self.doubts.unknown_topics.remove(name);
                     merged.remove_topic(name, Removal::Gone);
                 }
@@ -191,39 +191,43 @@ impl Merge<'_> {
             self.doubts.former_ids.add(removed);
         }
         if code.is_retriable() {
-            merged.ask_again.push((Arc::clone(name), RefreshReason::AnswerError(code)));
+            merged.ask_again.push((Arc::clone(name), RefreshReason::ResponseError(code)));
         }
     }
 
     fn merge_topic(
         &mut self,
         name: Arc<str>,
-        answer: &MetadataResponseTopic,
+        response: &MetadataResponseTopic,
         gaps: &mut usize,
         merged: &mut Merged,
     ) {
         merged.progress |= merged.topic_errors.remove(&name).is_some();
         self.doubts.unknown_topics.remove(&name);
         let cached = self.old.topic(&name);
-        if self.doubts.former_ids.doubt_id(&name, cached.map(|known| known.id), answer.topic_id, self.source)
-        {
+        if self.doubts.former_ids.doubt_id(
+            &name,
+            cached.map(|known| known.id),
+            response.topic_id,
+            self.source,
+        ) {
             return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
-        if let Some(known) = cached.filter(|known| self.is_known(known, answer, &merged.cluster)) {
+        if let Some(known) = cached.filter(|known| self.is_known(known, response, &merged.cluster)) {
             // Insert it also if it is unchanged: this clears an earlier authorization or name error.
             return merged.cluster.insert_topic(Arc::clone(known));
         }
-        let recreated = cached.is_some_and(|old| !old.id.is_zero() && old.id != answer.topic_id)
-            && !answer.topic_id.is_zero();
+        let recreated = cached.is_some_and(|old| !old.id.is_zero() && old.id != response.topic_id)
+            && !response.topic_id.is_zero();
         if let Some(replaced) = cached.filter(|_| recreated) {
             self.doubts.former_ids.add(replaced);
         }
         let base = cached.filter(|_| !recreated);
         let mut partitions = base.map_or_else(Vec::new, |topic| topic.partitions.clone());
-        let expected = partitions.len().max(answer.partitions.len());
+        let expected = partitions.len().max(response.partitions.len());
         partitions.reserve(expected - partitions.len());
         let mut ask_again = None;
-        for partition in &answer.partitions {
+        for partition in &response.partitions {
             let Ok(index) = usize::try_from(partition.partition_index) else { continue };
             let gap = index.saturating_sub(expected.saturating_sub(1).max(partitions.len()));
             if gap > *gaps {
@@ -241,28 +245,28 @@ impl Merge<'_> {
         if let Some(reason) = ask_again {
             merged.ask_again.push((Arc::clone(&name), reason));
         }
-        let id = base.filter(|_| answer.topic_id.is_zero()).map_or(answer.topic_id, |old| old.id);
-        self.keep_or_replace(cached, name, id, answer.is_internal, partitions, merged);
+        let id = base.filter(|_| response.topic_id.is_zero()).map_or(response.topic_id, |old| old.id);
+        self.keep_or_replace(cached, name, id, response.is_internal, partitions, merged);
     }
 
     /// Whether the response equals the known metadata of a topic, and no further refresh is needed. Then nothing is copied.
-    fn is_known(&self, known: &TopicInfo, answer: &MetadataResponseTopic, cluster: &Cluster) -> bool {
-        let is_known = |answer: &MetadataResponsePartition| {
-            known.partition(answer.partition_index).is_some_and(|known| {
-                known.leader == Some(answer.leader_id)
-                    && cluster.node(answer.leader_id).is_some()
-                    && known.leader_epoch == self.epoch(answer)
-                    && *known.replicas == *answer.replica_nodes
-                    && *known.isr == *answer.isr_nodes
-                    && *known.offline_replicas == *answer.offline_replicas
-                    && !answer.error_code.is_invalid_metadata()
+    fn is_known(&self, known: &TopicInfo, response: &MetadataResponseTopic, cluster: &Cluster) -> bool {
+        let is_known = |response: &MetadataResponsePartition| {
+            known.partition(response.partition_index).is_some_and(|known| {
+                known.leader == Some(response.leader_id)
+                    && cluster.node(response.leader_id).is_some()
+                    && known.leader_epoch == self.epoch(response)
+                    && *known.replicas == *response.replica_nodes
+                    && *known.isr == *response.isr_nodes
+                    && *known.offline_replicas == *response.offline_replicas
+                    && !response.error_code.is_invalid_metadata()
             })
         };
         self.doubts.older_epochs.is_empty()
-            && (answer.topic_id.is_zero() || answer.topic_id == known.id)
-            && answer.is_internal == known.is_internal
+            && (response.topic_id.is_zero() || response.topic_id == known.id)
+            && response.is_internal == known.is_internal
             && self.clock(&known.name).is_none_or(|clock| known.is_used_at(clock))
-            && answer.partitions.iter().all(is_known)
+            && response.partitions.iter().all(is_known)
     }
 
     /// The time of the topic's last use. `None` if all topics are requested.
@@ -271,9 +275,9 @@ impl Merge<'_> {
     }
 
     /// The partition's leader epoch, if it is reliable.
-    fn epoch(&self, answer: &MetadataResponsePartition) -> Option<i32> {
-        let reliable = self.api_version >= RELIABLE_EPOCHS_FROM && answer.leader_epoch >= 0;
-        reliable.then_some(answer.leader_epoch)
+    fn epoch(&self, response: &MetadataResponsePartition) -> Option<i32> {
+        let reliable = self.api_version >= RELIABLE_EPOCHS_FROM && response.leader_epoch >= 0;
+        reliable.then_some(response.leader_epoch)
     }
 
     fn keep_or_replace(
@@ -309,9 +313,9 @@ impl Merge<'_> {
         &mut self,
         cluster: &Cluster,
         known: &mut PartitionInfo,
-        answer: &MetadataResponsePartition,
+        response: &MetadataResponsePartition,
     ) -> Option<RefreshReason> {
-        let epoch = self.epoch(answer);
+        let epoch = self.epoch(response);
         let older = matches!((epoch, known.leader_epoch), (Some(new), Some(old)) if new < old);
         if older && self.doubt_epoch(known) {
             return Some(RefreshReason::OlderEpoch);
@@ -320,17 +324,17 @@ impl Merge<'_> {
             self.doubts.older_epochs.remove(&(Arc::clone(&known.topic), known.partition));
         }
         // A leader that is not among the brokers of the response cannot be used.
-        known.leader = Some(answer.leader_id).filter(|id| cluster.node(*id).is_some());
+        known.leader = Some(response.leader_id).filter(|id| cluster.node(*id).is_some());
         known.leader_epoch = epoch;
-        replace(&mut known.replicas, &answer.replica_nodes);
-        if *answer.isr_nodes == *known.replicas {
+        replace(&mut known.replicas, &response.replica_nodes);
+        if *response.isr_nodes == *known.replicas {
             known.isr = Arc::clone(&known.replicas);
         } else {
-            replace(&mut known.isr, &answer.isr_nodes);
+            replace(&mut known.isr, &response.isr_nodes);
         }
-        replace(&mut known.offline_replicas, &answer.offline_replicas);
-        if answer.error_code.is_invalid_metadata() {
-            return Some(RefreshReason::AnswerError(answer.error_code));
+        replace(&mut known.offline_replicas, &response.offline_replicas);
+        if response.error_code.is_invalid_metadata() {
+            return Some(RefreshReason::ResponseError(response.error_code));
         }
         known.leader.is_none().then_some(RefreshReason::UnknownLeader)
     }
@@ -338,14 +342,14 @@ impl Merge<'_> {
     /// Counts a response with an older leader epoch. Returns whether to ignore it.
     fn doubt_epoch(&mut self, known: &PartitionInfo) -> bool {
         let doubt = self.doubts.older_epochs.entry((Arc::clone(&known.topic), known.partition)).or_default();
-        !doubt.confirm(self.source, OLDER_EPOCH_ANSWERS_MAX)
+        !doubt.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX)
     }
 }
 
 /// Updates a list of replicas. Allocates only if it has changed.
-fn replace(known: &mut Arc<[NodeId]>, answer: &[NodeId]) {
-    if **known != *answer {
-        *known = answer.into();
+fn replace(known: &mut Arc<[NodeId]>, response: &[NodeId]) {
+    if **known != *response {
+        *known = response.into();
     }
 }
 

@@ -36,7 +36,7 @@ pub enum RefreshReason {
     /// An error in another response shows that the metadata is outdated.
     Stale(ErrorCode),
     /// The last metadata response had this error for a topic or a partition.
-    AnswerError(ErrorCode),
+    ResponseError(ErrorCode),
     /// The last metadata response had an older leader epoch than the cache.
     OlderEpoch,
     /// The last response had another id for a known topic, and the client has not accepted it yet.
@@ -64,7 +64,7 @@ impl RefreshReason {
             | Self::Suspected(_)
             | Self::UnknownLeader
             | Self::Stale(_)
-            | Self::AnswerError(_)
+            | Self::ResponseError(_)
             | Self::OlderEpoch
             | Self::OtherTopicId
             | Self::NewerEpoch => true,
@@ -86,7 +86,7 @@ impl fmt::Display for RefreshReason {
             Self::Suspected(node) => write!(f, "{node} does not answer"),
             Self::UnknownLeader => f.write_str("partition without leader"),
             Self::Stale(code) => write!(f, "answered {}", code.name()),
-            Self::AnswerError(code) => write!(f, "last answer had {}", code.name()),
+            Self::ResponseError(code) => write!(f, "last answer had {}", code.name()),
             Self::OlderEpoch => f.write_str("last answer had an older leader epoch"),
             Self::OtherTopicId => f.write_str("last answer had another topic id"),
             Self::NewerEpoch => f.write_str("newer leader epoch seen"),

@@ -236,13 +236,13 @@ impl MetadataUpdater {
         let mut planned = self.under_way.remove(place).planned;
         (planned.broker, planned.node) = (Some(network.address(node)), Some(node));
         match result {
-            Ok(response) => self.handle_answer(&planned, &response, node, metadata, network, now),
+            Ok(response) => self.decode_and_apply(&planned, &response, node, metadata, network, now),
             Err(failure) => self.handle_failure(&planned, &failure, node, metadata, network, now),
         }
         self.update_nodes(metadata, network, now);
     }
 
-    fn handle_answer(
+    fn decode_and_apply(
         &mut self,
         planned: &PlannedRequest,
         response: &Response,

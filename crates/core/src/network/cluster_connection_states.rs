@@ -90,7 +90,7 @@ pub(super) struct NodeConnection {
     /// Until this time, requests for any broker prefer the other nodes.
     pub(super) distrusted_until: Instant,
     pub(super) state: ConnectionState,
-    /// Whether a DNS lookup has no answer yet.
+    /// Whether a DNS lookup has no response yet.
     pub(super) is_resolving: bool,
     /// The sockets that are connecting.
     pub(super) race: ConnectRace,

@@ -15,7 +15,7 @@ pub enum Lane {
     Main,
     /// The connection for long polls.
     Fetch,
-    /// The connection for JoinGroup and SyncGroup. The coordinator delays their answers until all members are ready, and
+    /// The connection for JoinGroup and SyncGroup. The coordinator delays their responses until all members are ready, and
     /// heartbeats must not wait for that.
     Rebalance,
     /// The connection of a transactional producer to its coordinators. An abort must not wait behind batches, nor batches behind it.

@@ -112,9 +112,9 @@ mod tests {
 
     const FLOOR: Duration = Duration::from_millis(500);
 
-    fn after(answers: impl IntoIterator<Item = u64>) -> Duration {
+    fn after(responses: impl IntoIterator<Item = u64>) -> Duration {
         let mut times = ResponseTimes::default();
-        answers
+        responses
             .into_iter()
             .for_each(|millis| times.record_response_time(Duration::from_millis(millis), FLOOR));
         times.bound(FLOOR)

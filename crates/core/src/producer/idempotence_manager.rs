@@ -59,17 +59,17 @@ impl RequestManager<ProducerState> for IdempotenceManager {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ProducerState>) {
-        let answer = match turn.client.decode::<InitProducerIdRequest>(&completion, turn.now) {
-            Ok(answer) => answer,
+        let response = match turn.client.decode::<InitProducerIdRequest>(&completion, turn.now) {
+            Ok(response) => response,
             Err(failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))) => {
                 return turn.state.fail(no_idempotence(&failure));
             }
             Err(failure) => return turn.client.retry_failed(completion, &failure, turn.now),
         };
-        match answer.error_code {
+        match response.error_code {
             ErrorCode::NONE => {
                 self.request = None;
-                let (id, epoch) = (answer.producer_id, answer.producer_epoch);
+                let (id, epoch) = (response.producer_id, response.producer_epoch);
                 turn.state.set_identity(ProducerIdentity { id, epoch });
             }
             code if code.is_retriable() => turn.client.retry(completion, code, turn.now),

@@ -384,7 +384,7 @@ fn assert_split_with(compression: Compression) {
                 .eq(expected.map(|v| ("h", v)))
         );
     }
-    let accepted: Vec<&Produced> = logs.produced.iter().filter(|p| p.answer.is_ok()).collect();
+    let accepted: Vec<&Produced> = logs.produced.iter().filter(|p| p.response.is_ok()).collect();
     assert!(accepted.len() > 5 && accepted.iter().all(|p| p.bytes.len() <= 3_000));
     assert!(
         accepted.iter().all(|p| p.header.attributes.compression() == Ok(compression)),

@@ -26,10 +26,10 @@ fn producer(
     config.set("security.protocol", "sasl_ssl").expect("valid");
     config.set("sasl.mechanism", "PLAIN").expect("valid");
     let mut test = Test::new(config, brokers, &(1..=brokers).collect::<Vec<_>>());
-    answer_handshakes(&mut test, ErrorCode::NONE, &["PLAIN"]);
+    respond_handshakes(&mut test, ErrorCode::NONE, &["PLAIN"]);
     test.harness.peer.script(ApiKey::SaslAuthenticate, move |request, _| {
         assert_eq!(request.decode::<SaslAuthenticateRequest>().auth_bytes, TOKEN);
-        request.answer(&SaslAuthenticateResponse {
+        request.respond(&SaslAuthenticateResponse {
             error_code: if is_refused(request) {
                 ErrorCode::SASL_AUTHENTICATION_FAILED
             } else {
@@ -43,12 +43,12 @@ fn producer(
     test
 }
 
-fn answer_handshakes(test: &mut Test, error_code: ErrorCode, mechanisms: &[&str]) {
+fn respond_handshakes(test: &mut Test, error_code: ErrorCode, mechanisms: &[&str]) {
     let response = SaslHandshakeResponse {
         error_code,
         mechanisms: mechanisms.iter().map(ToString::to_string).collect(),
     };
-    test.harness.peer.script(ApiKey::SaslHandshake, move |request, _| request.answer(&response));
+    test.harness.peer.script(ApiKey::SaslHandshake, move |request, _| request.respond(&response));
 }
 
 /// Waits for the topic like `send`, at most for `limit`.
@@ -111,7 +111,7 @@ fn security_17_refused_mechanism_is_explained() {
         (ErrorCode::ILLEGAL_SASL_STATE, &[], "has no SASL: try security.protocol=SSL"),
     ] {
         let mut test = producer(1, Duration::ZERO, |_| false);
-        answer_handshakes(&mut test, code, mechanisms);
+        respond_handshakes(&mut test, code, mechanisms);
         let Err(MetadataError::Authentication(failure)) = wait_for_topic(&mut test, ms(10)) else {
             panic!("{code}")
         };
@@ -126,7 +126,7 @@ fn security_12_missing_login_differs_from_a_restart() {
         let mut first = Some(Reply::Disconnect);
         test.harness.peer.script(ApiKey::Metadata, move |_, _| first.take().unwrap_or(Reply::AsUsual));
         if requires_login {
-            answer_handshakes(&mut test, ErrorCode::UNSUPPORTED_SASL_MECHANISM, &["PLAIN"]);
+            respond_handshakes(&mut test, ErrorCode::UNSUPPORTED_SASL_MECHANISM, &["PLAIN"]);
         }
         let expected = "cannot connect to b1:9092: this listener requires a login: try \
                         security.protocol=SASL_PLAINTEXT with a sasl.mechanism of [PLAIN]";
@@ -211,7 +211,7 @@ fn security_30_disconnect_in_the_login_is_retried() {
     let mut test = producer(1, Duration::ZERO, |_| false);
     let mut first = Some(Reply::Disconnect);
     test.harness.peer.script(ApiKey::SaslAuthenticate, move |request, _| {
-        first.take().unwrap_or_else(|| request.answer(&SaslAuthenticateResponse::default()))
+        first.take().unwrap_or_else(|| request.respond(&SaslAuthenticateResponse::default()))
     });
     assert_eq!(wait_for_topic(&mut test, secs(1)), Ok(()));
 }

@@ -51,10 +51,10 @@ impl RequestManager<()> for Recorder {
         let mut log = self.0.lock().expect("not poisoned");
         let token = completion.token;
         match turn.client.decode::<DescribeClusterRequest>(&completion, turn.now) {
-            Ok(answer) if log.retries.contains(&answer.error_code) => {
-                turn.client.retry(completion, answer.error_code, turn.now);
+            Ok(response) if log.retries.contains(&response.error_code) => {
+                turn.client.retry(completion, response.error_code, turn.now);
             }
-            outcome => log.completions.push((token, outcome.map(|answer| answer.controller_id))),
+            outcome => log.completions.push((token, outcome.map(|response| response.controller_id))),
         }
     }
 
@@ -85,7 +85,7 @@ impl Test {
         peer.cluster.create("t", &[1, 2]);
         peer.cluster.create("u", &[3]);
         peer.script(ApiKey::DescribeCluster, |request, _| {
-            request.answer(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
+            request.respond(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
         });
         let logs = <[Arc<Mutex<Log>>; 2]>::default();
         let (engine, handle) = ClientEngine::without_managers(&config(3), MetadataTopics::All, (), 1, START);
@@ -125,9 +125,9 @@ fn hedged_request_takes_the_first_response() {
     let mut asked = Vec::new();
     test.harness.peer.script(ApiKey::DescribeCluster, move |request, _| {
         asked.push(request.broker);
-        let answer = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         let delay = [secs(20), secs(10)].get(asked.len() - 1).copied().unwrap_or_default();
-        Reply::After(delay, Box::new(request.answer(&answer)))
+        Reply::After(delay, Box::new(request.respond(&response)))
     });
     test.submit(Target::Any, |request| request.hedge_after = Some(ms(100)));
     test.harness.advance(ms(300));
@@ -145,12 +145,12 @@ fn retry_keeps_the_token_and_backs_off() {
     test.log().retries = vec![ErrorCode::COORDINATOR_LOAD_IN_PROGRESS];
     let mut errors = 2;
     test.harness.peer.script(ApiKey::DescribeCluster, move |request, _| {
-        let mut answer = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let mut response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         if errors > 0 {
             errors -= 1;
-            answer.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+            response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
         }
-        request.answer(&answer)
+        request.respond(&response)
     });
     test.submit(Target::Node(1), |_| {});
     test.harness.advance(secs(1));
@@ -170,7 +170,7 @@ fn coordinate(test: &mut Test, found: Result<i32, ErrorCode>) {
             error_code: found.err().unwrap_or_default(),
             ..Default::default()
         };
-        request.answer(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
+        request.respond(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
     });
 }
 
@@ -191,7 +191,7 @@ fn coordinator_is_looked_up_again_after_it_moved() {
     test.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
         let error_code = if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
         let controller_id = request.broker;
-        request.answer(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
+        request.respond(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
     });
     coordinate(&mut test, Ok(3));
     test.submit(group(), |_| {});
@@ -304,7 +304,7 @@ fn metadata_66_coordinator_outside_the_metadata_is_used() {
     test.harness.peer.broker(4).delay = ms(300);
     test.harness.peer.script(ApiKey::FindCoordinator, |request, _| {
         let found = Coordinator { node_id: 4, host: "b4".to_owned(), port: 9092, ..Default::default() };
-        request.answer(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
+        request.respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
     });
     test.submit(group(), |_| {});
     test.harness.advance(secs(3));
@@ -319,12 +319,12 @@ fn metadata_63_stale_coordinator_is_not_the_only_broker_asked() {
     test.harness.peer.script(ApiKey::FindCoordinator, move |request, _| {
         let node_id = if *stale.get_or_insert(request.broker) == request.broker { 1 } else { 3 };
         let coordinators = vec![Coordinator { node_id, ..Default::default() }];
-        request.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+        request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
     });
     test.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
         let error_code = if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
         let controller_id = request.broker;
-        request.answer(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
+        request.respond(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
     });
     test.submit(group(), |_| {});
     test.harness.advance(secs(2));

@@ -184,7 +184,7 @@ fn connections_18_throttled_broker_is_not_selected() {
 #[test]
 fn connections_18_throttle_time_of_a_response_delays_requests() {
     let mut peer = Peer::new(1);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.answer(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
     let mut client = Client::connected(peer, &config(1));
     let deadline = client.harness.now + secs(5);
     let request = DescribeClusterRequest::default();
@@ -192,9 +192,9 @@ fn connections_18_throttle_time_of_a_response_delays_requests() {
     client.harness.run_until(secs(1), |_| pending.try_take().is_some());
     client.harness.advance(secs(5));
     client.harness.peer.script(ApiKey::Metadata, |request, cluster| {
-        let mut answer = cluster.metadata(&request.decode());
-        answer.throttle_time_ms = 3_000;
-        request.answer(&answer)
+        let mut response = cluster.metadata(&request.decode());
+        response.throttle_time_ms = 3_000;
+        request.respond(&response)
     });
     client.harness.peer.requests.clear();
     client.handle.metadata().request_update(RefreshReason::Requested);
@@ -260,7 +260,7 @@ fn connections_20_api_versions_0_if_the_broker_lists_none() {
             error_code: milena_protocol::ErrorCode::UNSUPPORTED_VERSION,
             ..Default::default()
         };
-        request.answer_in(0, &nothing)
+        request.respond_in(0, &nothing)
     });
     harness.engine.wanted = vec![1];
     harness.run_until(secs(1), |h| h.engine.network.is_ready(1, h.now));
@@ -324,7 +324,7 @@ fn connections_21_connected_broker_is_preferred() {
     for seed in 0..20 {
         let mut peer = Peer::new(3);
         peer.script(ApiKey::DescribeCluster, |request, _| {
-            request.answer(&DescribeClusterResponse::default())
+            request.respond(&DescribeClusterResponse::default())
         });
         let mut client = Client::seeded(peer, &config(1), seed);
         client.harness.run_until(secs(1), |h| h.engine.metadata().version() > 0);
@@ -493,7 +493,7 @@ fn unhealthy_39_returning_host_is_found_within_a_second() {
 #[test]
 fn bootstrap_connection_is_used_until_a_broker_is_ready() {
     let mut peer = Peer::new(2);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.answer(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
     let mut client = Client::connected(peer, &config(1));
     client.harness.advance(secs(1));
     client.handle.metadata().request_update(RefreshReason::Requested);
@@ -528,7 +528,7 @@ fn response_out_of_order_closes_the_connection() {
     harness.peer.script(ApiKey::Metadata, |request, cluster| {
         let mut other = request.clone();
         other.correlation_id += 1;
-        other.answer(&cluster.metadata(&request.decode()))
+        other.respond(&cluster.metadata(&request.decode()))
     });
     harness.engine.send(1, MetadataRequest::default(), secs(30), harness.now);
     harness.run_until(secs(1), |h| !h.engine.completions.is_empty());
@@ -620,7 +620,7 @@ fn field_25_handshake_with_too_many_elements_is_refused() {
     let mut peer = Peer::new(1);
     let api_keys = vec![Default::default(); 70_000];
     let response = ApiVersionsResponse { api_keys, ..Default::default() };
-    peer.script(ApiKey::ApiVersions, move |request, _| request.answer(&response));
+    peer.script(ApiKey::ApiVersions, move |request, _| request.respond(&response));
     let error = Client::new(peer, &config(1)).wait("t", None, ms(20)).0.expect_err("refused").to_string();
     assert!(error.contains("70000 elements"), "{error}");
 }

@@ -36,8 +36,8 @@ fn consumer_warns_once_when_it_cannot_read() {
         peer.script(ApiKey::Fetch, |request, cluster| {
             let is_deleted = cluster.topics.is_empty();
             let error_code = if is_deleted { ErrorCode::UNKNOWN_TOPIC_ID } else { ErrorCode::NONE };
-            let answer = request.answer(&FetchResponse { error_code, ..Default::default() });
-            Reply::After(ms(500), Box::new(answer))
+            let response = request.respond(&FetchResponse { error_code, ..Default::default() });
+            Reply::After(ms(500), Box::new(response))
         });
         let config = ConsumerConfig { client: config(1), ..Default::default() };
         let (engine, handle) = ConsumerEngine::new(&config, WallClock::starting_at(0), 7, START);

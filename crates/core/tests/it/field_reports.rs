@@ -15,7 +15,7 @@ use crate::support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config,
 /// Brokers that also support DescribeCluster, which needs connections but no metadata.
 fn peer(brokers: i32) -> Peer {
     let mut peer = Peer::new(brokers);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.answer(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
     peer
 }
 
@@ -28,8 +28,8 @@ fn ask(client: &Client, node: i32, timeout: Duration) -> PendingResponse {
 fn connected_to_all(peer: Peer, brokers: i32) -> Client {
     let mut client = Client::connected(peer, &config(brokers));
     let mut pending: Vec<PendingResponse> = (1..=brokers).map(|node| ask(&client, node, secs(60))).collect();
-    for answer in &mut pending {
-        client.harness.run_until(secs(5), |_| answer.try_take().is_some());
+    for response in &mut pending {
+        client.harness.run_until(secs(5), |_| response.try_take().is_some());
     }
     client.harness.advance(secs(2));
     client
@@ -180,15 +180,15 @@ fn field_09_lagging_broker_does_not_restore_the_old_leader() {
     let leader = |client: &Client| client.cluster().partition("t", 0).and_then(|p| p.leader);
     assert_eq!(leader(&client), Some(2));
     // For a while every second response comes from a broker that does not know the topic yet.
-    let mut answers = 0;
+    let mut responses = 0;
     client.harness.peer.script(ApiKey::Metadata, move |request, cluster| {
-        answers += 1;
-        let mut answer = cluster.metadata(&request.decode());
-        if answers % 2 == 1 {
-            let partition = &mut answer.topics[0].partitions[0];
+        responses += 1;
+        let mut response = cluster.metadata(&request.decode());
+        if responses % 2 == 1 {
+            let partition = &mut response.topics[0].partitions[0];
             (partition.leader_id, partition.leader_epoch) = (1, 0);
         }
-        request.answer(&answer)
+        request.respond(&response)
     });
     for _ in 0..100 {
         client.handle.metadata().request_update(RefreshReason::Requested);
@@ -247,8 +247,8 @@ fn field_13_rebootstrap_tries_the_learned_brokers_too() {
     // Only b1 is configured. The client has learned brokers 2 and 3 from it.
     let mut client = Client::connected(peer(3), &config(1));
     for node in [2, 3] {
-        let mut answer = ask(&client, node, secs(5));
-        client.harness.run_until(secs(5), |_| answer.try_take().is_some());
+        let mut response = ask(&client, node, secs(5));
+        client.harness.run_until(secs(5), |_| response.try_take().is_some());
     }
     for broker in 1..=3 {
         die(&mut client, broker, Reach::Refuses);
@@ -281,7 +281,7 @@ fn field_13_rebootstrap_does_not_loop() {
     let metadata = client.harness.peer.count(ApiKey::Metadata);
     let connects = client.harness.peer.connects.len();
     assert!(metadata <= 25 && connects <= 200, "{metadata} requests, {connects} connects in 10 s");
-    assert!(pending.iter_mut().all(|answer| answer.try_take().is_none()));
+    assert!(pending.iter_mut().all(|response| response.try_take().is_none()));
 }
 
 #[test]
@@ -289,11 +289,11 @@ fn field_13_broker_can_request_a_rebootstrap() {
     let mut client = connected_to_all(peer(3), 3);
     let mut demanded = false;
     client.harness.peer.script(ApiKey::Metadata, move |request, cluster| {
-        let mut answer = cluster.metadata(&request.decode());
+        let mut response = cluster.metadata(&request.decode());
         if !std::mem::replace(&mut demanded, true) {
-            answer.error_code = ErrorCode::REBOOTSTRAP_REQUIRED;
+            response.error_code = ErrorCode::REBOOTSTRAP_REQUIRED;
         }
-        request.answer(&answer)
+        request.respond(&response)
     });
     client.harness.peer.resolves.clear();
     let version = client.version();
@@ -335,17 +335,17 @@ fn field_14_no_refresh_empties_the_view() {
         assert!(client.wait(topic, None, secs(1)).0.is_ok());
     }
     // Leaders change, and one of three responses does not contain one of the topics.
-    let mut answers = 0;
+    let mut responses = 0;
     client.harness.peer.script(ApiKey::Metadata, move |request, cluster| {
-        answers += 1;
-        cluster.move_leader("b", 0, 1 + answers % 2);
-        let mut answer = cluster.metadata(&request.decode());
-        if answers % 3 == 0 {
-            let forgotten = &mut answer.topics[0];
+        responses += 1;
+        cluster.move_leader("b", 0, 1 + responses % 2);
+        let mut response = cluster.metadata(&request.decode());
+        if responses % 3 == 0 {
+            let forgotten = &mut response.topics[0];
             forgotten.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
             forgotten.partitions.clear();
         }
-        request.answer(&answer)
+        request.respond(&response)
     });
     let handle = client.handle.clone();
     let before = client.version();
@@ -368,8 +368,8 @@ fn field_15_refresh_moves_to_another_broker_at_once() {
         let mut client = Client::seeded(std::mem::replace(&mut peer, Peer::new(0)), &config(3), seed);
         client.harness.run_until(secs(5), |h| h.engine.metadata().version() > 0);
         let mut pending = [1, 2, 3].map(|node| ask(&client, node, secs(60)));
-        for answer in &mut pending {
-            client.harness.run_until(secs(5), |_| answer.try_take().is_some());
+        for response in &mut pending {
+            client.harness.run_until(secs(5), |_| response.try_take().is_some());
         }
         client.harness.advance(secs(2));
         let before = client.version();
@@ -451,11 +451,11 @@ fn field_25_partition_number_in_a_response_allocates_nothing() {
     pure.metadata.request_update(RefreshReason::Requested);
     let next = pure.metadata.next_update_at();
     let planned = pure.metadata.next_request(next).expect("due");
-    let mut answer = pure.cluster.metadata(&planned.request);
-    answer.topics[0].partitions[1].partition_index = i32::MAX;
-    let mut negative = answer.topics[0].partitions[0].clone();
+    let mut response = pure.cluster.metadata(&planned.request);
+    response.topics[0].partitions[1].partition_index = i32::MAX;
+    let mut negative = response.topics[0].partitions[0].clone();
     negative.partition_index = -1;
-    answer.topics[0].partitions.push(negative);
-    pure.metadata.handle_response(&planned, &answer, METADATA_VERSION, next);
+    response.topics[0].partitions.push(negative);
+    pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next);
     assert_eq!(pure.metadata.cluster().topic("t").expect("known").partitions.len(), 2);
 }

@@ -13,10 +13,10 @@ fn fake_cluster_returns_the_requested_topics() {
     let named = |name: &str| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() };
     let request =
         MetadataRequest { topics: Some(vec![named("orders"), named("none")]), ..Default::default() };
-    let answer = cluster.metadata(&request);
-    let partition = &answer.topics[0].partitions[1];
+    let response = cluster.metadata(&request);
+    let partition = &response.topics[0].partitions[1];
     assert_eq!((partition.leader_id, partition.leader_epoch), (3, 1));
-    assert_eq!(answer.topics[1].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(response.topics[1].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_ne!(first, Uuid::ZERO);
     assert_ne!(cluster.create("orders", &[1]).id, first);
     let all = MetadataRequest { topics: None, ..Default::default() };

@@ -11,8 +11,9 @@ use crate::support::{Reply, ms, secs};
 
 /// The epoch, sequence number and result of each batch for partition 0.
 fn sequences(test: &Test) -> Vec<(i16, i32, ErrorCode)> {
-    let of =
-        |p: &crate::support::producer::Produced| (p.header.producer_epoch, p.header.base_sequence, p.answer);
+    let of = |p: &crate::support::producer::Produced| {
+        (p.header.producer_epoch, p.header.base_sequence, p.response)
+    };
     test.produced().iter().filter(|p| p.partition == 0).map(of).collect()
 }
 
@@ -38,8 +39,8 @@ fn idempotence_32_out_of_order_batch_is_retried() {
         outcome.expect("written");
     }
     assert_eq!(test.values(0), ["a", "b", "c"]);
-    let answers: Vec<ErrorCode> = sequences(&test).iter().map(|(_, _, answer)| *answer).collect();
-    assert_eq!(answers[1..3], [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER; 2]);
+    let responses: Vec<ErrorCode> = sequences(&test).iter().map(|(_, _, response)| *response).collect();
+    assert_eq!(responses[1..3], [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER; 2]);
     assert!(sequences(&test).iter().all(|(epoch, _, _)| *epoch == 0), "no gap, no new epoch");
 }
 
@@ -52,7 +53,7 @@ fn idempotence_32_sequence_gap_bumps_the_epoch() {
         outcome.expect("written");
     }
     assert_eq!(test.values(0), ["a", "b", "c"]);
-    let accepted: Vec<_> = sequences(&test).into_iter().filter(|(_, _, answer)| answer.is_ok()).collect();
+    let accepted: Vec<_> = sequences(&test).into_iter().filter(|(_, _, response)| response.is_ok()).collect();
     let epochs: Vec<_> = accepted.iter().map(|(epoch, sequence, _)| (*epoch, *sequence)).collect();
     assert_eq!(epochs, [(1, 0), (1, 1), (1, 2)], "all three get new sequences, in order");
     assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 1, "the epoch is bumped without asking");
@@ -236,7 +237,7 @@ fn unknown_producer_id_starts_a_new_sequence() {
     let mut test = Test::warm(config(), 1, &[1]);
     let unknown = |log_start_offset| {
         let error_code = ErrorCode::UNKNOWN_PRODUCER_ID;
-        Fault::Answer(Box::new(PartitionProduceResponse {
+        Fault::ResponseFrame(Box::new(PartitionProduceResponse {
             error_code,
             log_start_offset,
             ..Default::default()

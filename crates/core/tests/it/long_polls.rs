@@ -12,7 +12,7 @@ use crate::support::{Bare, Harness, Reply, config, ms, secs};
 fn connected(delay: Duration) -> Harness<Bare> {
     let mut harness = Bare::connected(1, &config(1));
     harness.peer.script(ApiKey::Fetch, move |request, _| {
-        Reply::After(delay, Box::new(request.answer(&FetchResponse::default())))
+        Reply::After(delay, Box::new(request.respond(&FetchResponse::default())))
     });
     harness.engine.network.ready((1, Lane::Fetch), harness.now);
     harness.run_until(secs(1), |h| h.engine.network.is_ready((1, Lane::Fetch), h.now));

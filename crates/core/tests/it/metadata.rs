@@ -280,11 +280,11 @@ fn metadata_08_partition_error_causes_a_refresh() {
     assert!(next - pure.now >= ms(80) && next - pure.now <= ms(120));
     let planned = pure.metadata.next_request(next).expect("due");
     assert_eq!(planned.topics.as_deref(), Some(&["t".into()][..]));
-    assert_eq!(planned.reason, RefreshReason::AnswerError(ErrorCode::LEADER_NOT_AVAILABLE));
+    assert_eq!(planned.reason, RefreshReason::ResponseError(ErrorCode::LEADER_NOT_AVAILABLE));
     pure.cluster.topic("t").partitions[1].error = ErrorCode::NONE;
     pure.cluster.move_leader("t", 1, 2);
-    let answer = pure.cluster.metadata(&planned.request);
-    pure.metadata.handle_response(&planned, &answer, METADATA_VERSION, next);
+    let response = pure.cluster.metadata(&planned.request);
+    pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next);
     assert_eq!(pure.leader("t", 1), (Some(2), Some(1)));
     assert_eq!(
         pure.metadata.next_update_at(),
@@ -386,9 +386,9 @@ fn metadata_09_response_without_brokers_is_a_failed_refresh() {
     assert!(failure.contains("contains no brokers"), "{failure}");
     // Brokers that cannot be reached do not help either.
     let planned = pure.metadata.next_request(next + secs(1)).expect("due");
-    let mut answer = pure.cluster.metadata(&planned.request);
-    answer.brokers.iter_mut().for_each(|broker| broker.port = -1);
-    let outcome = pure.metadata.handle_response(&planned, &answer, METADATA_VERSION, next + secs(1));
+    let mut response = pure.cluster.metadata(&planned.request);
+    response.brokers.iter_mut().for_each(|broker| broker.port = -1);
+    let outcome = pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next + secs(1));
     assert_eq!((outcome, pure.leader("t", 0)), (UpdateOutcome::Failed, (Some(2), Some(0))));
 }
 
@@ -408,8 +408,8 @@ fn metadata_10_idle_topics_expire_and_new_ones_do_not() {
     let planned = pure.metadata.next_request(due).expect("due");
     assert_eq!(planned.topics.as_deref(), Some(&["new".into(), "used".into()][..]));
     assert!(!planned.partial);
-    let answer = pure.cluster.metadata(&planned.request);
-    pure.metadata.handle_response(&planned, &answer, METADATA_VERSION, due);
+    let response = pure.cluster.metadata(&planned.request);
+    pure.metadata.handle_response(&planned, &response, METADATA_VERSION, due);
     let cluster = pure.metadata.cluster();
     assert!(cluster.topic("idle").is_none() && cluster.topic("used").is_some());
     assert!(cluster.topics().map(|topic| &*topic.name).eq(["used"]));
@@ -425,8 +425,8 @@ fn metadata_10_expired_topic_stays_when_it_is_used_again() {
     pure.metadata.add_topic(&"t".into(), due);
     let partial = pure.metadata.next_request(due).expect("a fresh topic");
     for planned in [&partial, &full] {
-        let answer = pure.cluster.metadata(&planned.request);
-        pure.metadata.handle_response(planned, &answer, METADATA_VERSION, due);
+        let response = pure.cluster.metadata(&planned.request);
+        pure.metadata.handle_response(planned, &response, METADATA_VERSION, due);
     }
     let topic = Arc::clone(pure.metadata.cluster().topic("t").expect("wanted"));
     topic.touch(due + secs(299));
@@ -573,17 +573,17 @@ fn metadata_14_topics_missing_in_a_response_are_kept() {
     pure.metadata.request_update(RefreshReason::Requested);
     let next = pure.metadata.next_update_at();
     let planned = pure.metadata.next_request(next).expect("due");
-    let mut answer = pure.cluster.metadata(&planned.request);
-    answer.topics[0].partitions.remove(1);
-    pure.metadata.handle_response(&planned, &answer, METADATA_VERSION, next);
+    let mut response = pure.cluster.metadata(&planned.request);
+    response.topics[0].partitions.remove(1);
+    pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next);
     assert_eq!([0, 1, 2].map(|partition| pure.leader("t", partition).0), [Some(1), Some(2), Some(1)]);
     pure.now = next;
     pure.metadata.request_update(RefreshReason::Requested);
     let next = pure.metadata.next_update_at();
     let planned = pure.metadata.next_request(next).expect("due");
-    let mut answer = pure.cluster.metadata(&planned.request);
-    answer.topics.clear();
-    pure.metadata.handle_response(&planned, &answer, METADATA_VERSION, next);
+    let mut response = pure.cluster.metadata(&planned.request);
+    response.topics.clear();
+    pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next);
     assert_eq!(pure.leader("t", 1).0, Some(2));
 }
 

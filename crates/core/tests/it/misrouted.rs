@@ -22,7 +22,7 @@ fn another_cluster() -> Option<FakeCluster> {
 /// Two brokers that support DescribeCluster.
 fn two_brokers(versions: VersionRange) -> Peer {
     let mut peer = Peer::new(2);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.answer(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
     (1..=2).for_each(|id| peer.broker(id).api_versions = versions);
     peer
 }

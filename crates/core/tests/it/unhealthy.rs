@@ -238,7 +238,7 @@ fn unhealthy_36_gap_reported_by_a_former_leader_is_ignored() {
             let partition = known.partition("t", 2);
             (partition.leader, partition.epoch) = (1, 1);
         }
-        request.answer(&known.metadata(&request.decode()))
+        request.respond(&known.metadata(&request.decode()))
     });
     test.fault(Fault::WriteAndSwallow);
     for _ in 0..20 {

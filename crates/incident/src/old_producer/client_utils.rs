@@ -62,14 +62,14 @@ pub(crate) fn fetch_topic_metadata(
     for broker in brokers {
         let began = environment.now();
         let mut producer = SyncProducer::of(broker.clone(), config, environment);
-        let answer = producer.fetch_metadata(topics, correlation_id);
+        let response = producer.fetch_metadata(topics, correlation_id);
         drop(producer);
-        let (error, answered) = (answer.as_ref().err().cloned(), answer.is_ok());
+        let (error, answered) = (response.as_ref().err().cloned(), response.is_ok());
         if let Some(error) = &error {
             tracing::warn!(%broker, ?topics, correlation_id, "fetching topic metadata failed: {error}");
         }
         attempts.push(MetadataAttempt { broker, duration: environment.now() - began, error });
-        outcome = Some(answer);
+        outcome = Some(response);
         if answered {
             break;
         }

@@ -110,10 +110,10 @@ impl SyncProducer {
         correlation_id: i32,
     ) -> Result<R::Response, RequestError> {
         let mut decoder = Decoder::new(frame);
-        let answer = decode_response_header(&mut decoder, R::API_KEY, version)
+        let outcome = decode_response_header(&mut decoder, R::API_KEY, version)
             .and_then(|answered| Ok((answered, R::Response::decode(&mut decoder, version)?)));
         let broker = self.broker().clone();
-        match answer {
+        match outcome {
             Ok((answered, response)) if answered == correlation_id => Ok(response),
             Ok((answered, _)) => {
                 self.channel.disconnect();

@@ -197,7 +197,7 @@ impl Environment for World {
                 broker: id,
                 read_timeout: timeout,
                 written: BytesMut::new(),
-                answer: Bytes::new(),
+                response: Bytes::new(),
             })),
         }
     }
@@ -209,7 +209,7 @@ struct Connection {
     broker: i32,
     read_timeout: Duration,
     written: BytesMut,
-    answer: Bytes,
+    response: Bytes,
 }
 
 impl Write for Connection {
@@ -221,7 +221,7 @@ impl Write for Connection {
     fn flush(&mut self) -> io::Result<()> {
         let frame = FrameReader::new(1 << 20).next_frame(&mut self.written).unwrap().unwrap();
         if self.world.lock().health[&self.broker] == Health::Serves {
-            self.answer = self.serve(frame);
+            self.response = self.serve(frame);
         }
         Ok(())
     }
@@ -229,12 +229,12 @@ impl Write for Connection {
 
 impl Read for Connection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.answer.is_empty() {
+        if self.response.is_empty() {
             self.world.advance(self.read_timeout);
             // The error of a read timeout on Unix.
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let part = self.answer.split_to(self.answer.len().min(buffer.len()));
+        let part = self.response.split_to(self.response.len().min(buffer.len()));
         buffer[..part.len()].copy_from_slice(&part);
         Ok(part.len())
     }
@@ -261,8 +261,8 @@ impl Connection {
                 let request = ProduceRequest::decode(&mut decoder, version).unwrap();
                 let acks = request.acks;
                 let response = self.produce(request);
-                let answer = encode_response(ApiKey::Produce, version, id, &response).unwrap();
-                if acks == 0 { Bytes::new() } else { answer.to_bytes() }
+                let outcome = encode_response(ApiKey::Produce, version, id, &response).unwrap();
+                if acks == 0 { Bytes::new() } else { outcome.to_bytes() }
             }
             other => panic!("{other:?} is not a request of the 0.8 producer"),
         }
@@ -303,16 +303,16 @@ impl Connection {
     fn produce(&self, request: ProduceRequest) -> ProduceResponse {
         let mut response = ProduceResponse::default();
         for topic in request.topic_data {
-            let mut answer = TopicProduceResponse { name: topic.name, ..Default::default() };
+            let mut outcome = TopicProduceResponse { name: topic.name, ..Default::default() };
             for data in topic.partition_data {
                 let error_code = self.append(data.index, data.records.unwrap());
-                answer.partition_responses.push(PartitionProduceResponse {
+                outcome.partition_responses.push(PartitionProduceResponse {
                     index: data.index,
                     error_code,
                     ..Default::default()
                 });
             }
-            response.responses.push(answer);
+            response.responses.push(outcome);
         }
         response
     }

@@ -83,9 +83,9 @@ fn header_of_an_unknown_version_or_api_can_be_decoded() {
     assert_eq!((head.api_version, head.correlation_id), (99, 31));
     assert_eq!(head.client_id.as_deref(), Some("new"));
 
-    let answer = ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..Default::default() };
-    let answer = encode_response(ApiKey::ApiVersions, 0, head.correlation_id, &answer).unwrap();
-    assert_eq!(answer.to_bytes()[..], [0, 0, 0, 10, 0, 0, 0, 31, 0, 35, 0, 0, 0, 0]);
+    let response = ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..Default::default() };
+    let response = encode_response(ApiKey::ApiVersions, 0, head.correlation_id, &response).unwrap();
+    assert_eq!(response.to_bytes()[..], [0, 0, 0, 10, 0, 0, 0, 31, 0, 35, 0, 0, 0, 0]);
 
     bytes[..2].copy_from_slice(&999i16.to_be_bytes());
     bytes.truncate(8);

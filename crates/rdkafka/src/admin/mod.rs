@@ -103,7 +103,7 @@ struct AdminTask {
 }
 
 impl AdminTask {
-    /// Sends a request. An item without a broker's answer fails the whole call.
+    /// Sends a request. An item without a broker's response fails the whole call.
     async fn items<K, T, O>(
         &self,
         request: AdminRequest<PerItem<K, T>, O>,
@@ -310,7 +310,7 @@ impl<C: ClientContext> AdminClient<C> {
             }))
         });
         async move {
-            let result = client.native.tokens.answer_during(&**client.context(), started?).await;
+            let result = client.native.tokens.respond_during(&**client.context(), started?).await;
             while client.handle_event(Default::default).is_some() {}
             result.map_err(|_| KafkaError::Canceled)?.map_err(|error| match client.explain(error.into()) {
                 RDKafkaErrorCode::BrokerTransportFailure => {

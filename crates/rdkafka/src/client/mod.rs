@@ -267,7 +267,7 @@ impl<C: ClientContext> Client<C> {
 
     /// Blocks until a call has ended. Returns None after the deadline.
     pub(crate) fn wait<F: Future>(&self, deadline: Option<Instant>, call: F) -> Option<F::Output> {
-        block_on(deadline, self.native.tokens.answer_during(&*self.context, call))
+        block_on(deadline, self.native.tokens.respond_during(&*self.context, call))
     }
 
     /// Gets tokens also while the program does not poll.
@@ -276,13 +276,13 @@ impl<C: ClientContext> Client<C> {
         C: 'static,
     {
         if C::ENABLE_REFRESH_OAUTH_TOKEN {
-            self.native.spawn(Arc::clone(&self.native.tokens).answer_always(Arc::downgrade(&self.context)));
+            self.native.spawn(Arc::clone(&self.native.tokens).respond_always(Arc::downgrade(&self.context)));
         }
     }
 
     /// Runs the callback of the next event. Returns the event, because a consumer does more with some.
     pub(crate) fn handle_event(&self, statistics: impl FnOnce() -> Statistics) -> Option<ClientEvent> {
-        self.native.tokens.answer(&*self.context);
+        self.native.tokens.respond(&*self.context);
         let event = self.native.events.pop()?;
         match &event {
             ClientEvent::Statistics => {

@@ -36,7 +36,7 @@ impl TokenRequests {
     }
 
     /// Calls the context if a request waits. Blocks while it runs.
-    pub(super) fn answer(&self, context: &impl ClientContext) {
+    pub(super) fn respond(&self, context: &impl ClientContext) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         if waiting.is_empty() {
             return;
@@ -51,26 +51,26 @@ impl TokenRequests {
         waiting.into_iter().for_each(|request| _ = request.send(token.clone()));
     }
 
-    pub(crate) async fn answer_during<F: Future>(&self, context: &impl ClientContext, call: F) -> F::Output {
+    pub(crate) async fn respond_during<F: Future>(&self, context: &impl ClientContext, call: F) -> F::Output {
         let mut call = pin!(call);
         poll_fn(|cx| {
             if has_tokens(context) {
                 self.notifier.register(cx);
-                self.answer(context);
+                self.respond(context);
             }
             call.as_mut().poll(cx)
         })
         .await
     }
 
-    pub(super) async fn answer_always(
+    pub(super) async fn respond_always(
         self: Arc<Self>,
         context: std::sync::Weak<impl ClientContext + 'static>,
     ) {
         loop {
             poll_fn(|cx| self.notifier.poll(cx, || self.notifier.take_notification().then_some(()))).await;
             let (requests, Some(context)) = (Arc::clone(&self), context.upgrade()) else { return };
-            _ = tokio::task::spawn_blocking(move || requests.answer(&*context)).await;
+            _ = tokio::task::spawn_blocking(move || requests.respond(&*context)).await;
         }
     }
 }

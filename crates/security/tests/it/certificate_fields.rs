@@ -50,7 +50,7 @@ fn damaged_certificate_is_parsed_if_x509_cert_parses_it() {
             damaged[index] ^= 1 << (index % 8);
             match CertificateFields::parse(&damaged) {
                 Some(fields) => {
-                    drop((fields.validity(), fields.common_name(), fields.is_ca(), fields.has_dns_name()))
+                    drop((fields.validity(), fields.common_name(), fields.is_ca(), fields.has_dns_name()));
                 }
                 None => assert!(Certificate::from_der(&damaged).is_err(), "byte {index}"),
             }

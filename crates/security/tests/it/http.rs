@@ -99,10 +99,12 @@ fn single_bytes_do_not_extend_the_timeout() {
     let (address, _) = serve(|mut socket| -> io::Result<()> {
         read_head(&mut socket)?;
         socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
-        loop {
+        // The pause between two bytes is a read, which ends early when the client closes the connection.
+        socket.set_read_timeout(Some(Duration::from_millis(10)))?;
+        while socket.read(&mut [0]).is_err() {
             socket.write_all(b"x")?;
-            thread::sleep(Duration::from_millis(10));
         }
+        Ok(())
     });
     assert_error(get(&format!("http://{address}"), Duration::from_millis(200)), "timed out");
 }

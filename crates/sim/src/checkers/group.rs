@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::leader_logs;
-use crate::history::{CommitAnswer, GroupHistory, History, SentCommit, Tenure};
+use crate::history::{CommitResponse, GroupHistory, History, SentCommit, Tenure};
 
 /// How long after the last fault a member may still learn that it has lost its partitions.
 const RECOVERY: Duration = Duration::from_secs(20);
@@ -61,7 +61,7 @@ fn check_commits(group: &GroupHistory, violations: &mut Vec<String>) {
         if commit.offset > 0 && !before.any(|(_, offset)| offset + 1 == commit.offset) {
             violations.push(format!("committed before it was handled: {commit:?}"));
         }
-        if matches!(commit.answer, CommitAnswer::Accepted(_))
+        if matches!(commit.response, CommitResponse::Accepted(_))
             && let Some(earlier) = last.insert((commit.generation, commit.partition), commit)
             && earlier.offset > commit.offset
         {
@@ -80,10 +80,10 @@ fn check_reading(group: &GroupHistory, tenure: &Tenure) -> Option<String> {
     // The newest commit that was complete before the tenure. It replaces those that were complete before it was sent.
     let newest =
         accepted(group, *partition).rfind(|(_, answered_at)| answered_at < from).map(|(commit, _)| commit);
-    let may_be_current = |commit: &SentCommit| match commit.answer {
-        CommitAnswer::Unknown => true,
-        CommitAnswer::Accepted(at) => newest.is_none_or(|newest| at >= newest.at),
-        CommitAnswer::Refused => false,
+    let may_be_current = |commit: &SentCommit| match commit.response {
+        CommitResponse::Unknown => true,
+        CommitResponse::Accepted(at) => newest.is_none_or(|newest| at >= newest.at),
+        CommitResponse::Refused => false,
     };
     let mut sources = group
         .commits
@@ -111,19 +111,19 @@ pub(crate) fn unsettled(group: &GroupHistory, partition: i32, end: i64) -> Optio
     if let Some(offset) = (0..end).find(|offset| !offsets.contains(offset)) {
         return Some(format!("never handled: offset {offset} of partition {partition}"));
     }
-    let mut commits = group.commits.iter().filter(|commit| commit.answer != CommitAnswer::Refused);
+    let mut commits = group.commits.iter().filter(|commit| commit.response != CommitResponse::Refused);
     let is_committed =
         end == 0 || commits.any(|commit| (commit.partition, commit.offset) == (partition, end));
     (!is_committed).then(|| format!("never committed: the end {end} of partition {partition}"))
 }
 
-/// The accepted commits of a partition, with the times of their answers.
+/// The accepted commits of a partition, with the times of their responses.
 fn accepted(
     group: &GroupHistory,
     partition: i32,
 ) -> impl DoubleEndedIterator<Item = (&SentCommit, Duration)> {
-    group.commits.iter().filter_map(move |commit| match commit.answer {
-        CommitAnswer::Accepted(at) if commit.partition == partition => Some((commit, at)),
+    group.commits.iter().filter_map(move |commit| match commit.response {
+        CommitResponse::Accepted(at) if commit.partition == partition => Some((commit, at)),
         _ => None,
     })
 }
@@ -148,7 +148,7 @@ mod tests {
             generation,
             partition: 0,
             offset,
-            answer: CommitAnswer::Accepted(secs(at)),
+            response: CommitResponse::Accepted(secs(at)),
         }
     }
 
@@ -187,7 +187,7 @@ mod tests {
             found(|group| group.tenures[1].handled.retain(|of| of.1 != 2)),
             ["never handled", "wrong start"]
         );
-        assert_eq!(found(|group| group.commits[1].answer = CommitAnswer::Refused), ["never committed"]);
+        assert_eq!(found(|group| group.commits[1].response = CommitResponse::Refused), ["never committed"]);
         assert_eq!(found(|group| group.tenures[0].until = None), ["not balanced"]);
         assert_eq!(found(|group| group.losses.push(secs(99))), ["membership lost though all was well"]);
     }

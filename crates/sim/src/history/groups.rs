@@ -20,10 +20,10 @@ pub struct Tenure {
 
 /// What a member has learned about a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitAnswer {
+pub enum CommitResponse {
     /// The commit may take effect at any time, or never.
     Unknown,
-    /// The coordinator has accepted it. The answer arrived at this time.
+    /// The coordinator has accepted it. The response arrived at this time.
     Accepted(Duration),
     /// The coordinator has written nothing.
     Refused,
@@ -42,8 +42,8 @@ pub struct SentCommit {
     pub partition: i32,
     /// The offset.
     pub offset: i64,
-    /// The answer.
-    pub answer: CommitAnswer,
+    /// The response.
+    pub response: CommitResponse,
 }
 
 /// The recorded events of the group.

@@ -157,12 +157,12 @@ impl State {
         let (is_unknown, is_gone) = (connection.forgotten[other], connection.closed[other]);
         let is_open = self.is_open(from, to);
         let latency = self.latency(from, to);
-        let answer = self.latency(to, from);
+        let response = self.latency(to, from);
         let Some(connection) = self.connections.get_mut(&id) else { return Ok(()) };
         if is_unknown || is_gone {
             // A running machine resets a connection that it does not know.
             if is_open {
-                connection.written[other].reset(now + latency + answer);
+                connection.written[other].reset(now + latency + response);
             }
             return Ok(());
         }

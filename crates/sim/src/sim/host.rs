@@ -369,7 +369,7 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
     let Accepted { mut stream, peer, port } = accepted;
     let listener: Arc<str> = Arc::from(if port == INTERNAL_PORT { INTERNAL } else { CLIENTS });
     let address = std::net::SocketAddr::from(([10, 0, 1, 1], 1));
-    let (answers, queue) = unbounded_channel();
+    let (responses, queue) = unbounded_channel();
     let out = stream.clone();
     let requests = async {
         // Share sessions end with this receiver.
@@ -384,8 +384,8 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
                 None => frame,
             };
             match entry.handle(address, &listener, &reading, frame).await {
-                Ok(answer) => {
-                    if answers.send((seen.map(|(seen, _)| seen), answer)).is_err() {
+                Ok(response) => {
+                    if responses.send((seen.map(|(seen, _)| seen), response)).is_err() {
                         return;
                     }
                 }
@@ -396,30 +396,30 @@ async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) 
             }
         }
     };
-    let mut written = std::pin::pin!(write_answers(&sim, (id, peer), out, queue));
+    let mut written = std::pin::pin!(write_responses(&sim, (id, peer), out, queue));
     tokio::select! {
         biased;
         () = requests => {}
         () = &mut written => return,
     }
-    drop(answers);
+    drop(responses);
     written.await;
 }
 
-async fn write_answers(
+async fn write_responses(
     sim: &Sim,
     (id, peer): (i32, MachineId),
     out: SimStream,
     mut queue: UnboundedReceiver<(Option<Seen>, SimulatedReply)>,
 ) {
-    while let Some((seen, answer)) = queue.recv().await {
-        let answer: Result<Option<Frame>, String> = match answer {
+    while let Some((seen, response)) = queue.recv().await {
+        let response: Result<Option<Frame>, String> = match response {
             SimulatedReply::Now(frame) => Ok(frame),
             SimulatedReply::Later(later) => later.await,
         };
-        let Ok(answer) = answer else { return };
-        let Some(frame) = answer.map(|frame| frame.to_bytes()) else { continue };
-        if let Some(summary) = seen.and_then(|seen| tap::answer(seen, &frame)) {
+        let Ok(response) = response else { return };
+        let Some(frame) = response.map(|frame| frame.to_bytes()) else { continue };
+        if let Some(summary) = seen.and_then(|seen| tap::respond(seen, &frame)) {
             note!(sim.trace, "b{id} -> {peer} {summary}");
         }
         if out.send(frame).is_err() {

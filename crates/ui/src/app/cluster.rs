@@ -49,7 +49,7 @@ pub(crate) struct BrokerRow {
     leads: usize,
     replicas: usize,
     in_sync: usize,
-    /// The faults of an embedded cluster, `no answer` and `disk offline`.
+    /// The faults of an embedded cluster, `no response` and `disk offline`.
     pub(crate) faults: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ use crate::control::{ControlResponse, ReportedBroker};
 use crate::http::{ApiError, ApiResult};
 use crate::os::{self, Socket};
 
-/// The lines that answer one command.
+/// The lines that response one command.
 pub(super) struct ControlConnection(Lines<BufReader<Socket>>);
 
 impl ControlConnection {

@@ -16,7 +16,7 @@ use crate::http::{ApiError, ApiResult};
 
 /// fetch.max.wait.ms of a consumer that seeks. Its next fetch waits for the one in flight.
 pub(crate) const SHORT_POLL_MS: u32 = 10;
-/// The time that leaders get for an answer, while a broker is known to be silent.
+/// The time that leaders get for a response, while a broker is known to be silent.
 const SILENT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const MAX_PROGRESS_PARTITIONS: usize = 200;
 /// About the bytes of a record without key, value and headers.
@@ -45,17 +45,17 @@ pub(super) async fn split_by_availability(
         partitions.iter().filter_map(|info| Some((info.leader?, id_of(info)))).collect();
     let timeout = if app.groups.latest().silent_brokers.is_empty() { POLL_TIMEOUT } else { SILENT_TIMEOUT };
     let specs: Vec<_> = samples.values().map(|id| (id.clone(), OffsetSpec::Latest)).collect();
-    let answers = app.admin.list_offsets(specs).timeout(timeout).await?;
+    let responses = app.admin.list_offsets(specs).timeout(timeout).await?;
     let mut answering = Vec::new();
-    for (leader, (_, answer)) in samples.into_keys().zip(answers) {
-        match answer {
+    for (leader, (_, response)) in samples.into_keys().zip(responses) {
+        match response {
             Ok(_) => answering.push(Some(leader)),
             Err(error) if error.is_retriable() => {}
             Err(error) => return Err(error.into()),
         }
     }
-    Ok([true, false].map(|answers| {
-        partitions.iter().filter(|info| answering.contains(&info.leader) == answers).map(id_of).collect()
+    Ok([true, false].map(|responses| {
+        partitions.iter().filter(|info| answering.contains(&info.leader) == responses).map(id_of).collect()
     }))
 }
 

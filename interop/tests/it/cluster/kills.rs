@@ -169,9 +169,9 @@ async fn committed_offsets(cluster: &EmbeddedCluster, group: &str, topic: &str) 
     let request =
         OffsetFetchRequest { group_id: group.to_owned(), topics: Some(vec![asked]), ..Default::default() };
     stream.write_all(&encode_request(&request, VERSION, 1, Some("test"))?.to_bytes()).await?;
-    let mut answer = vec![0; usize::try_from(stream.read_i32().await?)?];
-    stream.read_exact(&mut answer).await?;
-    let mut decoder = Decoder::new(answer.into());
+    let mut outcome = vec![0; usize::try_from(stream.read_i32().await?)?];
+    stream.read_exact(&mut outcome).await?;
+    let mut decoder = Decoder::new(outcome.into());
     decode_response_header(&mut decoder, ApiKey::OffsetFetch, VERSION)?;
     let response = OffsetFetchResponse::decode(&mut decoder, VERSION)?;
     ensure!(response.error_code.is_ok(), "{}", response.error_code);

@@ -116,8 +116,8 @@ async fn fault_list_shows_the_remaining_intercepts() {
         &[],
     ] {
         assert_eq!(cluster.faults(1).unwrap(), left);
-        let answer = connect(address(&cluster, 1)).await.call(0, &ApiVersionsRequest::default()).await;
-        assert_eq!(answer.is_ok(), left.is_empty());
+        let response = connect(address(&cluster, 1)).await.call(0, &ApiVersionsRequest::default()).await;
+        assert_eq!(response.is_ok(), left.is_empty());
     }
     cluster.shutdown().await.unwrap();
 }

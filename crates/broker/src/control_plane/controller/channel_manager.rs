@@ -197,10 +197,10 @@ impl RequestSendTask {
 }
 
 /// The partitions whose log cannot be used.
-fn failed_of(asked: &LeaderAndIsr, answer: &LeaderAndIsrResponse) -> Vec<(Arc<str>, i32)> {
+fn failed_of(asked: &LeaderAndIsr, response: &LeaderAndIsrResponse) -> Vec<(Arc<str>, i32)> {
     let names: HashMap<_, _> = asked.topics.iter().map(|topic| (topic.id, &topic.name)).collect();
     let mut failed = Vec::new();
-    for topic in &answer.topics {
+    for topic in &response.topics {
         let Some(name) = names.get(&topic.topic_id) else { continue };
         for partition in &topic.partition_errors {
             if partition.error_code == ErrorCode::KAFKA_STORAGE_ERROR {

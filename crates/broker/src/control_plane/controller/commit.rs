@@ -18,12 +18,12 @@ impl ControllerEngine {
     /// it only for decisions that do not depend on responses to earlier ones.
     pub(crate) fn batched<T>(&mut self, decide: impl FnOnce(&mut Self) -> T) -> T {
         self.collected = Some(Batch::default());
-        let answer = decide(self);
+        let response = decide(self);
         let batch = self.collected.take().filter(|batch| *batch != Batch::default());
         if let Some(batch) = batch {
             self.commit(&batch);
         }
-        answer
+        response
     }
 
     /// Saves the state, then sends the changes: first the roles, so that few clients see a leader that does not know its role yet, then the

@@ -280,8 +280,8 @@ impl Controller {
                 topics.into_iter().map(|topic| engine.handle_create_topic(topic, validate_only)).collect()
             }))
         };
-        let answers = self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
-        self.wait_for_brokers(names, answers, validate_only, wait).await
+        let responses = self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
+        self.wait_for_brokers(names, responses, validate_only, wait).await
     }
 
     /// Deletes topics. Each one succeeds or fails on its own. Waits up to `wait` until all brokers have deleted them.
@@ -294,13 +294,13 @@ impl Controller {
         let handle = move |engine: &mut ControllerEngine| {
             engine.batched(|engine| topics.iter().map(|topic| engine.handle_delete_topic(topic)).collect())
         };
-        let answers: Vec<Result<(String, Uuid), _>> =
+        let responses: Vec<Result<(String, Uuid), _>> =
             self.run(handle).await.unwrap_or_else(|error| vec![Err(error); count]);
-        let name = |answer: &Result<(String, Uuid), _>| match answer {
+        let name = |response: &Result<(String, Uuid), _>| match response {
             Ok((name, _)) => name.clone(),
             Err(_) => String::new(),
         };
-        self.wait_for_brokers(answers.iter().map(name).collect(), answers, false, wait).await
+        self.wait_for_brokers(responses.iter().map(name).collect(), responses, false, wait).await
     }
 
     /// Adds partitions to topics, and waits like [`create_topics`](Self::create_topics).
@@ -323,8 +323,8 @@ impl Controller {
                 topics.into_iter().map(grow).collect()
             }))
         };
-        let answers = self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
-        self.wait_for_brokers(names, answers, validate_only, wait).await
+        let responses = self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
+        self.wait_for_brokers(names, responses, validate_only, wait).await
     }
 
     /// Allocates a block of producer ids. Works on all brokers.
@@ -543,14 +543,14 @@ impl Controller {
     async fn wait_for_brokers<T>(
         self: &Arc<Self>,
         names: Vec<String>,
-        mut answers: Vec<Result<T, ControllerError>>,
+        mut responses: Vec<Result<T, ControllerError>>,
         validate_only: bool,
         wait: Duration,
     ) -> Vec<Result<T, ControllerError>> {
         if validate_only {
-            return answers;
+            return responses;
         }
-        let done = names.iter().zip(&answers).filter(|(_, answer)| answer.is_ok());
+        let done = names.iter().zip(&responses).filter(|(_, response)| response.is_ok());
         let mut left: Vec<String> = done.map(|(name, _)| name.clone()).rev().collect();
         let all = async {
             loop {
@@ -563,16 +563,16 @@ impl Controller {
             }
         };
         if timeout(wait, all).await.is_err() {
-            for (name, answer) in names.iter().zip(&mut answers) {
-                if answer.is_ok() && !self.clone().incomplete_topics(vec![name.clone()]).await.is_empty() {
+            for (name, response) in names.iter().zip(&mut responses) {
+                if response.is_ok() && !self.clone().incomplete_topics(vec![name.clone()]).await.is_empty() {
                     let message = format!(
                         "Timed out after {wait:?}: not all brokers have the changes of topic {name} yet."
                     );
-                    *answer = Err(ControllerError { code: ErrorCode::REQUEST_TIMED_OUT, message });
+                    *response = Err(ControllerError { code: ErrorCode::REQUEST_TIMED_OUT, message });
                 }
             }
         }
-        answers
+        responses
     }
 
     /// Removes topics from the end of the list that all live brokers have. If this broker is no longer the controller, all topics count as

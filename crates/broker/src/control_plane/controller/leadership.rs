@@ -27,13 +27,13 @@ impl ControllerEngine {
     ) -> Result<Vec<Result<PartitionRegistration, ErrorCode>>, ControllerError> {
         self.check_broker_epoch(broker, broker_epoch)?;
         let mut batch = Batch::default();
-        let answers: Vec<_> =
+        let responses: Vec<_> =
             changes.iter().map(|change| self.alter_partition(broker, change, &mut batch)).collect();
         if !batch.is_empty() {
             self.commit(&batch);
             self.complete_reassignments();
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     fn alter_partition(
@@ -158,23 +158,23 @@ impl ControllerEngine {
             numbered.map(|(name, (number, _))| (name.clone(), number)).collect()
         });
         let mut batch = Batch::default();
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for (name, number) in partitions {
             let elected = self.elect_on_demand(kind, &name, number);
-            let answer = elected.map(|next| {
+            let response = elected.map(|next| {
                 self.set_partition(&name, number, next);
                 batch.change(&name, number);
             });
             let is_needless =
-                answer.as_ref().is_err_and(|error| error.code == ErrorCode::ELECTION_NOT_NEEDED);
+                response.as_ref().is_err_and(|error| error.code == ErrorCode::ELECTION_NOT_NEEDED);
             if !(all_that_need_it && is_needless) {
-                answers.push(((name, number), answer));
+                responses.push(((name, number), response));
             }
         }
         if !batch.is_empty() {
             self.commit(&batch);
         }
-        answers
+        responses
     }
 
     fn elect_on_demand(
@@ -221,7 +221,7 @@ impl ControllerEngine {
         let partitions = self.state.topics.get(topic).map_or(0, |topic| topic.partitions.len());
         let named = (0i32..).take(partitions).map(|number| (topic.to_owned(), number)).collect();
         // Ignore errors: partitions without a live replica get a leader when a replica returns.
-        let _answers = self.handle_elect_leaders(ElectionKind::Unclean, Some(named));
+        let _responses = self.handle_elect_leaders(ElectionKind::Unclean, Some(named));
     }
 
     pub(super) fn check_broker_epoch(&self, broker: i32, epoch: i64) -> Result<(), ControllerError> {
@@ -258,7 +258,7 @@ impl ControllerEngine {
         let unbalanced = self.unbalanced(rebalance.imbalance_percentage);
         if !unbalanced.is_empty() {
             // Ignore errors: preferred replicas that are dead or not in sync are checked again next time.
-            let _answers = self.handle_elect_leaders(ElectionKind::Preferred, Some(unbalanced));
+            let _responses = self.handle_elect_leaders(ElectionKind::Preferred, Some(unbalanced));
         }
     }
 

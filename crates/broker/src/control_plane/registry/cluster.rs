@@ -212,17 +212,17 @@ impl ClusterRegistry {
         &self,
         alter: impl FnOnce(&mut DynamicSettings) -> T,
     ) -> Result<T, ClusterRegistryError> {
-        let (answer, affects_brokers) = self.transaction(|engine| {
+        let (response, affects_brokers) = self.transaction(|engine| {
             let before = engine.state().settings.clone();
-            let answer = engine.alter_settings(alter);
+            let response = engine.alter_settings(alter);
             let is_broker = |resource: &SettingResource| matches!(resource, SettingResource::Broker(_));
-            Ok((answer, engine.state().settings.changed_since(&before).any(is_broker)))
+            Ok((response, engine.state().settings.changed_since(&before).any(is_broker)))
         })?;
         if affects_brokers {
             let listeners = self.config_listeners.lock().clone();
             listeners.values().for_each(|listener| listener(None));
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Replaces the saved cluster state. Blocking.
@@ -246,9 +246,9 @@ impl ClusterRegistry {
     ) -> Result<T, ClusterRegistryError> {
         let mut engine = self.engine.lock();
         let before = engine.clone();
-        let answer = work(&mut engine);
+        let response = work(&mut engine);
         self.commit(&mut engine, before)?;
-        Ok(answer?)
+        Ok(response?)
     }
 
     /// Saves and publishes the changes of the engine. If they cannot be saved, it returns to `before`.

@@ -314,9 +314,9 @@ impl RegistryEngine {
 
     pub(crate) fn alter_settings<T>(&mut self, alter: impl FnOnce(&mut DynamicSettings) -> T) -> T {
         let before = self.state.settings.clone();
-        let answer = alter(&mut self.state.settings);
+        let response = alter(&mut self.state.settings);
         self.needs_persist |= self.state.settings != before;
-        answer
+        response
     }
 
     /// Allocates producer ids that were never used before.

@@ -6,8 +6,8 @@ use milena_protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::classic::{
-    ClassicGroup, GroupAnswer, JoinAnswer, JoinGroup, LeavingMember, MAX_MEMBER_BYTES, MemberInGeneration,
-    PendingWrite, SyncAnswer, SyncGroup, held_bytes,
+    ClassicGroup, GroupResponse, JoinGroup, JoinResult, LeavingMember, MAX_MEMBER_BYTES, MemberInGeneration,
+    PendingWrite, SyncGroup, SyncResult, held_bytes,
 };
 use super::context::{GroupContext, GroupTimer};
 use super::records::GroupRecord;
@@ -53,13 +53,13 @@ pub(super) fn check_join(context: &mut GroupContext<'_>, join: &JoinGroup) -> Re
 /// Handles a JoinGroup that has passed [`check_join`]. `new_id` is an unused member id.
 pub(super) fn join(
     context: &mut GroupContext<'_>,
-    to: Responder<JoinAnswer>,
+    to: Responder<JoinResult>,
     join: JoinGroup,
     new_id: String,
 ) {
     let (config, now, group_id) = (&context.config.broker, context.now, join.group_id.clone());
     if !join.member_id.is_empty() && !context.transient.classic.contains_key(&group_id) {
-        return context.answer(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
+        return context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
     }
     let (group, instance_id) = (group_of(context, &group_id), join.instance_id.clone());
     group.handle_join(to, join, new_id.clone(), config, now);
@@ -87,22 +87,22 @@ fn write_member_id(context: &mut GroupContext<'_>, group_id: &str, instance_id: 
         if let Err(error) = outcome
             && let Some(to) = group.and_then(|group| group.take_join(&new_id))
         {
-            context.answer(to, Err(error));
+            context.respond(to, Err(error));
         }
     });
 }
 
 /// Handles a SyncGroup.
-pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncAnswer>, sync: &SyncGroup) {
+pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncResult>, sync: &SyncGroup) {
     let now = context.now;
     let bytes = sync.assignments.iter().map(|(_, assignment)| assignment.len()).sum();
     let has_room = context.transient.memory.has_room(bytes);
     match context.transient.classic.get_mut(&sync.group_id) {
-        None => context.answer(to, Err(ErrorCode::UNKNOWN_MEMBER_ID)),
+        None => context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID)),
         // Kafka answers the same when the group's record is too large.
         Some(_) if !has_room => {
             schedule_silent_member_removal(context);
-            context.answer(to, Err(ErrorCode::UNKNOWN_SERVER_ERROR));
+            context.respond(to, Err(ErrorCode::UNKNOWN_SERVER_ERROR));
         }
         Some(group) => {
             group.handle_sync(to, sync, now);
@@ -118,12 +118,12 @@ pub(super) fn leave(
     leaving: &[LeavingMember],
 ) -> Vec<Result<(), ErrorCode>> {
     let now = context.now;
-    let answers = match context.transient.classic.get_mut(group_id) {
+    let responses = match context.transient.classic.get_mut(group_id) {
         Some(group) => leaving.iter().map(|leaving| group.handle_leave(leaving, now)).collect(),
         None => leaving.iter().map(|_| Err(ErrorCode::UNKNOWN_MEMBER_ID)).collect(),
     };
     complete_operation(context, group_id);
-    answers
+    responses
 }
 
 /// Checks that the sender may commit offsets now.
@@ -163,7 +163,7 @@ pub(super) fn restore(context: &mut GroupContext<'_>, group_id: &str) {
 /// Removes a group whose id belongs to a consumer group, and answers its waiting requests with `error`.
 pub(super) fn dissolve(context: &mut GroupContext<'_>, group_id: &str, error: ErrorCode) {
     if let Some(group) = context.transient.classic.remove(group_id) {
-        send_answers(context, group.fail_requests(error));
+        send_responses(context, group.fail_requests(error));
     }
 }
 
@@ -206,12 +206,12 @@ fn group_of<'a>(context: &'a mut GroupContext<'_>, group_id: &str) -> &'a mut Cl
     })
 }
 
-/// Completes an operation on a group: writes the group's record if it has changed, sends the answers, and sets
+/// Completes an operation on a group: writes the group's record if it has changed, sends the responses, and sets
 /// the timer.
 fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
     let Some(group) = context.transient.classic.get_mut(group_id) else { return };
-    let (answers, pending_write, next) =
-        (group.take_answers(), group.take_pending_write(), group.next_timeout());
+    let (responses, pending_write, next) =
+        (group.take_responses(), group.take_pending_write(), group.next_timeout());
     let is_unused = group.is_unused();
     if let Some(pending_write) = pending_write {
         let record = group.record(context.now_ms);
@@ -222,7 +222,7 @@ fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
     } else if is_unused && !has_members_in_log(context, group_id) {
         context.transient.classic.remove(group_id);
     }
-    send_answers(context, answers);
+    send_responses(context, responses);
     set_timer(context, group_id, next);
 }
 
@@ -236,7 +236,7 @@ fn complete_write(
     let Some(group) = context.transient.classic.get_mut(group_id) else { return };
     let is_static_member = matches!(write, PendingWrite::StaticMember { .. });
     group.complete_write(write, outcome, context.now);
-    let (answers, next) = (group.take_answers(), group.next_timeout());
+    let (responses, next) = (group.take_responses(), group.next_timeout());
     let is_unused = group.is_unused();
     match outcome {
         Ok(()) if is_unused => {
@@ -252,7 +252,7 @@ fn complete_write(
             }
         }
     }
-    send_answers(context, answers);
+    send_responses(context, responses);
     set_timer(context, group_id, next);
 }
 
@@ -261,11 +261,11 @@ fn has_members_in_log(context: &GroupContext<'_>, group_id: &str) -> bool {
     context.state.classic(group_id).is_some_and(|record| !record.members.is_empty())
 }
 
-fn send_answers(context: &mut GroupContext<'_>, answers: Vec<GroupAnswer>) {
-    for answer in answers {
-        match answer {
-            GroupAnswer::Join(to, answer) => context.answer(to, answer),
-            GroupAnswer::Sync(to, answer) => context.answer(to, answer),
+fn send_responses(context: &mut GroupContext<'_>, responses: Vec<GroupResponse>) {
+    for response in responses {
+        match response {
+            GroupResponse::Join(to, response) => context.respond(to, response),
+            GroupResponse::Sync(to, response) => context.respond(to, response),
         }
     }
 }

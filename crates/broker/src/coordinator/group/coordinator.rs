@@ -5,20 +5,20 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
 
-use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
+use super::classic::{JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult};
 use super::consumer_membership::{self, ConsumerHeartbeat};
 use super::context::{GroupContext, GroupShard};
 use super::description::{GroupDescription, GroupListing};
 use super::offsets::{self, FetchedOffsets, TopicPartitions};
 use super::{listing, membership};
 use crate::coordinator::runtime::{
-    CoordinatorRuntime, OperationKey, PendingAnswer, RuntimeDeps, TransactionalWrite, TxnMarker,
+    CoordinatorRuntime, OperationKey, PendingResponse, RuntimeDeps, TransactionalWrite, TxnMarker,
 };
 use crate::tasks::random_uuid;
 
 /// Coordinates the groups whose partition of `__consumer_offsets` this broker leads.
 ///
-/// Awaiting a method queues the request; the returned [`PendingAnswer`] gives the answer later. So the requests
+/// Awaiting a method queues the request; the returned [`PendingResponse`] gives the response later. So the requests
 /// of one connection stay in order.
 #[derive(Debug)]
 pub(crate) struct GroupCoordinator {
@@ -34,32 +34,32 @@ impl GroupCoordinator {
         &self.runtime
     }
 
-    /// Joins a group. The answer comes when the generation begins, at the latest after the longest rebalance timeout
+    /// Joins a group. The response comes when the generation begins, at the latest after the longest rebalance timeout
     /// of the members.
-    pub(crate) async fn join(&self, join: JoinGroup) -> PendingAnswer<JoinAnswer> {
+    pub(crate) async fn join(&self, join: JoinGroup) -> PendingResponse<JoinResult> {
         let prefix = join.instance_id.as_ref().unwrap_or(&join.client_id);
         let new_id = format!("{prefix}-{}", random_uuid());
         let key = OperationKey::Exclusive(join.group_id.clone());
         self.runtime.submit_by_key(key, |context, to| membership::join(context, to, join, new_id)).await
     }
 
-    /// Fetches a member's assignment. The answer comes when the leader has sent the assignments.
-    pub(crate) async fn sync(&self, sync: SyncGroup) -> PendingAnswer<SyncAnswer> {
+    /// Fetches a member's assignment. The response comes when the leader has sent the assignments.
+    pub(crate) async fn sync(&self, sync: SyncGroup) -> PendingResponse<SyncResult> {
         let key = OperationKey::Exclusive(sync.group_id.clone());
         self.runtime.submit_by_key(key, move |context, to| membership::sync(context, to, &sync)).await
     }
 
-    pub(crate) async fn heartbeat(&self, member: MemberInGeneration) -> PendingAnswer<()> {
+    pub(crate) async fn heartbeat(&self, member: MemberInGeneration) -> PendingResponse<()> {
         let key = OperationKey::Shared(member.group_id.clone());
         self.runtime.submit_by_key(key, move |context, to| membership::heartbeat(context, to, &member)).await
     }
 
-    /// Removes members from a group. The answer has one result for each member.
+    /// Removes members from a group. The response has one result for each member.
     pub(crate) async fn leave(
         &self,
         group_id: String,
         members: Vec<LeavingMember>,
-    ) -> PendingAnswer<Vec<Result<(), ErrorCode>>> {
+    ) -> PendingResponse<Vec<Result<(), ErrorCode>>> {
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| membership::leave(context, to, &group_id, &members))
@@ -69,14 +69,14 @@ impl GroupCoordinator {
     pub(crate) async fn consumer_heartbeat(
         &self,
         heartbeat: ConsumerHeartbeat,
-    ) -> PendingAnswer<ConsumerGroupHeartbeatResponse> {
+    ) -> PendingResponse<ConsumerGroupHeartbeatResponse> {
         let key = OperationKey::Exclusive(heartbeat.request.group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| consumer_membership::heartbeat(context, to, &heartbeat))
             .await
     }
 
-    pub(crate) async fn describe_consumer_group(&self, group_id: String) -> PendingAnswer<DescribedGroup> {
+    pub(crate) async fn describe_consumer_group(&self, group_id: String) -> PendingResponse<DescribedGroup> {
         let key = OperationKey::Shared(group_id.clone());
         self.runtime
             .submit_by_key(key, |context, to| consumer_membership::describe(context, to, group_id))
@@ -88,13 +88,13 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         operation: impl FnOnce(&mut GroupContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
-    ) -> PendingAnswer<T> {
+    ) -> PendingResponse<T> {
         let group_id = group_id.to_owned();
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| {
-                let answer = operation(context, &group_id);
-                context.answer(to, answer);
+                let response = operation(context, &group_id);
+                context.respond(to, response);
             })
             .await
     }
@@ -105,7 +105,7 @@ impl GroupCoordinator {
         committer: MemberInGeneration,
         offsets: Vec<(String, i32, OffsetCommitValue)>,
         transaction: Option<TransactionalWrite>,
-    ) -> PendingAnswer<()> {
+    ) -> PendingResponse<()> {
         let key = OperationKey::Shared(committer.group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| {
@@ -115,7 +115,7 @@ impl GroupCoordinator {
     }
 
     /// Writes a marker to a partition of `__consumer_offsets`, which commits or discards the offsets of its transaction.
-    pub(crate) async fn write_marker(&self, partition: i32, marker: TxnMarker) -> PendingAnswer<()> {
+    pub(crate) async fn write_marker(&self, partition: i32, marker: TxnMarker) -> PendingResponse<()> {
         self.runtime
             .submit(partition, OperationKey::All, move |context, to| {
                 offsets::write_marker(context, to, marker);
@@ -129,7 +129,7 @@ impl GroupCoordinator {
         group_id: String,
         member: Option<(String, i32)>,
         topics: Option<TopicPartitions>,
-    ) -> PendingAnswer<FetchedOffsets> {
+    ) -> PendingResponse<FetchedOffsets> {
         let key = OperationKey::Shared(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| {
@@ -138,12 +138,12 @@ impl GroupCoordinator {
             .await
     }
 
-    /// Deletes offsets. The answer has a result for each topic.
+    /// Deletes offsets. The response has a result for each topic.
     pub(crate) async fn delete_offsets(
         &self,
         group_id: String,
         topics: TopicPartitions,
-    ) -> PendingAnswer<SortedMap<String, ErrorCode>> {
+    ) -> PendingResponse<SortedMap<String, ErrorCode>> {
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| offsets::delete_offsets(context, to, &group_id, topics))
@@ -151,15 +151,15 @@ impl GroupCoordinator {
     }
 
     /// Deletes a group that has no members, with its offsets.
-    pub(crate) async fn delete(&self, group_id: String) -> PendingAnswer<()> {
+    pub(crate) async fn delete(&self, group_id: String) -> PendingResponse<()> {
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| offsets::delete_group(context, to, &group_id))
             .await
     }
 
-    /// Describes a classic group. The answer is None when there is none with this id.
-    pub(crate) async fn describe(&self, group_id: String) -> PendingAnswer<Option<GroupDescription>> {
+    /// Describes a classic group. The response is None when there is none with this id.
+    pub(crate) async fn describe(&self, group_id: String) -> PendingResponse<Option<GroupDescription>> {
         let key = OperationKey::Shared(group_id.clone());
         self.runtime.submit_by_key(key, move |context, to| listing::describe(context, to, &group_id)).await
     }

@@ -31,7 +31,7 @@ pub(super) fn list(context: &mut GroupContext<'_>, to: Responder<Vec<GroupListin
     });
     let mut groups: Vec<GroupListing> = stored.chain(live_classic).collect();
     groups.sort_unstable_by(|a, b| a.group_id.cmp(&b.group_id));
-    context.answer(to, Ok(groups));
+    context.respond(to, Ok(groups));
 }
 
 fn protocol_type(group: &GroupState) -> String {
@@ -43,7 +43,7 @@ fn protocol_type(group: &GroupState) -> String {
     }
 }
 
-/// Describes a classic group. The answer is None when there is none with this id.
+/// Describes a classic group. The response is None when there is none with this id.
 pub(super) fn describe(
     context: &mut GroupContext<'_>,
     to: Responder<Option<GroupDescription>>,
@@ -59,5 +59,5 @@ pub(super) fn describe(
             members: Vec::new(),
         }),
     };
-    context.answer(to, Ok(description));
+    context.respond(to, Ok(description));
 }

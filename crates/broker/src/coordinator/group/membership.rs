@@ -2,7 +2,7 @@
 
 use milena_protocol::ErrorCode;
 
-use super::classic::{JoinAnswer, JoinGroup, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup};
+use super::classic::{JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult};
 use super::classic_membership;
 use super::consumer_membership::{classic_members, replace_empty_group};
 use super::context::GroupContext;
@@ -11,20 +11,20 @@ use crate::coordinator::runtime::Responder;
 /// Handles a JoinGroup. `new_id` is an unused member id.
 pub(super) fn join(
     context: &mut GroupContext<'_>,
-    to: Responder<JoinAnswer>,
+    to: Responder<JoinResult>,
     join: JoinGroup,
     new_id: String,
 ) {
     if let Err(error) = classic_membership::check_join(context, &join) {
-        return context.answer(to, Err(error));
+        return context.respond(to, Err(error));
     }
     match context.state.consumer(&join.group_id) {
         None if context.state.share(&join.group_id).is_some() => {
-            context.answer(to, Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+            context.respond(to, Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
         }
         Some(group) if !group.members.is_empty() => {
-            let answer = classic_members::join(context, group, &join, new_id);
-            context.answer(to, answer);
+            let response = classic_members::join(context, group, &join, new_id);
+            context.respond(to, response);
         }
         Some(group) if join.member_id.is_empty() => {
             replace_empty_group(context, &join.group_id, group);
@@ -34,16 +34,16 @@ pub(super) fn join(
     }
 }
 
-pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncAnswer>, sync: &SyncGroup) {
+pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncResult>, sync: &SyncGroup) {
     let Some(group) = context.state.consumer(&sync.group_id) else {
         return classic_membership::sync(context, to, sync);
     };
-    let answer = classic_members::sync(context, group, sync);
-    context.answer(to, answer);
+    let response = classic_members::sync(context, group, sync);
+    context.respond(to, response);
 }
 
 pub(super) fn heartbeat(context: &mut GroupContext<'_>, to: Responder<()>, member: &MemberInGeneration) {
-    let answer = match context.transient.classic.get_mut(&member.group_id) {
+    let response = match context.transient.classic.get_mut(&member.group_id) {
         // The group's timer is not moved: when it fires, it finds the new deadline.
         Some(group) => group.handle_heartbeat(member, context.now),
         None => match context.state.consumer(&member.group_id) {
@@ -51,19 +51,19 @@ pub(super) fn heartbeat(context: &mut GroupContext<'_>, to: Responder<()>, membe
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
         },
     };
-    context.answer(to, answer);
+    context.respond(to, response);
 }
 
-/// Removes members from a group. The answer has one result for each member.
+/// Removes members from a group. The response has one result for each member.
 pub(super) fn leave(
     context: &mut GroupContext<'_>,
     to: Responder<Vec<Result<(), ErrorCode>>>,
     group_id: &str,
     leaving: &[LeavingMember],
 ) {
-    let answers = match context.state.consumer(group_id) {
+    let responses = match context.state.consumer(group_id) {
         Some(group) => classic_members::leave(context, group_id, group, leaving),
         None => classic_membership::leave(context, group_id, leaving),
     };
-    context.answer(to, Ok(answers));
+    context.respond(to, Ok(responses));
 }

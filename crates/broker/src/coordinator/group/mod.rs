@@ -27,7 +27,7 @@ mod state;
 mod tests;
 
 pub(crate) use classic::{
-    JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
+    JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
 };
 pub(crate) use consumer::TopicIdPartition;
 pub(crate) use consumer_membership::{

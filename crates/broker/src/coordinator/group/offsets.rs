@@ -19,7 +19,7 @@ const SMALL_METADATA_BYTES: usize = 64;
 /// Partitions by topic.
 pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 
-/// The answer to an OffsetFetch.
+/// The response to an OffsetFetch.
 #[derive(Debug)]
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
@@ -64,7 +64,7 @@ pub(super) fn commit(
     };
     if checked.is_ok() && is_full {
         warn_of_full_memory(group, MAX_STATE_BYTES, "no room for more committed offsets");
-        return context.answer(to, Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
+        return context.respond(to, Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
     }
     if checked.is_ok() {
         for (topic, partition, offset) in offsets {
@@ -80,16 +80,16 @@ pub(super) fn commit(
         // Offsets are independent of each other, so they need not be in one batch.
         context.allow_several_batches();
     }
-    context.answer(to, checked);
+    context.respond(to, checked);
 }
 
 /// Commits or discards the offsets of a transaction.
 pub(super) fn write_marker(context: &mut GroupContext<'_>, to: Responder<()>, marker: TxnMarker) {
     context.write_for_transaction(TransactionalWrite::Marker(marker));
-    context.answer(to, Ok(()));
+    context.respond(to, Ok(()));
 }
 
-/// Fetches the committed offsets for `topics`, or all of them if that is None. The answer leaves out partitions without
+/// Fetches the committed offsets for `topics`, or all of them if that is None. The response leaves out partitions without
 /// an offset. `member` is the id and epoch of the sender, if it is a member of a consumer group.
 pub(super) fn fetch(
     context: &mut GroupContext<'_>,
@@ -102,7 +102,7 @@ pub(super) fn fetch(
     if let (Some(group), Some((member_id, epoch))) = (state.consumer(group_id), member)
         && let Err(error) = consumer_membership::check_fetch(group, &member_id, epoch)
     {
-        return context.answer(to, Err(error));
+        return context.respond(to, Err(error));
     }
     let mut found = GroupOffsets::new();
     let mut add = |topic: &String, partition: i32, offset: &OffsetCommitValue| {
@@ -126,10 +126,11 @@ pub(super) fn fetch(
             }
         }
     }
-    context.answer(to, Ok(FetchedOffsets { committed: found, unstable: state.pending.partitions(group_id) }));
+    context
+        .respond(to, Ok(FetchedOffsets { committed: found, unstable: state.pending.partitions(group_id) }));
 }
 
-/// Deletes offsets of a group. The answer has a result for each topic: an error if members subscribe to it.
+/// Deletes offsets of a group. The response has a result for each topic: an error if members subscribe to it.
 pub(super) fn delete_offsets(
     context: &mut GroupContext<'_>,
     to: Responder<SortedMap<String, ErrorCode>>,
@@ -140,20 +141,20 @@ pub(super) fn delete_offsets(
         let is_known = context.transient.classic.contains_key(group_id);
         let error = if is_known { ErrorCode::NONE } else { ErrorCode::GROUP_ID_NOT_FOUND };
         let none = topics.into_iter().map(|(topic, _)| (topic, ErrorCode::NONE)).collect();
-        return context.answer(to, if error.is_ok() { Ok(none) } else { Err(error) });
+        return context.respond(to, if error.is_ok() { Ok(none) } else { Err(error) });
     };
     let members = group.classic.as_ref().filter(|_| context.transient.has_members(group_id));
     let subscribed = match members.map(|group| (group.protocol_type.as_str(), subscribed_topics(group))) {
         None => Some(group.consumer.iter().flat_map(|group| group.subscribed_topics()).cloned().collect()),
         Some((CONSUMER_PROTOCOL_TYPE, subscribed)) => subscribed,
-        Some(_) => return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP)),
+        Some(_) => return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
     let pending = context.state.pending.partitions(group_id);
-    let mut answers = SortedMap::new();
+    let mut responses = SortedMap::new();
     for (topic, partitions) in topics {
         // If the subscriptions cannot be read, every topic may be in use.
         if subscribed.as_ref().is_none_or(|subscribed| subscribed.contains(&topic)) {
-            answers.insert(topic, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
+            responses.insert(topic, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
             continue;
         }
         for partition in partitions {
@@ -164,20 +165,20 @@ pub(super) fn delete_offsets(
                 context.write(GroupRecord::Offset(key, None));
             }
         }
-        answers.insert(topic, ErrorCode::NONE);
+        responses.insert(topic, ErrorCode::NONE);
     }
     context.allow_several_batches();
-    context.answer(to, Ok(answers));
+    context.respond(to, Ok(responses));
 }
 
 /// Deletes a group that has no members, with its offsets. A share group is not found.
 pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, group_id: &str) {
     let known = context.state.groups.get(group_id).filter(|group| group.share.is_none());
     if context.transient.has_members(group_id) || known.is_some_and(GroupState::has_consumer_members) {
-        return context.answer(to, Err(ErrorCode::NON_EMPTY_GROUP));
+        return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP));
     }
     let Some(group) = known else {
-        return context.answer(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
+        return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
     };
     let mut deleted = context.state.pending.partitions(group_id);
     for (topic, partitions) in &group.offsets {
@@ -198,5 +199,5 @@ pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, gr
             context.transient.classic.remove(&deleted);
         }
     });
-    context.answer(to, Ok(()));
+    context.respond(to, Ok(()));
 }

@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 use super::partition_task::Loading;
 use super::shard::{Environment, Operation};
-use super::turn::{Decision, DeferredAnswers, LoadedShard};
-use super::{CoordinatorShard, OperationKey, PendingAnswer, Responder, ShardContext};
+use super::turn::{Decision, DeferredResponses, LoadedShard};
+use super::{CoordinatorShard, OperationKey, PendingResponse, Responder, ShardContext};
 use crate::cluster_state::ClusterState;
 use crate::metadata_cache::SHARE_STATE_TOPIC;
 
@@ -29,7 +29,7 @@ const EACH_COMPARED: usize = 100;
 /// A shard, its log and its time.
 pub(in crate::coordinator) struct ShardHarness<S: CoordinatorShard> {
     shard: LoadedShard<S>,
-    answers: DeferredAnswers,
+    responses: DeferredResponses,
     /// Each turn's batches.
     pub(in crate::coordinator) log: Vec<Bytes>,
     /// The state that a replay of the log gives.
@@ -58,7 +58,7 @@ where
     pub(in crate::coordinator) fn new(cluster: ClusterState, config: S::Config) -> Self {
         let mut harness = Self {
             shard: LoadedShard::new(S::State::default(), MAX_BATCH_BYTES),
-            answers: DeferredAnswers::new(0),
+            responses: DeferredResponses::new(0),
             log: Vec::new(),
             replayed: Loading::default(),
             log_end: 0,
@@ -88,7 +88,7 @@ where
         assert_eq!(state, self.replayed.state);
         assert_eq!(state, self.compacted(true), "without tombstones");
         self.shard = LoadedShard::new(state, MAX_BATCH_BYTES);
-        self.answers = DeferredAnswers::new(self.log_end);
+        self.responses = DeferredResponses::new(self.log_end);
         self.run_alone(OperationKey::All, S::on_loaded);
         self.run_timers();
     }
@@ -104,20 +104,20 @@ where
         &mut self,
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
-    ) -> PendingAnswer<T> {
-        let (operation, answer) = Self::operation(key, operation);
+    ) -> PendingResponse<T> {
+        let (operation, response) = Self::operation(key, operation);
         self.run(vec![operation]);
-        answer
+        response
     }
 
     /// Creates an operation for [`run`](Self::run), and its pending answer.
     pub(in crate::coordinator) fn operation<T: Send + 'static>(
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
-    ) -> (Operation<S>, PendingAnswer<T>) {
-        let (responder, answer) = Responder::new();
+    ) -> (Operation<S>, PendingResponse<T>) {
+        let (responder, response) = Responder::new();
         let run = Box::new(move |context: &mut ShardContext<'_, S>| operation(context, responder));
-        (Operation { key, run }, answer)
+        (Operation { key, run }, response)
     }
 
     /// Runs operations that were queued together; returns how many turns they took.
@@ -140,7 +140,7 @@ where
         let end = self.now + by;
         while let Some(next) = self.next_deadline().filter(|next| *next <= end) {
             self.set_now(next.max(self.now));
-            self.answers.expire(self.now);
+            self.responses.expire(self.now);
             self.run_timers();
         }
         self.set_now(end);
@@ -149,7 +149,7 @@ where
     /// Ends a stall: all replicas have the whole log.
     pub(in crate::coordinator) fn replicate(&mut self) {
         self.is_stalled = false;
-        self.answers.advance_high_watermark(self.log_end);
+        self.responses.advance_high_watermark(self.log_end);
     }
 
     /// Returns all records of the log.
@@ -162,7 +162,7 @@ where
     }
 
     fn next_deadline(&self) -> Option<Instant> {
-        self.shard.next_timer().into_iter().chain(self.answers.next_deadline()).min()
+        self.shard.next_timer().into_iter().chain(self.responses.next_deadline()).min()
     }
 
     fn set_now(&mut self, now: Instant) {
@@ -209,15 +209,15 @@ where
                 (Ok(_), Some(error)) => Err(error),
                 (Ok(batches), None) => {
                     self.append(batches.clone());
-                    self.answers.add_records(&key, self.log_end);
+                    self.responses.add_records(&key, self.log_end);
                     Ok(())
                 }
             };
             if !self.is_stalled {
-                self.answers.advance_high_watermark(self.log_end);
+                self.responses.advance_high_watermark(self.log_end);
             }
-            let answers = self.shard.complete(decision, outcome, &environment);
-            self.answers.add(&key, self.now + WRITE_TIMEOUT, answers);
+            let responses = self.shard.complete(decision, outcome, &environment);
+            self.responses.add(&key, self.now + WRITE_TIMEOUT, responses);
         }
         let writes = self.log.len();
         if writes > writes_before && (writes <= EACH_COMPARED || writes.is_multiple_of(EACH_COMPARED)) {

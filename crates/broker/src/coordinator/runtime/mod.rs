@@ -6,7 +6,7 @@
 //! is loaded. A refused write has not changed the state, so nothing has to be undone.
 //!
 //! Each partition has one task with one bounded queue. In a turn it runs up to [`MAX_OPERATIONS`] operations on the same state,
-//! writes their records together, and replays them. It sends an answer when all records that the operation has read or written
+//! writes their records together, and replays them. It sends a response when all records that the operation has read or written
 //! are replicated. Operations queue up during a write, so writes get larger with the load, without a linger time. Kafka applies
 //! records before it writes them, and needs versioned collections to revert them.
 //!
@@ -25,7 +25,7 @@ pub(crate) use partition_task::RuntimeDeps;
 pub(crate) use record_format::{CoordinatorRecord, EncodedRecord};
 pub(crate) use running_shards::CoordinatorRuntime;
 pub(crate) use shard::{
-    CoordinatorShard, OperationKey, PendingAnswer, ProducerInstance, Responder, ShardContext,
+    CoordinatorShard, OperationKey, PendingResponse, ProducerInstance, Responder, ShardContext,
     TransactionalWrite, TxnMarker, warn_of_full_memory,
 };
 

@@ -13,7 +13,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::shard::{BlockingWork, Environment, Operation, OperationKey};
-use super::turn::{Decision, DeferredAnswers, LoadedShard};
+use super::turn::{Decision, DeferredResponses, LoadedShard};
 use super::{CoordinatorRecord, CoordinatorShard, MAX_OPERATIONS, TransactionalWrite};
 use crate::control_plane::registry::ClusterRegistry;
 use crate::metadata_cache::MetadataCache;
@@ -22,7 +22,7 @@ use crate::tasks::{Clock, TaskGate, blocking};
 
 /// Pause before a partition that could not be loaded is read again.
 const RELOAD_BACKOFF: Duration = Duration::from_secs(10);
-/// The largest write, unless segment.bytes is smaller. A larger one would delay the answers of its first
+/// The largest write, unless segment.bytes is smaller. A larger one would delay the responses of its first
 /// operations.
 const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
 
@@ -74,7 +74,7 @@ pub(super) struct PartitionTask<S: CoordinatorShard> {
 /// The state of a partition after it was loaded.
 struct Loaded<S: CoordinatorShard> {
     shard: LoadedShard<S>,
-    answers: DeferredAnswers,
+    responses: DeferredResponses,
     /// The largest write.
     max_write_bytes: usize,
 }
@@ -93,17 +93,18 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         let mut operations = VecDeque::new();
         let mut received = Vec::new();
         loop {
-            loaded.answers.advance_high_watermark(self.current_high_watermark());
+            loaded.responses.advance_high_watermark(self.current_high_watermark());
             let environment = self.environment();
-            loaded.answers.expire(environment.now);
+            loaded.responses.expire(environment.now);
             if let Some(decision) = loaded.shard.run_timer(&environment) {
                 self.write(&mut loaded, vec![decision]).await;
             }
             if operations.is_empty() {
-                let next = loaded.shard.next_timer().into_iter().chain(loaded.answers.next_deadline()).min();
+                let next =
+                    loaded.shard.next_timer().into_iter().chain(loaded.responses.next_deadline()).min();
                 tokio::select! {
                     biased;
-                    _ = waiter.wait_for_changes(), if !loaded.answers.is_empty() => continue,
+                    _ = waiter.wait_for_changes(), if !loaded.responses.is_empty() => continue,
                     () = self.topics_deleted.notified() => {
                         let environment = self.environment();
                         let decision =
@@ -141,7 +142,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                     let bytes = |setting| usize::try_from(setting).unwrap_or(0);
                     return Loaded {
                         shard: LoadedShard::new(state, bytes(config.max_message_bytes)),
-                        answers: DeferredAnswers::new(end),
+                        responses: DeferredResponses::new(end),
                         max_write_bytes: bytes(config.segment_bytes).min(MAX_WRITE_BYTES),
                     };
                 }
@@ -176,7 +177,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         if self.partition.leads_since() == Some(self.led_since) { high_watermark } else { -1 }
     }
 
-    /// Writes the records of a turn, applies them to the state, and defers the answers until the records are
+    /// Writes the records of a turn, applies them to the state, and defers the responses until the records are
     /// replicated.
     async fn write(&self, loaded: &mut Loaded<S>, turn: Vec<Decision<S>>) {
         let mut turn = VecDeque::from(turn);
@@ -187,16 +188,16 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 if records.is_empty() { Ok(None) } else { self.append(records, check).await.map(Some) };
             let environment = self.environment();
             let deadline = environment.now + self.deps.write_timeout;
-            loaded.answers.advance_high_watermark(self.current_high_watermark());
+            loaded.responses.advance_high_watermark(self.current_high_watermark());
             for decision in turn.drain(..count) {
                 let key = decision.key.clone();
                 let outcome = match &decision.batches {
                     Err(too_large) => Err(*too_large),
                     Ok(_) if !decision.has_records() => Ok(()),
-                    Ok(_) => appended.map(|end| loaded.answers.add_records(&key, end.unwrap_or_default())),
+                    Ok(_) => appended.map(|end| loaded.responses.add_records(&key, end.unwrap_or_default())),
                 };
-                let answers = loaded.shard.complete(decision, outcome, &environment);
-                loaded.answers.add(&key, deadline, answers);
+                let responses = loaded.shard.complete(decision, outcome, &environment);
+                loaded.responses.add(&key, deadline, responses);
             }
         }
         if !loaded.shard.blocking_work.is_empty() {
@@ -283,7 +284,7 @@ pub(crate) struct RuntimeDeps<S: CoordinatorShard> {
     pub(crate) clock: Clock,
     pub(crate) gate: TaskGate,
     pub(crate) config: Arc<S::Config>,
-    /// How long an answer waits for replication.
+    /// How long a response waits for replication.
     pub(crate) write_timeout: Duration,
 }
 

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::partition_task::{LoadStatus, PartitionTask};
 use super::shard::Operation;
-use super::{CoordinatorShard, OperationKey, PendingAnswer, Responder, RuntimeDeps, ShardContext};
+use super::{CoordinatorShard, OperationKey, PendingResponse, Responder, RuntimeDeps, ShardContext};
 use crate::replica_manager::Partition;
 
 /// How many operations a partition's queue holds. When it is full, connections wait.
@@ -115,18 +115,18 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     }
 
     /// Queues an operation on a partition, and returns its pending answer. Await this in the order of a connection's requests,
-    /// and the answer later. It waits only while the queue is full.
+    /// and the response later. It waits only while the queue is full.
     ///
-    /// The answer is NOT_COORDINATOR when this broker does not lead the partition, and COORDINATOR_LOAD_IN_PROGRESS at
+    /// The response is NOT_COORDINATOR when this broker does not lead the partition, and COORDINATOR_LOAD_IN_PROGRESS at
     /// once while its log is read.
     pub(crate) async fn submit<T: Send + 'static>(
         &self,
         partition: i32,
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
-    ) -> PendingAnswer<T> {
-        let (operation, answer) = Operation::new(key, operation);
-        self.enqueue(Some(partition), operation).await.map_or_else(PendingAnswer::failed, |()| answer)
+    ) -> PendingResponse<T> {
+        let (operation, response) = Operation::new(key, operation);
+        self.enqueue(Some(partition), operation).await.map_or_else(PendingResponse::failed, |()| response)
     }
 
     /// Like [`submit`](Self::submit), on the partition of the key's id.
@@ -134,10 +134,10 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         &self,
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
-    ) -> PendingAnswer<T> {
+    ) -> PendingResponse<T> {
         let partition = key.id().and_then(|id| self.partition_for(id));
-        let (operation, answer) = Operation::new(key, operation);
-        self.enqueue(partition, operation).await.map_or_else(PendingAnswer::failed, |()| answer)
+        let (operation, response) = Operation::new(key, operation);
+        self.enqueue(partition, operation).await.map_or_else(PendingResponse::failed, |()| response)
     }
 
     async fn enqueue(&self, partition: Option<i32>, operation: Operation<S>) -> Result<(), ErrorCode> {
@@ -147,7 +147,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         Ok(())
     }
 
-    /// Runs an operation on each partition that this broker coordinates, and joins the answers.
+    /// Runs an operation on each partition that this broker coordinates, and joins the responses.
     pub(crate) async fn collect<T: Send + 'static>(
         &self,
         list: impl FnOnce(&mut ShardContext<'_, S>, Responder<Vec<T>>) + Clone + Send + 'static,

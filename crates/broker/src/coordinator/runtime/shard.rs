@@ -1,6 +1,6 @@
 //! [`CoordinatorShard`]: the logic of one internal topic, and [`ShardContext`]: what its operations can read and do.
 //!
-//! [`Responder`] sends the answer to a request, and [`PendingAnswer`] receives it.
+//! [`Responder`] sends the response to a request, and [`PendingResponse`] receives it.
 
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
@@ -82,8 +82,8 @@ pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
     pub(super) output: &'a mut Output<S>,
 }
 
-/// Sends an answer, or the given error instead.
-pub(super) type Answer = Box<dyn FnOnce(Result<(), ErrorCode>) + Send>;
+/// Sends a response, or the given error instead.
+pub(super) type SendResponse = Box<dyn FnOnce(Result<(), ErrorCode>) + Send>;
 /// Runs an operation.
 pub(super) type RunOperation<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>) + Send>;
 /// Runs after the operation's records were written or refused.
@@ -101,9 +101,9 @@ impl<S: CoordinatorShard> Operation<S> {
     pub(super) fn new<T: Send + 'static>(
         key: OperationKey,
         run: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
-    ) -> (Self, PendingAnswer<T>) {
-        let (responder, answer) = Responder::new();
-        (Self { key, run: Box::new(move |context| run(context, responder)) }, answer)
+    ) -> (Self, PendingResponse<T>) {
+        let (responder, response) = Responder::new();
+        (Self { key, run: Box::new(move |context| run(context, responder)) }, response)
     }
 }
 
@@ -112,7 +112,7 @@ pub(super) struct Output<S: CoordinatorShard> {
     pub(super) records: Vec<S::Record>,
     pub(super) may_split: bool,
     pub(super) transaction: Option<TransactionalWrite>,
-    pub(super) answers: Vec<Answer>,
+    pub(super) responses: Vec<SendResponse>,
     pub(super) after_write: Vec<AfterWrite<S>>,
 }
 
@@ -122,7 +122,7 @@ impl<S: CoordinatorShard> Default for Output<S> {
             records: Vec::new(),
             may_split: false,
             transaction: None,
-            answers: Vec::new(),
+            responses: Vec::new(),
             after_write: Vec::new(),
         }
     }
@@ -144,10 +144,10 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         self.output.may_split = true;
     }
 
-    /// Sends an answer when all records that the operation has read or written are replicated. If the write is refused, its
+    /// Sends a response when all records that the operation has read or written are replicated. If the write is refused, its
     /// error is sent instead.
-    pub(crate) fn answer<T: Send + 'static>(&mut self, to: Responder<T>, answer: Result<T, ErrorCode>) {
-        self.output.answers.push(Box::new(move |replicated| to.send(replicated.and(answer))));
+    pub(crate) fn respond<T: Send + 'static>(&mut self, to: Responder<T>, response: Result<T, ErrorCode>) {
+        self.output.responses.push(Box::new(move |replicated| to.send(replicated.and(response))));
     }
 
     /// Runs `then` after the operation's records were written and applied to the state, or refused. `then` must not write
@@ -213,14 +213,14 @@ impl OperationKey {
     }
 }
 
-/// Sends the answer to a request. Dropping it answers with NOT_COORDINATOR.
+/// Sends the response to a request. Dropping it answers with NOT_COORDINATOR.
 #[derive(Debug)]
 pub(crate) struct Responder<T>(oneshot::Sender<Result<T, ErrorCode>>);
 
 impl<T> Responder<T> {
-    pub(crate) fn new() -> (Self, PendingAnswer<T>) {
+    pub(crate) fn new() -> (Self, PendingResponse<T>) {
         let (sender, receiver) = oneshot::channel();
-        (Self(sender), PendingAnswer(receiver))
+        (Self(sender), PendingResponse(receiver))
     }
 
     /// Whether the receiver is gone, because the connection is closed.
@@ -228,25 +228,25 @@ impl<T> Responder<T> {
         self.0.is_closed()
     }
 
-    pub(super) fn send(self, answer: Result<T, ErrorCode>) {
+    pub(super) fn send(self, response: Result<T, ErrorCode>) {
         // The receiver is gone when the connection has closed.
-        let _gone = self.0.send(answer);
+        let _gone = self.0.send(response);
     }
 }
 
-/// Receives the answer to a request.
+/// Receives the response to a request.
 #[derive(Debug)]
-pub(crate) struct PendingAnswer<T>(oneshot::Receiver<Result<T, ErrorCode>>);
+pub(crate) struct PendingResponse<T>(oneshot::Receiver<Result<T, ErrorCode>>);
 
-impl<T> PendingAnswer<T> {
-    /// The answer to a request that was not passed to the coordinator.
+impl<T> PendingResponse<T> {
+    /// The response to a request that was not passed to the coordinator.
     pub(crate) fn failed(error: ErrorCode) -> Self {
-        let (responder, answer) = Responder::new();
+        let (responder, response) = Responder::new();
         responder.send(Err(error));
-        answer
+        response
     }
 
-    /// Waits for the answer.
+    /// Waits for the response.
     ///
     /// # Errors
     /// The coordinator's error code. It is NOT_COORDINATOR if this broker has lost the role while the
@@ -256,11 +256,11 @@ impl<T> PendingAnswer<T> {
         self.0.await.unwrap_or(Err(ErrorCode::NOT_COORDINATOR))
     }
 
-    /// Returns the answer if there is one; does not wait.
+    /// Returns the response if there is one; does not wait.
     #[cfg(test)]
     pub(crate) fn try_receive(&mut self) -> Option<Result<T, ErrorCode>> {
         match self.0.try_recv() {
-            Ok(answer) => Some(answer),
+            Ok(response) => Some(response),
             Err(oneshot::error::TryRecvError::Closed) => Some(Err(ErrorCode::NOT_COORDINATOR)),
             Err(oneshot::error::TryRecvError::Empty) => None,
         }

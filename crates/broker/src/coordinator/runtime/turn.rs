@@ -9,7 +9,7 @@ use milena_protocol::records::{BatchBuilder, Seal};
 use tokio::time::Instant;
 
 use super::shard::{
-    Answer, BlockingWork, Environment, Operation, OperationKey, Output, Timers, TransactionalWrite,
+    BlockingWork, Environment, Operation, OperationKey, Output, SendResponse, Timers, TransactionalWrite,
 };
 use super::{CoordinatorRecord, CoordinatorShard, EncodedRecord, MAX_OPERATIONS, ShardContext};
 
@@ -95,15 +95,15 @@ impl<S: CoordinatorShard> LoadedShard<S> {
         Decision { key, batches, output }
     }
 
-    /// Applies the records to the state if they were written. Returns the answers to send when the records are
+    /// Applies the records to the state if they were written. Returns the responses to send when the records are
     /// replicated.
     pub(super) fn complete(
         &mut self,
         decision: Decision<S>,
         written: Result<(), ErrorCode>,
         environment: &Environment<S>,
-    ) -> Vec<Answer> {
-        let Output { records, transaction, mut answers, after_write, .. } = decision.output;
+    ) -> Vec<SendResponse> {
+        let Output { records, transaction, mut responses, after_write, .. } = decision.output;
         match written.map(|()| transaction) {
             Ok(Some(TransactionalWrite::Marker(marker))) => {
                 S::replay_marker(&mut self.state, marker.producer.id, marker.end.commit);
@@ -114,15 +114,15 @@ impl<S: CoordinatorShard> LoadedShard<S> {
                     .for_each(|record| S::replay_pending(&mut self.state, producer.id, record));
             }
             Ok(None) => records.into_iter().for_each(|record| S::replay(&mut self.state, record)),
-            Err(error) => answers.drain(..).for_each(|answer| answer(Err(error))),
+            Err(error) => responses.drain(..).for_each(|respond| respond(Err(error))),
         }
         let mut output = Output::default();
         for then in after_write {
             then(&mut self.context(environment, &mut output), written);
         }
         debug_assert!(output.records.is_empty(), "an after_write function must not write records");
-        answers.append(&mut output.answers);
-        answers
+        responses.append(&mut output.responses);
+        responses
     }
 
     fn context<'a>(
@@ -190,22 +190,22 @@ fn encode<S: CoordinatorShard>(
 /// When `ends` has this many keys, the first removal of replicated ones takes place.
 const FIRST_PRUNE: usize = 1_024;
 
-/// The answers of one partition that wait for the high watermark to advance. Kafka: `DeferredEventQueue`.
-pub(super) struct DeferredAnswers {
+/// The responses of one partition that wait for the high watermark to advance. Kafka: `DeferredEventQueue`.
+pub(super) struct DeferredResponses {
     high_watermark: i64,
     /// The log end offset when the partition was loaded. Records before it may not be replicated yet.
     loaded_end: i64,
     /// The current log end offset.
     log_end: i64,
-    /// For each key, the offset after its last record; keys whose records are all replicated may be missing. An answer
+    /// For each key, the offset after its last record; keys whose records are all replicated may be missing. A response
     /// waits for its own key only, so a stalled follower does not delay heartbeats of groups that write nothing.
     ends: SortedMap<String, i64>,
     prune_at: usize,
     /// The waiting answers with their deadlines, by the high watermark that they need.
-    waiting: SortedMap<i64, Vec<(Instant, Answer)>>,
+    waiting: SortedMap<i64, Vec<(Instant, SendResponse)>>,
 }
 
-impl DeferredAnswers {
+impl DeferredResponses {
     pub(super) fn new(loaded_end: i64) -> Self {
         Self {
             high_watermark: 0,
@@ -233,8 +233,8 @@ impl DeferredAnswers {
         }
     }
 
-    /// Sends the answers when all records that an operation with this key may have read are replicated.
-    pub(super) fn add(&mut self, key: &OperationKey, deadline: Instant, answers: Vec<Answer>) {
+    /// Sends the responses when all records that an operation with this key may have read are replicated.
+    pub(super) fn add(&mut self, key: &OperationKey, deadline: Instant, responses: Vec<SendResponse>) {
         let needed = match key {
             OperationKey::Exclusive(id) | OperationKey::Shared(id) => {
                 self.ends.get(id).copied().unwrap_or(self.loaded_end).max(self.loaded_end)
@@ -242,20 +242,20 @@ impl DeferredAnswers {
             OperationKey::All => self.log_end,
         };
         if needed <= self.high_watermark {
-            answers.into_iter().for_each(|answer| answer(Ok(())));
-        } else if !answers.is_empty() {
-            let answers = answers.into_iter().map(|answer| (deadline, answer));
-            self.waiting.entry(needed).or_default().extend(answers);
+            responses.into_iter().for_each(|respond| respond(Ok(())));
+        } else if !responses.is_empty() {
+            let responses = responses.into_iter().map(|response| (deadline, response));
+            self.waiting.entry(needed).or_default().extend(responses);
         }
     }
 
-    /// Sends the answers that have waited for this high watermark.
+    /// Sends the responses that have waited for this high watermark.
     pub(super) fn advance_high_watermark(&mut self, high_watermark: i64) {
         self.high_watermark = self.high_watermark.max(high_watermark);
         while self.waiting.keys().next().is_some_and(|needed| *needed <= high_watermark)
-            && let Some((_, answers)) = self.waiting.pop_first()
+            && let Some((_, responses)) = self.waiting.pop_first()
         {
-            answers.into_iter().for_each(|(_, answer)| answer(Ok(())));
+            responses.into_iter().for_each(|(_, respond)| respond(Ok(())));
         }
         if high_watermark >= self.log_end {
             self.ends.clear();
@@ -265,23 +265,23 @@ impl DeferredAnswers {
         }
     }
 
-    /// Returns the deadline of the next answer.
+    /// Returns the deadline of the next response.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         // Answers that need a lower offset were added earlier, so their deadlines are earlier.
         self.waiting.values().next()?.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Sends an error for answers whose deadline has passed. Their records stay in the log, and may be replicated
+    /// Sends an error for responses whose deadline has passed. Their records stay in the log, and may be replicated
     /// later.
     pub(super) fn expire(&mut self, now: Instant) {
         while self.next_deadline().is_some_and(|deadline| deadline <= now) {
-            let Some((needed, answers)) = self.waiting.pop_first() else { return };
+            let Some((needed, responses)) = self.waiting.pop_first() else { return };
             let (late, waiting): (Vec<_>, Vec<_>) =
-                answers.into_iter().partition(|(deadline, _)| *deadline <= now);
+                responses.into_iter().partition(|(deadline, _)| *deadline <= now);
             if !waiting.is_empty() {
                 self.waiting.insert(needed, waiting);
             }
-            late.into_iter().for_each(|(_, answer)| answer(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
+            late.into_iter().for_each(|(_, respond)| respond(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
         }
     }
 }

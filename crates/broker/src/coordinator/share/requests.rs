@@ -42,18 +42,18 @@ pub(crate) async fn submit_state_request<R: StateOperation>(
     runtime: &CoordinatorRuntime<ShareShard>,
     request: &R,
 ) -> StateResults<R> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (partition, input) in request.parts() {
         let key = SharePartitionKey::new(request.group_id(), partition);
-        let answer = runtime.submit_by_key(OperationKey::Exclusive(key.to_string()), |context, to| {
+        let outcome = runtime.submit_by_key(OperationKey::Exclusive(key.to_string()), |context, to| {
             let output = R::run(context, key, input);
-            context.answer(to, output);
+            context.respond(to, output);
         });
-        answers.push((partition, answer.await));
+        responses.push((partition, outcome.await));
     }
     let mut results = SortedMap::new();
-    for (partition, answer) in answers {
-        results.insert(partition, answer.receive().await);
+    for (partition, response) in responses {
+        results.insert(partition, response.receive().await);
     }
     results
 }

@@ -124,7 +124,7 @@ impl CoordinatorShard for ShareShard {
     }
 }
 
-/// Writes snapshots of the next states, and tombstones for those of deleted topics. The answer has their keys.
+/// Writes snapshots of the next states, and tombstones for those of deleted topics. The response has their keys.
 pub(crate) fn snapshot_after(
     context: &mut ShareContext<'_>,
     to: Responder<Vec<SharePartitionKey>>,
@@ -142,5 +142,5 @@ pub(crate) fn snapshot_after(
         keys.push(key.clone());
     }
     context.allow_several_batches();
-    context.answer(to, Ok(keys));
+    context.respond(to, Ok(keys));
 }

@@ -22,15 +22,15 @@ impl Coordinator {
         coordinator
     }
 
-    /// Returns REQUEST_TIMED_OUT if there is no answer yet.
+    /// Returns REQUEST_TIMED_OUT if there is no response yet.
     fn run<R: StateOperation>(&mut self, fill: impl FnOnce(&mut R::Input)) -> Result<R::Output, ErrorCode> {
         let (key, mut input) = (SharePartitionKey::new("g", (Uuid([1; 16]), 0)), R::Input::default());
         fill(&mut input);
-        let mut answer = self.0.submit(OperationKey::Exclusive(key.to_string()), |context, to| {
+        let mut response = self.0.submit(OperationKey::Exclusive(key.to_string()), |context, to| {
             let output = R::run(context, key, input);
-            context.answer(to, output);
+            context.respond(to, output);
         });
-        answer.try_receive().unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))
+        response.try_receive().unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))
     }
 
     fn initialize(&mut self, state_epoch: i32) -> Result<(), ErrorCode> {

@@ -13,7 +13,7 @@ use super::metadata::TransactionMetadata;
 use super::operations::{self, AddPartitions, EndTransaction, InitProducer, InitializedProducer};
 use super::shard::{DecidedTransaction, TransactionContext, TransactionShard};
 use crate::coordinator::runtime::{
-    CoordinatorRuntime, OperationKey, PendingAnswer, ProducerInstance, RuntimeDeps, TxnMarker,
+    CoordinatorRuntime, OperationKey, PendingResponse, ProducerInstance, RuntimeDeps, TxnMarker,
 };
 
 /// The longest id that the key of a record can hold.
@@ -21,7 +21,7 @@ const MAX_ID_BYTES: usize = i16::MAX as usize;
 
 /// Coordinates the transactional ids whose partition of `__transaction_state` this broker leads.
 ///
-/// Awaiting a method queues the request. The [`PendingAnswer`] completes when the id's last record is replicated.
+/// Awaiting a method queues the request. The [`PendingResponse`] completes when the id's last record is replicated.
 #[derive(Debug)]
 pub(crate) struct TransactionCoordinator {
     runtime: CoordinatorRuntime<TransactionShard>,
@@ -44,25 +44,25 @@ impl TransactionCoordinator {
         &self,
         id: &str,
         init: InitProducer,
-    ) -> PendingAnswer<InitializedProducer> {
+    ) -> PendingResponse<InitializedProducer> {
         self.submit(id, move |context, id| operations::init_producer(context, id, init)).await
     }
 
-    /// Adds or verifies partitions. The answer has those that are not in the transaction.
+    /// Adds or verifies partitions. The response has those that are not in the transaction.
     pub(crate) async fn add_partitions(
         &self,
         id: &str,
         add: AddPartitions,
-    ) -> PendingAnswer<SortedSet<TopicPartition>> {
+    ) -> PendingResponse<SortedSet<TopicPartition>> {
         self.submit(id, |context, id| operations::add_partitions(context, id, add)).await
     }
 
-    /// Commits or aborts. The answer has the id and epoch for the next transaction, and does not wait for the markers.
+    /// Commits or aborts. The response has the id and epoch for the next transaction, and does not wait for the markers.
     pub(crate) async fn end_transaction(
         &self,
         id: &str,
         end: EndTransaction,
-    ) -> PendingAnswer<ProducerInstance> {
+    ) -> PendingResponse<ProducerInstance> {
         self.submit(id, move |context, id| operations::end_transaction(context, id, end)).await
     }
 
@@ -71,11 +71,11 @@ impl TransactionCoordinator {
         self.decided.lock().await.recv().await
     }
 
-    /// Returns a transaction's marker and partitions. The answer is NOT_COORDINATOR if a later coordinator has taken over.
+    /// Returns a transaction's marker and partitions. The response is NOT_COORDINATOR if a later coordinator has taken over.
     pub(crate) async fn pending_markers(
         &self,
         decided: &DecidedTransaction,
-    ) -> PendingAnswer<(TxnMarker, SortedSet<TopicPartition>)> {
+    ) -> PendingResponse<(TxnMarker, SortedSet<TopicPartition>)> {
         let epoch = decided.coordinator_epoch;
         self.submit(&decided.id, move |context, id| operations::pending_markers(context, id, epoch)).await
     }
@@ -96,7 +96,7 @@ impl TransactionCoordinator {
             .await;
     }
 
-    pub(crate) async fn describe(&self, id: &str) -> PendingAnswer<TransactionMetadata> {
+    pub(crate) async fn describe(&self, id: &str) -> PendingResponse<TransactionMetadata> {
         self.submit(id, |context, id| {
             context.state.ids.get(id).cloned().ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND)
         })
@@ -116,7 +116,7 @@ impl TransactionCoordinator {
                 producer_id: metadata.producer.id,
                 transaction_state: metadata.status.name().to_owned(),
             });
-            context.answer(to, Ok(listed.collect()));
+            context.respond(to, Ok(listed.collect()));
         });
         all.await
     }
@@ -125,15 +125,15 @@ impl TransactionCoordinator {
         &self,
         id: &str,
         operation: impl FnOnce(&mut TransactionContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
-    ) -> PendingAnswer<T> {
+    ) -> PendingResponse<T> {
         if !(1..=MAX_ID_BYTES).contains(&id.len()) {
-            return PendingAnswer::failed(ErrorCode::INVALID_REQUEST);
+            return PendingResponse::failed(ErrorCode::INVALID_REQUEST);
         }
         let id = id.to_owned();
         let submitted =
             self.runtime.submit_by_key(OperationKey::Exclusive(id.clone()), move |context, to| {
-                let answer = operation(context, &id);
-                context.answer(to, answer);
+                let response = operation(context, &id);
+                context.respond(to, response);
             });
         submitted.await
     }

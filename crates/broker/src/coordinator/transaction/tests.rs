@@ -14,13 +14,13 @@ use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
 use crate::configs::TransactionConfig;
 use crate::coordinator::runtime::harness::ShardHarness;
 use crate::coordinator::runtime::record_format::decode_value;
-use crate::coordinator::runtime::{OperationKey, PendingAnswer, ProducerInstance, TxnMarker};
+use crate::coordinator::runtime::{OperationKey, PendingResponse, ProducerInstance, TxnMarker};
 
-type Answer = Result<ProducerInstance, ErrorCode>;
+type InitResult = Result<ProducerInstance, ErrorCode>;
 
-const FENCED: Answer = Err(ErrorCode::PRODUCER_FENCED);
-const INVALID: Answer = Err(ErrorCode::INVALID_TXN_STATE);
-const CONCURRENT: Answer = Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+const FENCED: InitResult = Err(ErrorCode::PRODUCER_FENCED);
+const INVALID: InitResult = Err(ErrorCode::INVALID_TXN_STATE);
+const CONCURRENT: InitResult = Err(ErrorCode::CONCURRENT_TRANSACTIONS);
 const TIMEOUT: Duration = Duration::from_mins(1);
 const WEEK: Duration = Duration::from_hours(7 * 24);
 /// The producer after the epochs of producer 4 have run out.
@@ -62,10 +62,10 @@ impl Transactions {
     fn submit<T: Send + 'static>(
         &mut self,
         operation: impl FnOnce(&mut TransactionContext<'_>) -> Result<T, ErrorCode> + Send + 'static,
-    ) -> PendingAnswer<T> {
+    ) -> PendingResponse<T> {
         self.shard.submit(OperationKey::Exclusive("x".to_owned()), |context, to| {
-            let answer = operation(context);
-            context.answer(to, answer);
+            let response = operation(context);
+            context.respond(to, response);
         })
     }
 
@@ -73,11 +73,11 @@ impl Transactions {
         self.submit(move |context| operations::init_producer(context, "x", init)).try_receive().unwrap()
     }
 
-    fn init(&mut self, sender: Option<ProducerInstance>) -> Answer {
+    fn init(&mut self, sender: Option<ProducerInstance>) -> InitResult {
         self.init_with(InitProducer { sender, ..INIT }).map(|initialized| initialized.producer)
     }
 
-    fn add(&mut self, sender: ProducerInstance, partition: i32) -> Answer {
+    fn add(&mut self, sender: ProducerInstance, partition: i32) -> InitResult {
         let add = AddPartitions {
             sender,
             partitions: [TopicPartition::new("t", partition)].into(),
@@ -89,7 +89,7 @@ impl Transactions {
             .map(|_| sender)
     }
 
-    fn start_end(&mut self, sender: ProducerInstance, commit: bool) -> PendingAnswer<ProducerInstance> {
+    fn start_end(&mut self, sender: ProducerInstance, commit: bool) -> PendingResponse<ProducerInstance> {
         let end = EndTransaction {
             sender,
             commit,
@@ -99,7 +99,7 @@ impl Transactions {
         self.submit(move |context| operations::end_transaction(context, "x", end))
     }
 
-    fn end(&mut self, sender: ProducerInstance, commit: bool) -> Answer {
+    fn end(&mut self, sender: ProducerInstance, commit: bool) -> InitResult {
         self.start_end(sender, commit).try_receive().unwrap()
     }
 
@@ -200,8 +200,8 @@ fn transactions_32_init_accepts_current_and_last_epoch() {
 #[test]
 fn transactions_32_timeout_outside_the_limits_is_refused() {
     for timeout_ms in [Some(0), Some(900_001)] {
-        let answer = Transactions::new(2, 0).init_with(InitProducer { timeout_ms, ..INIT });
-        assert_eq!(answer, Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT));
+        let response = Transactions::new(2, 0).init_with(InitProducer { timeout_ms, ..INIT });
+        assert_eq!(response, Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT));
     }
 }
 
@@ -224,7 +224,7 @@ fn transactions_34_end_in_each_state() {
         (1, CompleteCommit, [FENCED, INVALID, FENCED, same]),
     ];
     for (version, status, expected) in table {
-        let answers = [(false, 0), (false, 1), (true, 0), (true, 1)].map(|(commit, sent)| {
+        let responses = [(false, 0), (false, 1), (true, 0), (true, 1)].map(|(commit, sent)| {
             let first = i16::from(version < 2 || status == Empty);
             let mut x = Transactions::new(version, first);
             if let Some(commit) = status.is_committed() {
@@ -234,7 +234,7 @@ fn transactions_34_end_in_each_state() {
             }
             x.end(epoch(sent), commit)
         });
-        assert_eq!(answers, expected, "version {version}, {status:?}");
+        assert_eq!(responses, expected, "version {version}, {status:?}");
     }
 }
 
@@ -321,8 +321,8 @@ fn full_shard_lets_a_known_id_begin_a_transaction() {
     let mut transactions = Transactions::new(2, 0);
     let refusal = (0..100).find_map(|number| {
         let id = format!("{number:30000}");
-        let mut answer = transactions.submit(move |context| operations::init_producer(context, &id, INIT));
-        answer.try_receive().unwrap().err()
+        let mut response = transactions.submit(move |context| operations::init_producer(context, &id, INIT));
+        response.try_receive().unwrap().err()
     });
     assert_eq!(refusal, Some(ErrorCode::POLICY_VIOLATION));
     assert_eq!(transactions.add(epoch(0), 0), Ok(epoch(0)));

@@ -112,10 +112,10 @@ fn metadata_cache_02_update_replaces_brokers_and_merges_topics() {
         ))
         .unwrap();
 
-    let answer = ask(&cache, INTERNAL, 12, Some(vec![by_name("t")]));
-    let ids: Vec<i32> = answer.brokers.iter().map(|broker| broker.node_id).collect();
+    let response = ask(&cache, INTERNAL, 12, Some(vec![by_name("t")]));
+    let ids: Vec<i32> = response.brokers.iter().map(|broker| broker.node_id).collect();
     assert_eq!(ids, [1, 3]);
-    let leaders: Vec<_> = answer.topics[0]
+    let leaders: Vec<_> = response.topics[0]
         .partitions
         .iter()
         .map(|p| (p.partition_index, p.leader_id, p.leader_epoch))
@@ -155,8 +155,12 @@ fn metadata_cache_04_dead_leader_is_not_available() {
     let cache = cache();
     cache.update(&update(vec![broker(2, &[INTERNAL]), broker(3, &[INTERNAL])], Vec::new())).unwrap();
     for version in 0..=13 {
-        let answer = partition_of(&cache, INTERNAL, version);
-        assert_eq!((answer.error_code, answer.leader_id), (ErrorCode::LEADER_NOT_AVAILABLE, -1), "{version}");
+        let response = partition_of(&cache, INTERNAL, version);
+        assert_eq!(
+            (response.error_code, response.leader_id),
+            (ErrorCode::LEADER_NOT_AVAILABLE, -1),
+            "{version}"
+        );
     }
     let leaderless = PartitionUpdate { leader: -1, ..partition(0, -1) };
     cache.update(&update(three_brokers(), vec![topic("t", ID, vec![leaderless])])).unwrap();
@@ -187,12 +191,12 @@ fn metadata_cache_06_dead_replicas_are_listed_as_offline() {
     let failed_disk = PartitionUpdate { offline: vec![1], ..partition(0, 2) };
     let live = vec![broker(1, &[INTERNAL]), broker(2, &[INTERNAL])];
     cache.update(&update(live, vec![topic("t", ID, vec![failed_disk])])).unwrap();
-    let answer = partition_of(&cache, INTERNAL, 12);
-    assert_eq!((answer.replica_nodes, answer.isr_nodes), (vec![1, 2, 3], vec![1, 2]));
-    assert_eq!(answer.offline_replicas, [1, 3]);
+    let response = partition_of(&cache, INTERNAL, 12);
+    assert_eq!((response.replica_nodes, response.isr_nodes), (vec![1, 2, 3], vec![1, 2]));
+    assert_eq!(response.offline_replicas, [1, 3]);
     // Clients of version 0 cannot handle a replica on an unknown broker.
-    let answer = partition_of(&cache, INTERNAL, 0);
-    assert_eq!((answer.error_code, answer.replica_nodes), (ErrorCode::REPLICA_NOT_AVAILABLE, vec![1, 2]));
+    let response = partition_of(&cache, INTERNAL, 0);
+    assert_eq!((response.error_code, response.replica_nodes), (ErrorCode::REPLICA_NOT_AVAILABLE, vec![1, 2]));
 }
 
 #[test]
@@ -244,11 +248,11 @@ fn empty_topic_list_means_all_topics_in_version_0() {
 #[test]
 fn topic_ids_are_supported_from_version_12() {
     let cache = cache();
-    let answer = ask(&cache, INTERNAL, 12, Some(vec![by_id(ID), by_id(ID)]));
-    assert_eq!(answer.topics.len(), 1, "a repeated topic is returned once");
-    assert_eq!((answer.topics[0].name.as_deref(), answer.topics[0].topic_id), (Some("t"), ID));
-    let answer = ask(&cache, INTERNAL, 11, Some(vec![by_id(ID)]));
-    assert_eq!(answer.topics[0].error_code, ErrorCode::INVALID_REQUEST);
+    let response = ask(&cache, INTERNAL, 12, Some(vec![by_id(ID), by_id(ID)]));
+    assert_eq!(response.topics.len(), 1, "a repeated topic is returned once");
+    assert_eq!((response.topics[0].name.as_deref(), response.topics[0].topic_id), (Some("t"), ID));
+    let response = ask(&cache, INTERNAL, 11, Some(vec![by_id(ID)]));
+    assert_eq!(response.topics[0].error_code, ErrorCode::INVALID_REQUEST);
     assert_eq!(topic_of(&cache, "a b").error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
 }
 
@@ -256,7 +260,7 @@ fn topic_ids_are_supported_from_version_12() {
 fn authorized_operations_are_returned_on_request() {
     let cache = cache();
     let mut request = MetadataRequest { topics: None, ..Default::default() };
-    let answer = MetadataQuery {
+    let response = MetadataQuery {
         snapshot: &cache.load(),
         listener: INTERNAL,
         version: 8,
@@ -265,12 +269,12 @@ fn authorized_operations_are_returned_on_request() {
     }
     .response();
     assert_eq!(
-        (answer.cluster_authorized_operations, answer.topics[0].topic_authorized_operations),
+        (response.cluster_authorized_operations, response.topics[0].topic_authorized_operations),
         (i32::MIN, i32::MIN)
     );
     request.include_cluster_authorized_operations = true;
     request.include_topic_authorized_operations = true;
-    let answer = MetadataQuery {
+    let response = MetadataQuery {
         snapshot: &cache.load(),
         listener: INTERNAL,
         version: 8,
@@ -279,7 +283,7 @@ fn authorized_operations_are_returned_on_request() {
     }
     .response();
     assert_eq!(
-        (answer.cluster_authorized_operations, answer.topics[0].topic_authorized_operations),
+        (response.cluster_authorized_operations, response.topics[0].topic_authorized_operations),
         (8_096, 3_576)
     );
 }

@@ -42,7 +42,7 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
     let (mut written, mut backoff) = (SortedSet::new(), MIN_BACKOFF);
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
-        // The answer waits for the replication of the decision. Before that, the next coordinator could decide differently.
+        // The response waits for the replication of the decision. Before that, the next coordinator could decide differently.
         match broker.transactions.pending_markers(&decided).await.receive().await {
             Ok((marker, partitions)) => {
                 let missing = partitions.difference(&written).cloned().collect();

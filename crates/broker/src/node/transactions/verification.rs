@@ -92,7 +92,7 @@ impl Verification<'_> {
                     | ErrorCode::COORDINATOR_NOT_AVAILABLE
                     | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
                 ) => ErrorCode::COORDINATOR_NOT_AVAILABLE,
-                answer => return answer,
+                response => return response,
             };
             if started_at.elapsed() >= config.add_partitions_timeout {
                 return Err(error);

@@ -52,8 +52,8 @@ impl Produced {
         let records = record(value.as_bytes(), Seal::default());
         let request = ProduceRequest { timeout_ms: 1_000, ..produce_request(self.topic, 0, records, -1) };
         let response = connection.call(13, &request).await.ok()?;
-        let answer = &response.responses[0].partition_responses[0];
-        (answer.error_code == ErrorCode::NONE).then_some(answer.base_offset)
+        let outcome = &response.responses[0].partition_responses[0];
+        (outcome.error_code == ErrorCode::NONE).then_some(outcome.base_offset)
     }
 
     /// Asserts that `count` records were acknowledged, and that all replicas have each of them at its acknowledged offset.

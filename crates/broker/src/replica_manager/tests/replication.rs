@@ -317,14 +317,14 @@ async fn replication_28_waiting_requests_get_the_new_leader() {
             appended(&partition).await;
             trio.elect(2, &IDS, &IDS).await;
         });
-    let answer = &produced.responses[0].partition_responses[0];
-    assert_eq!(answer.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((answer.current_leader.leader_id, answer.current_leader.leader_epoch), (2, 2));
+    let response = &produced.responses[0].partition_responses[0];
+    assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!((response.current_leader.leader_id, response.current_leader.leader_epoch), (2, 2));
     let port = i32::from(trio.brokers[&2].address().port());
     assert_eq!((produced.node_endpoints[0].node_id, produced.node_endpoints[0].port), (2, port));
-    let answer = &fetched.responses[0].partitions[0];
-    assert_eq!(answer.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((answer.current_leader.leader_id, fetched.node_endpoints[0].port), (2, port));
+    let response = &fetched.responses[0].partitions[0];
+    assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!((response.current_leader.leader_id, fetched.node_endpoints[0].port), (2, port));
 }
 
 #[tokio::test]

@@ -103,13 +103,13 @@ async fn metadata_request_creates_topics() {
     config.num_partitions = 3;
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
-    let answer = client.metadata(&["new", "a b"]).await;
-    assert_eq!(answer.topics[0].error_code, ErrorCode::NONE);
-    assert_eq!(answer.topics[0].partitions.len(), 3);
-    assert!(answer.topics[0].partitions.iter().all(|partition| partition.leader_id == 1));
-    assert_eq!(answer.topics[1].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
+    let response = client.metadata(&["new", "a b"]).await;
+    assert_eq!(response.topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(response.topics[0].partitions.len(), 3);
+    assert!(response.topics[0].partitions.iter().all(|partition| partition.leader_id == 1));
+    assert_eq!(response.topics[1].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
     assert_eq!(client.produce("new", 2, batch(&["a"])).await.error_code, ErrorCode::NONE);
-    assert_eq!((answer.cluster_id, answer.controller_id), (Some(broker.cluster_id()), 1));
+    assert_eq!((response.cluster_id, response.controller_id), (Some(broker.cluster_id()), 1));
 
     // A name that collides with an existing topic, and a client that does not allow topic creation.
     client.metadata(&["a.b"]).await;
@@ -117,8 +117,8 @@ async fn metadata_request_creates_topics() {
     let topic = MetadataRequestTopic { name: Some("not-this-one".to_owned()), ..Default::default() };
     let request =
         MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() };
-    let answer = client.call(12, &request).await;
-    assert_eq!(answer.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let response = client.call(12, &request).await;
+    assert_eq!(response.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     let all = client.call(12, &MetadataRequest { topics: None, ..Default::default() }).await;
     let names: Vec<_> = all.topics.iter().filter_map(|topic| topic.name.as_deref()).collect();
     assert_eq!(names, ["a.b", "new"]);
@@ -127,8 +127,8 @@ async fn metadata_request_creates_topics() {
     let mut config = BrokerConfig::new(dir.path());
     config.auto_create_topics = false;
     let broker = Broker::start(config).await.unwrap();
-    let answer = Client::to(&broker).await.metadata(&["another"]).await;
-    assert_eq!(answer.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let response = Client::to(&broker).await.metadata(&["another"]).await;
+    assert_eq!(response.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 #[tokio::test]
@@ -141,8 +141,8 @@ async fn concurrent_metadata_requests_create_one_topic() {
     };
     let asking: Vec<_> = (0..10).map(|_| ask()).collect();
     let mut ids = Vec::new();
-    for answer in asking {
-        let topic = answer.await.unwrap();
+    for response in asking {
+        let topic = response.await.unwrap();
         assert_eq!(topic.error_code, ErrorCode::NONE);
         ids.push(topic.topic_id);
     }
@@ -290,9 +290,9 @@ async fn read_only_setting_cannot_be_changed() {
     let resource =
         AlterConfigsResource { resource_type: 4, resource_name: "1".to_owned(), configs: vec![setting] };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = client.call(1, &request).await.responses.remove(0);
-    assert_eq!(answer.error_code, ErrorCode::INVALID_REQUEST);
-    assert!(answer.error_message.is_some_and(|message| message.contains("log.dirs")));
+    let response = client.call(1, &request).await.responses.remove(0);
+    assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
+    assert!(response.error_message.is_some_and(|message| message.contains("log.dirs")));
 }
 
 #[tokio::test]
@@ -308,8 +308,8 @@ async fn admin_27_resource_named_twice_is_not_altered() {
     };
     let resources = vec![set("1000"), set("2000")];
     let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-    for answer in client.call(1, &request).await.responses {
-        assert_eq!(answer.error_code, ErrorCode::INVALID_REQUEST);
+    for response in client.call(1, &request).await.responses {
+        assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
     }
     let resource = DescribeConfigsResource {
         resource_type: 2,
@@ -336,8 +336,8 @@ async fn offsets_of_an_empty_partition_have_its_leader_epoch() {
                 topics: vec![ListOffsetsTopic { name: "t".to_owned(), partitions: vec![partition] }],
                 ..Default::default()
             };
-            let answer = client.call(8, &request).await.topics[0].partitions[0].clone();
-            assert_eq!((answer.offset, answer.leader_epoch), (0, leader_epoch), "{timestamp}");
+            let response = client.call(8, &request).await.topics[0].partitions[0].clone();
+            assert_eq!((response.offset, response.leader_epoch), (0, leader_epoch), "{timestamp}");
         }
         drop(broker);
         broker = start(dir.path()).await;

@@ -94,9 +94,9 @@ async fn committed(client: &mut Client, partition: i32) -> (i64, String) {
     let topic = OffsetFetchRequestTopic { name: "t".to_owned(), partition_indexes: vec![partition] };
     let request =
         OffsetFetchRequest { group_id: "g".to_owned(), topics: Some(vec![topic]), ..Default::default() };
-    let answer = client.call(7, &request).await.topics[0].partitions[0].clone();
-    assert_eq!(answer.error_code, ErrorCode::NONE);
-    (answer.committed_offset, answer.metadata.unwrap())
+    let response = client.call(7, &request).await.topics[0].partitions[0].clone();
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    (response.committed_offset, response.metadata.unwrap())
 }
 
 #[tokio::test]
@@ -492,8 +492,8 @@ async fn coordinator_44_only_the_coordinator_answers() {
     let mut observer = self::clients(&cluster).await.remove(&first).unwrap();
     while observer.call(4, &heartbeat(&member)).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS {}
     cluster.stop(first).await.unwrap();
-    let (_, answer) = second.receive::<JoinGroupResponse>(ApiKey::JoinGroup, 9).await;
-    assert_eq!(answer.error_code, ErrorCode::NOT_COORDINATOR);
+    let (_, response) = second.receive::<JoinGroupResponse>(ApiKey::JoinGroup, 9).await;
+    assert_eq!(response.error_code, ErrorCode::NOT_COORDINATOR);
     let next = next_coordinator(&mut clients, first, &member).await;
 
     // The restarted broker is no longer the leader of the partition.

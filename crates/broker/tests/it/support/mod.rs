@@ -195,8 +195,8 @@ impl Client {
             topics: vec![ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] }],
             ..Default::default()
         };
-        let answer = self.call(8, &request).await.topics[0].partitions[0].clone();
-        (answer.error_code, answer.offset, answer.timestamp)
+        let response = self.call(8, &request).await.topics[0].partitions[0].clone();
+        (response.error_code, response.offset, response.timestamp)
     }
 }
 

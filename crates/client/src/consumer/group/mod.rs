@@ -280,7 +280,7 @@ impl GroupConsumer {
         }
     }
 
-    /// Commits all records that `poll` has returned, and waits for the answer. If you [store](Self::store) offsets, it commits only
+    /// Commits all records that `poll` has returned, and waits for the response. If you [store](Self::store) offsets, it commits only
     /// those.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.

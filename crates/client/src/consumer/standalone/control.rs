@@ -118,7 +118,7 @@ impl ConsumerControl {
                 outcome.map_err(|error| Error::of_metadata(&error, &view))?;
                 return Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()));
             }
-            // Like Kafka's consumer, this one does not wait for a topic that does not exist. But an answer from before
+            // Like Kafka's consumer, this one does not wait for a topic that does not exist. But a response from before
             // this call may be outdated.
             let error = view.topic_errors.get(topic).filter(|_| view.version > known);
             if let Some(&code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = error {

@@ -13,7 +13,7 @@ use super::support::{Error, TOPIC};
 
 /// A response to the client.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ObservedResult {
     pub(crate) at: Instant,
     pub(crate) by: i32,
     pub(crate) body: Body,
@@ -28,42 +28,42 @@ pub(crate) enum Body {
 /// Reads all responses to a client's metadata and produce requests, without changing them.
 #[derive(Debug)]
 pub(crate) struct Observer {
-    answers: Receiver<Answer>,
+    responses: Receiver<ObservedResult>,
     _intercepts: Vec<FaultGuard>,
 }
 
 impl Observer {
     pub(crate) fn of(cluster: &EmbeddedCluster, client_id: &str) -> Result<Self, Error> {
-        let (sender, answers) = channel();
+        let (sender, responses) = channel();
         let mut intercepts = Vec::new();
         for by in cluster.broker_ids() {
             let on = |api| Intercept::on(api).client_id(client_id).broker(by);
             let copy = sender.clone();
-            let metadata = InterceptAction::change::<MetadataRequest>(move |answer| {
-                note(&copy, by, Body::Metadata(answer.clone()));
+            let metadata = InterceptAction::change::<MetadataRequest>(move |response| {
+                note(&copy, by, Body::Metadata(response.clone()));
             });
             intercepts.push(cluster.intercept(on(ApiKey::Metadata), metadata)?);
             let copy = sender.clone();
-            let produce = InterceptAction::change::<ProduceRequest>(move |answer| {
-                note(&copy, by, Body::Produce(answer.clone()));
+            let produce = InterceptAction::change::<ProduceRequest>(move |response| {
+                note(&copy, by, Body::Produce(response.clone()));
             });
             intercepts.push(cluster.intercept(on(ApiKey::Produce), produce)?);
         }
-        Ok(Self { answers, _intercepts: intercepts })
+        Ok(Self { responses, _intercepts: intercepts })
     }
 
     /// The responses since the last call, in order.
-    pub(crate) fn take(&self) -> Vec<Answer> {
-        self.answers.try_iter().collect()
+    pub(crate) fn take(&self) -> Vec<ObservedResult> {
+        self.responses.try_iter().collect()
     }
 }
 
-fn note(sender: &Sender<Answer>, by: i32, body: Body) {
+fn note(sender: &Sender<ObservedResult>, by: i32, body: Body) {
     // Ignore the error: the receiver is dropped at the end of a test.
-    let _ = sender.send(Answer { at: Instant::now(), by, body });
+    let _ = sender.send(ObservedResult { at: Instant::now(), by, body });
 }
 
-impl Answer {
+impl ObservedResult {
     /// The leader and leader epoch of a partition, if this is a metadata response.
     pub(crate) fn leader(&self, partition: i32) -> Option<(i32, i32)> {
         let Body::Metadata(response) = &self.body else { return None };

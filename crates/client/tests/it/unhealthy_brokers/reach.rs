@@ -9,7 +9,7 @@ use milena::metadata::RefreshReason;
 use milena_broker::EmbeddedCluster;
 use milena_protocol::records::BatchHeader;
 
-use super::observed::{Answer, Observer, batches};
+use super::observed::{ObservedResult, Observer, batches};
 use super::support::{
     AN_HOUR, Error, LIMIT, PARTITIONS, TOPIC, TestResult, acknowledged, all_acknowledged, asked_because,
     assert_written, cluster, led_by, patient, send, send_all, start, suspected,
@@ -33,19 +33,20 @@ async fn reach_1_records_go_to_the_new_leader_as_soon_as_known() -> TestResult {
     let _gone = cluster.black_hole(3)?;
     all_acknowledged(send_all(&producer, PARTITIONS, 10..200).await?).await?;
 
-    let answers = observer.take();
-    let moved = |answer: &Answer| answer.leader(sick).is_some_and(|(leader, _)| leader != 3);
-    let named = answers.iter().position(moved).ok_or("no response has named a new leader")?;
-    let written = answers.iter().position(|answer| answer.written(sick).is_some());
+    let responses = observer.take();
+    let moved = |response: &ObservedResult| response.leader(sick).is_some_and(|(leader, _)| leader != 3);
+    let named = responses.iter().position(moved).ok_or("no response has named a new leader")?;
+    let written = responses.iter().position(|response| response.written(sick).is_some());
     let written = written.ok_or("no broker has written the records")?;
     assert!(named < written, "the records were sent before the new leader was known");
-    assert_eq!(Some(answers[written].by), answers[named].leader(sick).map(|(leader, _)| leader));
+    assert_eq!(Some(responses[written].by), responses[named].leader(sick).map(|(leader, _)| leader));
     // The client has requested metadata at the allowed interval all the time, and has sent the records as soon as
     // it knew the new leader.
-    let asked = |answers: &[Answer]| answers.iter().filter(|answer| answer.is_metadata()).count();
-    let from = answers.first().ok_or("no answers")?.at;
-    for part in [&answers[..=named], &answers[named..=written]] {
-        let allowed = steps(part.last().map_or(from, |answer| answer.at) - part[0].at) + 1;
+    let asked =
+        |responses: &[ObservedResult]| responses.iter().filter(|response| response.is_metadata()).count();
+    let from = responses.first().ok_or("no answers")?.at;
+    for part in [&responses[..=named], &responses[named..=written]] {
+        let allowed = steps(part.last().map_or(from, |response| response.at) - part[0].at) + 1;
         assert!(asked(part) <= allowed, "{} requests, {allowed} steps", asked(part));
     }
     assert_written(&cluster, PARTITIONS, 200).await?;
@@ -179,7 +180,7 @@ async fn connection_to(dead: &TcpListener) -> Result<TcpStream, Error> {
     }
 }
 
-/// Whether the client still waits for the answer, so its end of the connection is open.
+/// Whether the client still waits for the response, so its end of the connection is open.
 fn is_client_waiting(stream: &TcpStream) -> Result<bool, Error> {
     stream.set_nonblocking(true)?;
     let mut request = [0; 1024];
@@ -212,13 +213,13 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
     let epochs_before = epochs();
 
     let observer = Observer::of(&cluster, "observed")?;
-    let (mut sent, mut answers) = (20, Vec::new());
+    let (mut sent, mut responses) = (20, Vec::new());
     for stall in 0..12 {
         // Send single records with quick answers, until the client suspects slow answers again.
         for number in sent..sent + 20 {
             all_acknowledged(send_all(&producer, ALL, number..number + 1).await?).await?;
         }
-        answers.extend(observer.take());
+        responses.extend(observer.take());
         // The effects of the previous stall are over.
         producer.metadata().take_refreshes();
         let begun = Instant::now();
@@ -234,16 +235,18 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
         all_acknowledged(under_way).await?;
         sent += 50;
         let (answered, allowed) = (observer.take(), steps(begun.elapsed()));
-        let asked = answered.iter().filter(|answer| answer.is_metadata()).count();
+        let asked = answered.iter().filter(|response| response.is_metadata()).count();
         assert!(asked > 0, "the client has not noticed the stall");
         assert!(asked <= allowed, "{asked} metadata requests in the time of {allowed}");
-        answers.extend(answered);
+        responses.extend(answered);
     }
     assert_eq!(epochs(), epochs_before, "a leader has changed");
     for partition in ALL {
         let leader = cluster.leader(TOPIC, partition);
-        let written: Vec<(i32, i64)> =
-            answers.iter().filter_map(|answer| Some((answer.by, answer.written(partition)?))).collect();
+        let written: Vec<(i32, i64)> = responses
+            .iter()
+            .filter_map(|response| Some((response.by, response.written(partition)?)))
+            .collect();
         assert!(
             written.iter().all(|(by, _)| Some(*by) == leader),
             "a batch was sent to another broker: {written:?}"

@@ -42,10 +42,10 @@ async fn idempotence_63_refusal_is_about_one_attempt() -> TestResult {
         let (cluster, producer) = start().await?;
         let codes = std::sync::Mutex::new(vec![second, first]);
         let action = InterceptAction::change::<ProduceRequest>(move |response| {
-            let answer = &mut response.responses[0].partition_responses[0];
-            answer.error_code = codes.lock().expect("not poisoned").pop().expect("two attempts");
-            if answer.error_code == ErrorCode::INVALID_TIMESTAMP {
-                answer.record_errors.push(Default::default());
+            let outcome = &mut response.responses[0].partition_responses[0];
+            outcome.error_code = codes.lock().expect("not poisoned").pop().expect("two attempts");
+            if outcome.error_code == ErrorCode::INVALID_TIMESTAMP {
+                outcome.record_errors.push(Default::default());
             }
         });
         let _fault = cluster.intercept(Intercept::on(ApiKey::Produce), action)?;

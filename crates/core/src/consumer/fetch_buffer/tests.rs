@@ -1,5 +1,6 @@
 //! Tests of the buffer without a driver.
 
+use std::collections::BTreeMap;
 use std::task::{Context, Poll};
 
 use milena_protocol::Uuid;

@@ -357,8 +357,8 @@ impl ClassicMembership {
         }
     }
 
-    /// Handles an answer to JoinGroup or SyncGroup that continues the rebalance. Returns the error of any other one.
-    fn handle_rebalance_answer(
+    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. Returns the error of any other one.
+    fn handle_rebalance_response(
         &mut self,
         completion: &Completion,
         turn: &mut ConsumerTurn<'_>,
@@ -439,11 +439,11 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         if self.lifecycle.leaving == Some(completion.token) {
             return self.lifecycle.handle_leave::<LeaveGroupRequest>(
                 completion,
-                |answer| answer.error_code,
+                |response| response.error_code,
                 turn,
             );
         }
-        match self.handle_rebalance_answer(&completion, turn) {
+        match self.handle_rebalance_response(&completion, turn) {
             Ok(ErrorCode::NONE) => {}
             Ok(ErrorCode::REBALANCE_IN_PROGRESS) => {
                 self.repeat_join("the group has begun another rebalance", turn);

@@ -220,7 +220,7 @@ impl CommitManager {
         });
     }
 
-    /// Handles an answer that has no error of the whole group.
+    /// Handles a response that has no error of the whole group.
     fn complete(
         &mut self,
         mut commit: CommitInFlight,

@@ -32,7 +32,7 @@ const LEAVING: i32 = -1;
 /// The epoch of a static member that leaves for a short time.
 const LEAVING_FOR_NOW: i32 = -2;
 
-/// How long commits wait for the answer to a heartbeat.
+/// How long commits wait for the response to a heartbeat.
 const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long TCP may still deliver a heartbeat after its connection was closed.
@@ -50,7 +50,7 @@ struct UnsentFields {
 }
 
 impl UnsentFields {
-    /// The coordinator answers such a heartbeat with the whole assignment, so that a lost answer does no harm.
+    /// The coordinator answers such a heartbeat with the whole assignment, so that a lost response does no harm.
     const ALL: Self = Self { settings: true, subscription: true, partitions: true };
 }
 
@@ -211,7 +211,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         self.unsent.subscription |= self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
-        // Only the answer to a heartbeat shows whether the member is fenced, so one is sent at once (field_36).
+        // Only the response to a heartbeat shows whether the member is fenced, so one is sent at once (field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
         }
@@ -248,7 +248,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
         if self.lifecycle.leaving == Some(completion.token) {
             return self.lifecycle.handle_leave::<ConsumerGroupHeartbeatRequest>(
                 completion,
-                |answer| answer.error_code,
+                |outcome| outcome.error_code,
                 turn,
             );
         }

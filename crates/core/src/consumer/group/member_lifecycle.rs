@@ -57,7 +57,7 @@ pub(super) struct MemberLifecycle {
     pub(super) session: MemberSession,
     presence: MemberPresence,
     wake_stream_at: Instant,
-    /// The request that leaves the group. Its answer has no effect, but closing the client waits for it.
+    /// The request that leaves the group. Its response has no effect, but closing the client waits for it.
     pub(super) leaving: Option<RequestToken>,
 }
 
@@ -188,7 +188,7 @@ impl MemberLifecycle {
     ) {
         match turn.client.decode::<R>(&completion, turn.now).map(code_of) {
             Ok(code) if code.is_retriable() => return turn.client.retry(completion, code, turn.now),
-            answer => tracing::debug!(group = self.config.group_id, ?answer, "left the group"),
+            response => tracing::debug!(group = self.config.group_id, ?response, "left the group"),
         }
         self.leaving = None;
     }

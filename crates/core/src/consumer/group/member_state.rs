@@ -48,7 +48,7 @@ pub(in crate::consumer) struct MemberState {
     pub(super) is_revoking: bool,
     /// Whether a classic member waits for its next generation or assignment.
     pub(super) is_joining: bool,
-    /// Commits wait until this time for a heartbeat in flight, because its answer may change the member epoch (KIP-848).
+    /// Commits wait until this time for a heartbeat in flight, because its response may change the member epoch (KIP-848).
     pub(super) epoch_known_at: Instant,
     /// The error of a refused commit, if the membership must react to it.
     pub(super) commit_refusal: Option<ErrorCode>,

@@ -97,8 +97,8 @@ impl OffsetFetchManager {
         completion: &Completion,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        let answer = turn.client.decode::<OffsetFetchRequest>(completion, turn.now).map_err(Error::from);
-        let mut offsets = answer
+        let outcome = turn.client.decode::<OffsetFetchRequest>(completion, turn.now).map_err(Error::from);
+        let mut offsets = outcome
             .and_then(|response| committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code));
         for (partition, id) in lookup.partitions {
             // A seek has priority (field_38), and another member may have committed since an earlier assignment (field_31).

@@ -1,4 +1,4 @@
-//! [`Acknowledgements`]: from the application's decision to the broker's answer.
+//! [`Acknowledgements`]: from the application's decision to the broker's response.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -110,7 +110,7 @@ impl ShareMembership {
             }
         }
         let config = &turn.state.config.consumer;
-        // With the topics, each answer has the whole assignment. So a lost answer does no harm.
+        // With the topics, each response has the whole assignment. So a lost response does no harm.
         let request = ShareGroupHeartbeatRequest {
             rack_id: Some(config.rack.clone()).filter(|rack| !rack.is_empty()),
             subscribed_topic_names: Some(self.topics.iter().map(ToString::to_string).collect()),

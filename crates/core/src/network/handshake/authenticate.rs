@@ -50,8 +50,8 @@ impl Authenticate {
         })
     }
 
-    fn handle_handshake(&mut self, answer: &Response) -> Result<SaslCommand, HandshakeError> {
-        let response = answer.decode::<SaslHandshakeRequest>()?;
+    fn handle_handshake(&mut self, outcome: &Response) -> Result<SaslCommand, HandshakeError> {
+        let response = outcome.decode::<SaslHandshakeRequest>()?;
         let reason = match response.error_code {
             ErrorCode::NONE => {
                 self.is_mechanism_accepted = true;
@@ -66,11 +66,11 @@ impl Authenticate {
         Err(self.failure(Some(response.error_code), &reason))
     }
 
-    fn handle_reply(&mut self, answer: &Response) -> Result<SaslCommand, HandshakeError> {
+    fn handle_reply(&mut self, outcome: &Response) -> Result<SaslCommand, HandshakeError> {
         if self.version.is_none() {
-            return Ok(SaslCommand::Reply(SaslBytes(answer.body.clone())));
+            return Ok(SaslCommand::Reply(SaslBytes(outcome.body.clone())));
         }
-        let response = answer.decode::<SaslAuthenticateRequest>()?;
+        let response = outcome.decode::<SaslAuthenticateRequest>()?;
         let code = response.error_code;
         if !code.is_ok() {
             let text =
@@ -102,12 +102,12 @@ impl Authenticate {
 impl HandshakeStep for Authenticate {
     fn next(
         &mut self,
-        answer: Option<&Response>,
+        response: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError> {
-        let command = match answer {
-            Some(answer) if self.is_mechanism_accepted => self.handle_reply(answer)?,
-            Some(answer) => self.handle_handshake(answer)?,
+        let command = match response {
+            Some(response) if self.is_mechanism_accepted => self.handle_reply(response)?,
+            Some(response) => self.handle_handshake(response)?,
             None => {
                 let version = latest(versions, ApiKey::SaslHandshake)
                     .ok_or_else(|| self.failure(None, &self.no_sasl()))?;
@@ -144,16 +144,16 @@ pub(super) struct DetectSasl {
 impl HandshakeStep for DetectSasl {
     fn next(
         &mut self,
-        answer: Option<&Response>,
+        outcome: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError> {
         const NO_SASL: Next = Next::Done { throttle: Duration::ZERO };
-        let Some(answer) = answer else {
+        let Some(outcome) = outcome else {
             return Ok(
                 latest(versions, ApiKey::SaslHandshake).map_or(NO_SASL, |version| offer("NONE", version))
             );
         };
-        let response = answer.decode::<SaslHandshakeRequest>()?;
+        let response = outcome.decode::<SaslHandshakeRequest>()?;
         if response.error_code != ErrorCode::UNSUPPORTED_SASL_MECHANISM || response.mechanisms.is_empty() {
             return Ok(NO_SASL);
         }

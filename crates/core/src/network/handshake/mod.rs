@@ -31,7 +31,7 @@ pub(super) trait HandshakeStep: Send + Debug {
     /// The connection cannot be used.
     fn next(
         &mut self,
-        answer: Option<&Response>,
+        response: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError>;
 
@@ -174,7 +174,7 @@ impl Handshake {
         while let Some(step) = self.steps.front_mut() {
             let next = match std::mem::replace(&mut input, HandshakeInput::Start) {
                 HandshakeInput::Start => step.next(None, &mut self.versions),
-                HandshakeInput::Response(answer) => step.next(Some(answer), &mut self.versions),
+                HandshakeInput::Response(response) => step.next(Some(response), &mut self.versions),
                 HandshakeInput::Sasl(sasl_step) => step.handle_sasl_step(sasl_step),
             };
             match next? {
@@ -248,28 +248,28 @@ impl NegotiateVersions {
 impl HandshakeStep for NegotiateVersions {
     fn next(
         &mut self,
-        answer: Option<&Response>,
+        outcome: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError> {
-        let Some(answer) = answer else { return Ok(self.ask(self.first_version)) };
-        let code = answer.decoder().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
-        if code == ErrorCode::UNSUPPORTED_VERSION && answer.version > 0 {
+        let Some(outcome) = outcome else { return Ok(self.ask(self.first_version)) };
+        let code = outcome.decoder().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
+        if code == ErrorCode::UNSUPPORTED_VERSION && outcome.version > 0 {
             // The response always has version 0. It contains the supported versions of ApiVersions, or no versions if the broker is older
             // than KIP-511.
-            let response = ApiVersionsResponse::decode(&mut answer.decoder(), 0)?;
+            let response = ApiVersionsResponse::decode(&mut outcome.decoder(), 0)?;
             let offered = ranges(&response).find(|(key, _)| *key == ApiKey::ApiVersions as i16);
             let lower =
-                offered.and_then(|(_, range)| range.intersect(VersionRange::new(0, answer.version - 1)));
+                offered.and_then(|(_, range)| range.intersect(VersionRange::new(0, outcome.version - 1)));
             return Ok(self.ask(lower.map_or(0, |range| range.max)));
         }
-        let response = ApiVersionsResponse::decode(&mut answer.decoder(), answer.version)?;
+        let response = ApiVersionsResponse::decode(&mut outcome.decoder(), outcome.version)?;
         match (code, &self.expected) {
             (ErrorCode::NONE, _) => {
                 let features = response
                     .finalized_features
                     .iter()
                     .map(|feature| (feature.name.clone(), feature.max_version_level));
-                *versions = NodeApiVersions::new(answer.version, ranges(&response))
+                *versions = NodeApiVersions::new(outcome.version, ranges(&response))
                     .with_features(response.finalized_features_epoch, features.collect());
                 Ok(Next::Done { throttle: throttle_of(response.throttle_time_ms) })
             }
@@ -302,11 +302,11 @@ struct CheckCluster {
 impl HandshakeStep for CheckCluster {
     fn next(
         &mut self,
-        answer: Option<&Response>,
+        response: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError> {
         const NOTHING_TO_CHECK: Next = Next::Done { throttle: std::time::Duration::ZERO };
-        let Some(answer) = answer else {
+        let Some(response) = response else {
             let is_checked =
                 self.expected.node.is_some() && versions.asked_in() >= FIRST_VERSION_WITH_IDENTITY;
             let known =
@@ -320,7 +320,7 @@ impl HandshakeStep for CheckCluster {
                 None => NOTHING_TO_CHECK,
             });
         };
-        let metadata = answer.decode::<MetadataRequest>()?;
+        let metadata = response.decode::<MetadataRequest>()?;
         match metadata.cluster_id {
             Some(id) if *id != *self.expected.cluster_id => {
                 let expected = self.expected.clone();

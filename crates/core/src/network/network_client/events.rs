@@ -185,7 +185,7 @@ impl NetworkClient {
         if !request.is_handshake() && !self.is_main(node, connection) {
             self.backup_won(node, now);
         }
-        self.note_answer(node, connection, &request, now);
+        self.note_response(node, connection, &request, now);
         if request.is_handshake() {
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
@@ -202,7 +202,7 @@ impl NetworkClient {
     }
 
     /// Updates the node's state after a response on its main connection.
-    fn note_answer(
+    fn note_response(
         &mut self,
         node: NodeLane,
         connection: ConnectionId,

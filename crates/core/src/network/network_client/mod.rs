@@ -302,7 +302,7 @@ impl NetworkClient {
         self.commands.push_back(Command::Resolve { node: node.id, host, port });
     }
 
-    /// Looks up a silent host, which may have a new address (connections_60). Connects do not wait for the answer: DNS may be down too.
+    /// Looks up a silent host, which may have a new address (connections_60). Connects do not wait for the response: DNS may be down too.
     fn resolve_again(&mut self, node: NodeLane) {
         if self.nodes.get(node).is_some_and(|state| !state.is_resolving) {
             self.resolve(node);

@@ -19,7 +19,7 @@ const CONNECT_STAGGER_MAX: Duration = Duration::from_millis(250);
 /// How long requests for any broker avoid a distrusted one.
 const DISTRUST_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Above this number of distrusted brokers, the client connects to no further one: their answers are then probably right.
+/// Above this number of distrusted brokers, the client connects to no further one: their responses are then probably right.
 const DISTRUSTED_MAX: usize = 3;
 
 /// A connection whose oldest request has waited this long is used last. A leader with a dead follower holds up all its responses.
@@ -88,7 +88,7 @@ impl NetworkClient {
         Some(found)
     }
 
-    /// Lets requests for any broker prefer other nodes, because this node's answer has not helped (metadata_63). Distrusted nodes
+    /// Lets requests for any broker prefer other nodes, because this node's response has not helped (metadata_63). Distrusted nodes
     /// take turns.
     ///
     /// Connects to another node if necessary. No request waits for that connection, because that node may be dead.

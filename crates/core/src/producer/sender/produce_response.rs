@@ -38,7 +38,7 @@ const NEW_PARTITION_MIN_RETRIES: u32 = 100;
 
 /// The result of one attempt to send a batch.
 #[derive(Clone)]
-enum Answer {
+enum PartitionOutcome {
     /// The broker has written the batch.
     Written { base_offset: Option<i64>, log_append_time: Option<i64> },
     /// The broker has returned an error.
@@ -100,19 +100,21 @@ impl Sender {
     ) {
         // Use the same jitter for all batches of the request, so that they are sent again in one request.
         turn.client.backoff().change_jitter();
-        let answer = match result {
+        let outcome = match result {
             Ok(_) if self.settings.acks == Acks::None => {
-                Answer::Written { base_offset: None, log_append_time: None }
+                PartitionOutcome::Written { base_offset: None, log_append_time: None }
             }
             Ok(response) => match self.handle_response(token, request, &response, turn) {
-                Ok(()) => Answer::Unknown { cause: "the broker's answer does not name the partition".into() },
-                Err(cause) => Answer::Unknown { cause },
+                Ok(()) => PartitionOutcome::Unknown {
+                    cause: "the broker's answer does not name the partition".into(),
+                },
+                Err(cause) => PartitionOutcome::Unknown { cause },
             },
             Err(failure) => {
                 let cause: Arc<str> = failure.to_string().into();
                 match failure {
                     RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_) => {
-                        Answer::Unusable { cause }
+                        PartitionOutcome::Unusable { cause }
                     }
                     RequestFailure::Disconnected { .. }
                     | RequestFailure::TimedOut { .. }
@@ -120,13 +122,13 @@ impl Sender {
                     | RequestFailure::NoCoordinator { .. }
                     | RequestFailure::Authentication(_)
                     | RequestFailure::Malformed(_)
-                    | RequestFailure::Closed => Answer::Unknown { cause },
+                    | RequestFailure::Closed => PartitionOutcome::Unknown { cause },
                 }
             }
         };
         for queue in request.queues() {
             if let Some(in_flight) = self.take_in_flight(queue, token) {
-                self.complete_batch(queue, in_flight, answer.clone(), turn);
+                self.complete_batch(queue, in_flight, outcome.clone(), turn);
             }
         }
     }
@@ -142,7 +144,7 @@ impl Sender {
         response: &Response,
         turn: &mut ProducerTurn<'_>,
     ) -> Result<(), Arc<str>> {
-        let answer = response.decode::<ProduceRequest>().map_err(|error| {
+        let outcome = response.decode::<ProduceRequest>().map_err(|error| {
             turn.client.network.undecodable(request.node, &error, turn.now);
             Arc::from(format!("the broker's answer cannot be decoded: {error}"))
         })?;
@@ -151,13 +153,13 @@ impl Sender {
             .metrics()
             .lock()
             .client()
-            .record(SensorId::ThrottleTime, answer.throttle_time_ms.into());
-        turn.client.network.metrics().observe(request.node, Traffic::Throttle(answer.throttle_time_ms));
+            .record(SensorId::ThrottleTime, outcome.throttle_time_ms.into());
+        turn.client.network.metrics().observe(request.node, Traffic::Throttle(outcome.throttle_time_ms));
         if response.version >= FIRST_VERSION_TO_THROTTLE {
-            let throttle = u64::try_from(answer.throttle_time_ms).unwrap_or(0);
+            let throttle = u64::try_from(outcome.throttle_time_ms).unwrap_or(0);
             turn.client.network.throttle(request.node, Duration::from_millis(throttle), turn.now);
         }
-        let nodes: Vec<Node> = answer.node_endpoints.iter().filter_map(node_of).collect();
+        let nodes: Vec<Node> = outcome.node_endpoints.iter().filter_map(node_of).collect();
         // Topics are identified by id from Produce 13 on, before by name. Kafka's brokers do not keep the order of the request.
         let topics: HashMap<(Uuid, &str), &SentTopic, FixedState> = request
             .topics
@@ -165,7 +167,7 @@ impl Sender {
             .flat_map(|topic| [((topic.id, ""), topic), ((Uuid::ZERO, &*topic.name), topic)])
             .filter(|(name, _)| *name != (Uuid::ZERO, ""))
             .collect();
-        for answered in answer.responses {
+        for answered in outcome.responses {
             let name = if answered.topic_id.is_zero() { &*answered.name } else { "" };
             let Some(topic) = topics.get(&(answered.topic_id, name)) else { continue };
             let mut next = 0;
@@ -180,16 +182,16 @@ impl Sender {
                     in_flight.batch.may_be_written = true;
                     in_flight.batch.completion().note_sent();
                 }
-                let answer = if partition.error_code.is_ok() {
-                    Answer::Written {
+                let outcome = if partition.error_code.is_ok() {
+                    PartitionOutcome::Written {
                         base_offset: Some(partition.base_offset).filter(|offset| *offset >= 0),
                         log_append_time: Some(partition.log_append_time_ms).filter(|time| *time >= 0),
                     }
                 } else {
                     self.apply_hint(queue, in_flight.topic_id, &partition, &nodes, &mut turn.client.metadata);
-                    Answer::Error(Box::new(partition))
+                    PartitionOutcome::Error(Box::new(partition))
                 };
-                self.complete_batch(queue, in_flight, answer, turn);
+                self.complete_batch(queue, in_flight, outcome, turn);
             }
         }
         Ok(())
@@ -205,13 +207,13 @@ impl Sender {
         &self,
         queue: QueueId,
         sent_to: Uuid,
-        answer: &PartitionProduceResponse,
+        response: &PartitionProduceResponse,
         nodes: &[Node],
         metadata: &mut Metadata,
     ) {
         let Some(partition) = self.partitions.expected(queue) else { return };
-        let leader = &answer.current_leader;
-        if !answer.error_code.is_invalid_metadata() || leader.leader_epoch < 0 {
+        let leader = &response.current_leader;
+        if !response.error_code.is_invalid_metadata() || leader.leader_epoch < 0 {
             return;
         }
         let hint = LeaderHint { leader_id: leader.leader_id, leader_epoch: leader.leader_epoch };
@@ -230,37 +232,39 @@ impl Sender {
         &mut self,
         id: QueueId,
         in_flight: InFlightBatch,
-        answer: Answer,
+        response: PartitionOutcome,
         turn: &mut ProducerTurn<'_>,
     ) {
         let InFlightBatch { node, mut batch, .. } = in_flight;
         // A broker may still read an earlier copy of the batch (transactions_22).
         turn.state.transaction.needs_new_epoch |= batch.may_be_written;
         let Some(partition) = self.partitions.expected_mut(id) else { return };
-        let answer = match answer {
-            Answer::Error(mut answer) if answer.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
+        let response = match response {
+            PartitionOutcome::Error(mut response)
+                if response.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER =>
+            {
                 if batch.may_be_written {
                     // An earlier attempt has written it. The broker does not return the offset (idempotence_31).
-                    Answer::Written { base_offset: None, log_append_time: None }
+                    PartitionOutcome::Written { base_offset: None, log_append_time: None }
                 } else {
                     // No attempt can have written it. The broker has only found a lower sequence number than it expects.
-                    answer.error_code = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
-                    Answer::Error(answer)
+                    response.error_code = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+                    PartitionOutcome::Error(response)
                 }
             }
-            answer => answer,
+            response => response,
         };
-        if let Answer::Written { base_offset, log_append_time } = answer {
+        if let PartitionOutcome::Written { base_offset, log_append_time } = response {
             partition.acknowledge(&batch, base_offset, log_append_time, node, turn.now);
         } else {
-            demand_refresh(&answer, &mut turn.client.metadata);
+            demand_refresh(&response, &mut turn.client.metadata);
             let in_doubt = batch.may_be_written;
-            note_error(&mut batch, &answer);
+            note_error(&mut batch, &response);
             if batch.is_complete() {
                 // It has expired while in flight. The following batches will show whether it is written.
                 partition.sequence.lost(&batch);
             } else {
-                let mut verdict = self.verdict(id, node, &mut batch, answer, turn);
+                let mut verdict = self.verdict(id, node, &mut batch, response, turn);
                 if in_doubt && matches!(verdict, Verdict::Renumber) && self.dispute(id, node, turn) {
                     batch.may_be_written = true;
                     verdict = Verdict::Retry;
@@ -293,7 +297,7 @@ impl Sender {
         id: QueueId,
         node: NodeId,
         batch: &mut ProducerBatch,
-        answer: Answer,
+        response: PartitionOutcome,
         turn: &ProducerTurn<'_>,
     ) -> Verdict {
         let completion = batch.completion();
@@ -303,23 +307,25 @@ impl Sender {
         let limit = limits.sent_batch(&link);
         let has_grown = batch.size() > self.settings.batch_size
             && (batch.records > 1 || batch.records_of_sent_whole().is_some());
-        match answer {
-            Answer::Error(answer) => self.verdict_of_error(id, batch, &answer, turn.state),
-            Answer::Unknown { .. }
+        match response {
+            PartitionOutcome::Error(response) => self.verdict_of_error(id, batch, &response, turn.state),
+            PartitionOutcome::Unknown { .. }
                 if batch.size() > limit.bytes && batch.can_split() && batch.left_behind.is_empty() =>
             {
                 let ratio = self.partitions.expected(id).map_or(1.0, |partition| partition.compression_ratio);
                 Verdict::Shrink(limit.before_compression(ratio).bytes)
             }
             // The size may be the cause, which must not use up `retries`.
-            Answer::Unknown { .. }
+            PartitionOutcome::Unknown { .. }
                 if has_grown || limits.has_grown_too_far(&link) || self.may_retry(batch) =>
             {
                 Verdict::Retry
             }
-            Answer::Unknown { cause } => fail(ProduceError::Disconnected { topic, partition, cause }),
-            Answer::Unusable { cause } => fail(ProduceError::Unusable { topic, partition, cause }),
-            Answer::Written { .. } => {
+            PartitionOutcome::Unknown { cause } => {
+                fail(ProduceError::Disconnected { topic, partition, cause })
+            }
+            PartitionOutcome::Unusable { cause } => fail(ProduceError::Unusable { topic, partition, cause }),
+            PartitionOutcome::Written { .. } => {
                 bug!("a written batch of {topic}-{partition} gets a verdict");
                 Verdict::Retry
             }
@@ -330,10 +336,10 @@ impl Sender {
         &self,
         id: QueueId,
         batch: &mut ProducerBatch,
-        answer: &PartitionProduceResponse,
+        response: &PartitionProduceResponse,
         state: &ProducerState,
     ) -> Verdict {
-        let code = answer.error_code;
+        let code = response.error_code;
         let Some(partition) = self.partitions.expected(id) else { return Verdict::Retry };
         let is_first = partition.is_first(batch);
         if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -344,7 +350,7 @@ impl Sender {
             return if batch.try_next_whole() {
                 Verdict::RetryInTurn
             } else {
-                Verdict::Fail(refusal(batch, answer))
+                Verdict::Fail(refusal(batch, response))
             };
         }
         if state.is_transactional() {
@@ -362,7 +368,7 @@ impl Sender {
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if is_first => return Verdict::Renumber,
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => return Verdict::RetryInTurn,
                 // Without log_start_offset the broker does not have the producer's state yet. Try again later.
-                ErrorCode::UNKNOWN_PRODUCER_ID if answer.log_start_offset < 0 => return Verdict::Retry,
+                ErrorCode::UNKNOWN_PRODUCER_ID if response.log_start_offset < 0 => return Verdict::Retry,
                 ErrorCode::UNKNOWN_PRODUCER_ID if !batch.may_be_written => return Verdict::Renumber,
                 ErrorCode::INVALID_PRODUCER_EPOCH if !current && !batch.may_be_written => {
                     return Verdict::Renumber;
@@ -379,7 +385,7 @@ impl Sender {
         if !state.is_transactional()
             && !batch.may_be_written
             && self.may_retry(batch)
-            && let Outcome::Refused { code, records } = refusal(batch, answer)
+            && let Outcome::Refused { code, records } = refusal(batch, response)
             && records.len() < batch.records as usize
         {
             return Verdict::RemoveInvalid { code, records };
@@ -403,7 +409,7 @@ impl Sender {
                 Verdict::RetryNewPartition
             }
             _ if code.is_retriable() && self.may_retry(batch) => Verdict::Retry,
-            _ => Verdict::Fail(refusal(batch, answer)),
+            _ => Verdict::Fail(refusal(batch, response)),
         }
     }
 
@@ -530,9 +536,9 @@ impl Sender {
 }
 
 /// Requests a metadata refresh after an error that requires one. A lost connection triggers its own.
-fn demand_refresh(answer: &Answer, metadata: &mut Metadata) {
-    if let Answer::Error(answer) = answer {
-        let code = answer.error_code;
+fn demand_refresh(response: &PartitionOutcome, metadata: &mut Metadata) {
+    if let PartitionOutcome::Error(response) = response {
+        let code = response.error_code;
         // A former leader that is cut off from the cluster has lost its followers, and returns these (metadata_63).
         let lacks_followers = matches!(
             code,
@@ -547,19 +553,19 @@ fn demand_refresh(answer: &Answer, metadata: &mut Metadata) {
 }
 
 /// Stores the error for the case that the batch expires, and whether a broker may have written the batch.
-fn note_error(batch: &mut ProducerBatch, answer: &Answer) {
-    match answer {
-        Answer::Written { .. } => {}
-        Answer::Unknown { cause } => {
+fn note_error(batch: &mut ProducerBatch, response: &PartitionOutcome) {
+    match response {
+        PartitionOutcome::Written { .. } => {}
+        PartitionOutcome::Unknown { cause } => {
             batch.note_unanswered();
             batch.last_error = Some(Arc::clone(cause));
         }
-        Answer::Unusable { cause } => {
+        PartitionOutcome::Unusable { cause } => {
             batch.completion().note_refused();
             batch.last_error = Some(Arc::clone(cause));
         }
-        Answer::Error(answer) => {
-            let code = answer.error_code;
+        PartitionOutcome::Error(response) => {
+            let code = response.error_code;
             if !may_be_written(code) {
                 batch.completion().note_refused();
             }
@@ -570,7 +576,7 @@ fn note_error(batch: &mut ProducerBatch, answer: &Answer) {
                 }
                 _ => batch.may_be_written || may_be_written(code),
             };
-            let text = match &answer.error_message {
+            let text = match &response.error_message {
                 Some(message) => format!("{code}: {message}"),
                 None => format!("{code}: {}", code.message()),
             };
@@ -611,12 +617,12 @@ fn may_be_written(code: ErrorCode) -> bool {
 }
 
 /// The error for each record of a rejected batch (KIP-467).
-fn refusal(batch: &ProducerBatch, answer: &PartitionProduceResponse) -> Outcome {
-    let code = answer.error_code;
+fn refusal(batch: &ProducerBatch, response: &PartitionProduceResponse) -> Outcome {
+    let code = response.error_code;
     let text = |text: &Option<String>| text.as_deref().map(Arc::from);
-    let records = answer.record_errors.iter().filter_map(|error| {
+    let records = response.record_errors.iter().filter_map(|error| {
         let index = u32::try_from(error.batch_index).ok().filter(|index| *index < batch.records)?;
-        Some((index, text(&error.batch_index_error_message).or_else(|| text(&answer.error_message))))
+        Some((index, text(&error.batch_index_error_message).or_else(|| text(&response.error_message))))
     });
     let records: SortedMap<u32, _> = records.collect();
     if records.is_empty() {
@@ -625,7 +631,7 @@ fn refusal(batch: &ProducerBatch, answer: &PartitionProduceResponse) -> Outcome 
             topic: Arc::clone(completion.topic()),
             partition: completion.partition(),
             code,
-            message: text(&answer.error_message),
+            message: text(&response.error_message),
         });
     }
     Outcome::Refused { code, records: records.into_iter().collect() }

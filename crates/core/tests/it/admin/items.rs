@@ -28,7 +28,7 @@ fn client(mut error_of: impl FnMut(&str) -> ErrorCode + 'static) -> Client {
         let FindCoordinatorRequest { key, coordinator_keys, .. } = request.decode();
         let found = |key: String| Coordinator { node_id: node_of(&key), key, ..Default::default() };
         let node_id = if request.version < 4 { node_of(&key) } else { 0 };
-        request.answer(&FindCoordinatorResponse {
+        request.respond(&FindCoordinatorResponse {
             node_id,
             coordinators: coordinator_keys.into_iter().map(found).collect(),
             ..Default::default()
@@ -40,9 +40,9 @@ fn client(mut error_of: impl FnMut(&str) -> ErrorCode + 'static) -> Client {
             group_id,
             topics: Vec::new(),
         });
-        request.answer(&OffsetFetchResponse { groups: groups.collect(), ..Default::default() })
+        request.respond(&OffsetFetchResponse { groups: groups.collect(), ..Default::default() })
     });
-    peer.script(ApiKey::ListGroups, |request, _| request.answer(&ListGroupsResponse::default()));
+    peer.script(ApiKey::ListGroups, |request, _| request.respond(&ListGroupsResponse::default()));
     Client::new(peer, &config(1))
 }
 
@@ -120,7 +120,7 @@ fn admin_02_many_partitions_need_one_request_per_leader() {
             });
             ListOffsetsTopicResponse { name: topic.name, partitions: partitions.collect() }
         });
-        request.answer(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
+        request.respond(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
     });
     let (_, errors) = call(&mut client, list_offsets(timestamps), secs(2));
     assert!(errors.keys().eq([&TopicPartition::new("wide", 10_000)]), "{errors:?}");
@@ -172,7 +172,7 @@ fn admin_09_describe_falls_back_to_describe_groups() {
             group_state: state.into(),
             ..Default::default()
         };
-        request.answer(&DescribeGroupsResponse {
+        request.respond(&DescribeGroupsResponse {
             groups: vec![group("0", "Empty"), group("1", "Dead")],
             ..Default::default()
         })
@@ -214,7 +214,7 @@ fn admin_11_silent_broker_fails_when_it_is_fenced() {
     let mut client = client(|_| ErrorCode::NONE);
     client.harness.peer.script(ApiKey::ListGroups, |request, cluster| {
         if request.broker != 3 {
-            return request.answer(&ListGroupsResponse::default());
+            return request.respond(&ListGroupsResponse::default());
         }
         cluster.brokers.remove(&3);
         Reply::Nothing
@@ -252,7 +252,7 @@ fn name_coordinator(client: &mut Client, coordinator_of: fn(i32) -> i32) {
         let node_id = coordinator_of(request.broker);
         let (key, host) = ("0".to_owned(), format!("b{node_id}"));
         let coordinators = vec![Coordinator { key, node_id, host, port: 9092, ..Default::default() }];
-        request.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+        request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
     });
 }
 
@@ -272,7 +272,7 @@ fn metadata_63_admin_repeats_a_lookup_at_another_broker() {
     client.harness.peer.script(ApiKey::OffsetFetch, |request, _| {
         let error_code = if request.broker == 2 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
         let group = OffsetFetchResponseGroup { error_code, group_id: "0".to_owned(), topics: Vec::new() };
-        request.answer(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
+        request.respond(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
     });
     assert_eq!(call(&mut client, list_group_offsets(groups(1)), secs(2)).0, 1);
 }

@@ -24,9 +24,9 @@ fn peer() -> Peer {
     peer.cluster.controller = 3;
     peer.cluster.create("t", &[1, 2]);
     peer.script(ApiKey::DescribeCluster, |request, _| {
-        request.answer(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
+        request.respond(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
     });
-    peer.script(ApiKey::ListOffsets, |request, _| request.answer(&ListOffsetsResponse::default()));
+    peer.script(ApiKey::ListOffsets, |request, _| request.respond(&ListOffsetsResponse::default()));
     peer
 }
 
@@ -87,15 +87,15 @@ fn first_request_to_any_broker_needs_no_metadata() {
 fn not_controller_error_finds_the_new_controller() {
     let mut peer = peer();
     peer.script(ApiKey::DescribeCluster, |request, cluster| {
-        let mut answer = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let mut response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         if request.broker != 2 {
             cluster.controller = 2;
-            answer.error_code = ErrorCode::NOT_CONTROLLER;
+            response.error_code = ErrorCode::NOT_CONTROLLER;
         }
-        request.answer(&answer)
+        request.respond(&response)
     });
     let mut client = Client::connected(peer, &config(1));
-    let policy = RetryPolicy::errors_of::<DescribeClusterRequest>(|answer| answer.error_code);
+    let policy = RetryPolicy::errors_of::<DescribeClusterRequest>(|response| response.error_code);
     let pending = describe(&client, Target::Controller, policy);
     assert_eq!(answered_by(&mut client, pending), 2);
     let asked: Vec<i32> =
@@ -107,15 +107,15 @@ fn not_controller_error_finds_the_new_controller() {
 fn request_goes_to_the_new_leader() {
     let mut peer = peer();
     peer.script(ApiKey::DescribeCluster, |request, cluster| {
-        let mut answer = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let mut response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         if request.broker == 1 {
             cluster.move_leader("t", 0, 3);
-            answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            response.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
         }
-        request.answer(&answer)
+        request.respond(&response)
     });
     let mut client = Client::connected(peer, &config(1));
-    let policy = RetryPolicy::errors_of::<DescribeClusterRequest>(|answer| answer.error_code);
+    let policy = RetryPolicy::errors_of::<DescribeClusterRequest>(|response| response.error_code);
     let pending = describe(&client, leader(0), policy);
     assert_eq!(answered_by(&mut client, pending), 3);
 }
@@ -131,7 +131,7 @@ fn request_without_a_response_is_retried_only_if_allowed() {
                     return Reply::Disconnect;
                 }
                 request
-                    .answer(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
+                    .respond(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
             }
         });
         let policy = if retried { RetryPolicy::lost() } else { RetryPolicy::never() };
@@ -160,10 +160,10 @@ fn retries_back_off_until_the_deadline() {
     let mut client = Client::connected(peer(), &config(1));
     client.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
         let error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
-        request.answer(&DescribeClusterResponse { error_code, ..Default::default() })
+        request.respond(&DescribeClusterResponse { error_code, ..Default::default() })
     });
     let begun = client.harness.now;
-    let policy = RetryPolicy::errors_of::<DescribeClusterRequest>(|answer| answer.error_code);
+    let policy = RetryPolicy::errors_of::<DescribeClusterRequest>(|response| response.error_code);
     let pending = describe(&client, Target::Node(1), policy);
     let failed = failure(&mut client, pending);
     assert_eq!(client.harness.now - begun, secs(30));
@@ -202,7 +202,7 @@ fn unknown_target_times_out_with_the_reason() {
 fn many_long_polls_are_in_flight_to_one_broker() {
     let mut peer = peer();
     peer.script(ApiKey::Fetch, |request, _| {
-        Reply::After(ms(500), Box::new(request.answer(&FetchResponse::default())))
+        Reply::After(ms(500), Box::new(request.respond(&FetchResponse::default())))
     });
     let mut client = Client::connected(peer, &config(1));
     let deadline = client.harness.now + secs(30);
@@ -230,10 +230,10 @@ fn dropped_future_cancels_the_request() {
 #[test]
 fn classifier_decides_which_responses_are_retried() {
     let mut client = Client::connected(peer(), &config(1));
-    let mut answers = 0;
+    let mut responses = 0;
     let policy = RetryPolicy::classify(move |_| {
-        answers += 1;
-        if answers < 3 { Verdict::Retry(ErrorCode::REQUEST_TIMED_OUT) } else { Verdict::Done }
+        responses += 1;
+        if responses < 3 { Verdict::Retry(ErrorCode::REQUEST_TIMED_OUT) } else { Verdict::Done }
     });
     let pending = describe(&client, Target::Node(1), policy);
     assert_eq!(answered_by(&mut client, pending), 1);
@@ -256,7 +256,7 @@ fn unsupported_api_fails_at_once() {
 fn admin_07_throttled_broker_gets_the_next_request_later() {
     let mut client = Client::connected(peer(), &config(1));
     client.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
-        request.answer(&DescribeClusterResponse { throttle_time_ms: 2_000, ..Default::default() })
+        request.respond(&DescribeClusterResponse { throttle_time_ms: 2_000, ..Default::default() })
     });
     for _ in 0..3 {
         let pending = describe(&client, Target::Node(2), RetryPolicy::never());
@@ -271,7 +271,7 @@ fn old_broker_that_throttled_gets_the_next_request_at_once() {
     let mut peer = peer();
     peer.broker(2).max_versions.insert(ApiKey::ListOffsets as i16, 2);
     peer.script(ApiKey::ListOffsets, |request, _| {
-        request.answer(&ListOffsetsResponse { throttle_time_ms: 2_000, ..Default::default() })
+        request.respond(&ListOffsetsResponse { throttle_time_ms: 2_000, ..Default::default() })
     });
     let mut client = Client::connected(peer, &config(1));
     let begun = client.harness.now;

@@ -49,7 +49,7 @@ fn consumer_26_server_error_of_a_whole_fetch_is_retried() {
     let mut consumer = Consumer::reading(&[]);
     let (logs, mut errors) = (Arc::clone(&consumer.logs), vec![ErrorCode::UNKNOWN_SERVER_ERROR]);
     consumer.harness.peer.script(ApiKey::Fetch, move |request, cluster| match errors.pop() {
-        Some(error_code) => request.answer(&FetchResponse { error_code, ..Default::default() }),
+        Some(error_code) => request.respond(&FetchResponse { error_code, ..Default::default() }),
         None => logs.lock().expect("no panic").fetch(request, cluster),
     });
     consumer.append(0, 5);
@@ -67,7 +67,7 @@ fn consumer_26_server_error_of_a_validation_is_retried() {
         };
         let partitions = vec![EpochEndOffset { error_code, ..Default::default() }];
         let topics = vec![OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions }];
-        request.answer(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
+        request.respond(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
     });
     consumer.cluster().move_leader("t", 0, 2);
     consumer.append(0, 5);
@@ -107,18 +107,18 @@ fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
         let (mut logs, name) = (logs.lock().expect("no panic"), "t".to_owned());
         match (api, codes.pop()) {
             (ApiKey::Fetch, None) => logs.fetch(request, cluster),
-            (ApiKey::Fetch, Some(_)) => request.answer(&FetchResponse { error_code, ..Default::default() }),
+            (ApiKey::Fetch, Some(_)) => request.respond(&FetchResponse { error_code, ..Default::default() }),
             (ApiKey::ListOffsets, None) => logs.list_offsets(request, cluster),
             (ApiKey::ListOffsets, Some(_)) => {
                 let partitions = vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
                 let topics = vec![ListOffsetsTopicResponse { name, partitions }];
-                request.answer(&ListOffsetsResponse { topics, ..Default::default() })
+                request.respond(&ListOffsetsResponse { topics, ..Default::default() })
             }
             (_, None) => logs.epoch_ends(request, cluster),
             (_, Some(_)) => {
                 let partitions = vec![EpochEndOffset { error_code, ..Default::default() }];
                 let topics = vec![OffsetForLeaderTopicResult { topic: name, partitions }];
-                request.answer(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
+                request.respond(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
             }
         }
     });
@@ -147,7 +147,7 @@ fn consumer_26_leader_hint_is_followed_without_a_refresh() {
     consumer.harness.peer.script(ApiKey::Metadata, |_, _| Reply::Nothing);
     consumer.cluster().move_leader("t", 0, 2);
     consumer.refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    consumer.logs().answers[0].current_leader = LeaderIdAndEpoch { leader_id: 2, leader_epoch: 1 };
+    consumer.logs().responses[0].current_leader = LeaderIdAndEpoch { leader_id: 2, leader_epoch: 1 };
     consumer.append(0, 5);
     consumer.run(secs(1));
     assert_eq!(consumer.read[&0], all(0..10));
@@ -167,7 +167,7 @@ fn consumer_27_corrupt_message_names_the_offset() {
 fn read_committed(batches: &[Vec<u8>]) -> Consumer {
     let mut consumer = Consumer::reading(&[("isolation.level", "read_committed")]);
     consumer.append(0, 15);
-    consumer.logs().answers.push_back(PartitionData {
+    consumer.logs().responses.push_back(PartitionData {
         records: Some(batches.concat().into()),
         aborted_transactions: Some(vec![AbortedTransaction { producer_id: 1, first_offset: 5 }]),
         last_stable_offset: 20,
@@ -279,7 +279,7 @@ fn consumer_29_offline_replica_is_left_for_the_leader() {
         let mut response = cluster.metadata(&request.decode());
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions.for_each(|partition| partition.offline_replicas = vec![3]);
-        request.answer(&response)
+        request.respond(&response)
     });
     // A lost connection to any broker refreshes the metadata.
     consumer.harness.disconnect(1, "reset");

@@ -82,12 +82,12 @@ struct Logs {
     last_session: i32,
     /// How many partitions each fetch has named, and how many it has forgotten.
     named: Vec<(usize, usize)>,
-    /// Each answer has its partitions twice.
+    /// Each response has its partitions twice.
     repeats_partitions: bool,
     /// The preferred read replica for all clients with a rack. It also answers fetches.
     close_replica: Option<i32>,
     /// Answers for the next partitions of fetches, instead of those of the logs.
-    answers: VecDeque<PartitionData>,
+    responses: VecDeque<PartitionData>,
     /// throttle_time_ms in the next fetch response of a broker.
     throttles: BTreeMap<i32, i32>,
 }
@@ -121,13 +121,13 @@ impl Logs {
         if request.session_epoch <= 0 {
             self.sessions.remove(&(asked.broker, session_id));
             if request.session_epoch < 0 {
-                return asked.answer(&FetchResponse::default());
+                return asked.respond(&FetchResponse::default());
             }
             self.last_session += 1;
             session_id = self.last_session;
             self.sessions.insert((asked.broker, session_id), FakeSession::default());
         }
-        let refuse = |error_code| asked.answer(&FetchResponse { error_code, ..Default::default() });
+        let refuse = |error_code| asked.respond(&FetchResponse { error_code, ..Default::default() });
         let Some(mut session) = self.sessions.remove(&(asked.broker, session_id)) else {
             return refuse(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         };
@@ -166,7 +166,7 @@ impl Logs {
                 Ok(_) => data.error_code = ErrorCode::OFFSET_OUT_OF_RANGE,
                 Err(code) => data.error_code = code,
             }
-            let data = self.answers.pop_front().unwrap_or(data);
+            let data = self.responses.pop_front().unwrap_or(data);
             let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
             if !data.error_code.is_ok() || has_records || data.preferred_read_replica >= 0 {
                 let topic_id = *topic_id;
@@ -184,7 +184,7 @@ impl Logs {
         let waits = responses.is_empty();
         let throttle_time_ms = self.throttles.remove(&asked.broker).unwrap_or(0);
         let response =
-            asked.answer(&FetchResponse { session_id, throttle_time_ms, responses, ..Default::default() });
+            asked.respond(&FetchResponse { session_id, throttle_time_ms, responses, ..Default::default() });
         if waits { Reply::After(ms(500), Box::new(response)) } else { response }
     }
 
@@ -209,7 +209,7 @@ impl Logs {
             });
             ListOffsetsTopicResponse { partitions: partitions.collect(), name: topic.name.clone() }
         });
-        asked.answer(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
+        asked.respond(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
     }
 
     fn epoch_ends(&self, asked: &PeerRequest, cluster: &FakeCluster) -> Reply {
@@ -231,7 +231,7 @@ impl Logs {
             });
             OffsetForLeaderTopicResult { partitions: partitions.collect(), topic: topic.topic.clone() }
         });
-        asked.answer(&OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() })
+        asked.respond(&OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() })
     }
 }
 
@@ -255,10 +255,10 @@ impl Consumer {
             let partition = i32::try_from(partition).expect("few partitions");
             logs.lock().expect("no panic").logs.insert(("t".to_owned(), partition), FakeLog::default());
         }
-        let script = |answer: fn(&mut Logs, &PeerRequest, &FakeCluster) -> Reply| {
+        let script = |response: fn(&mut Logs, &PeerRequest, &FakeCluster) -> Reply| {
             let logs = Arc::clone(&logs);
             move |asked: &PeerRequest, cluster: &mut FakeCluster| {
-                answer(&mut logs.lock().expect("no panic"), asked, cluster)
+                respond(&mut logs.lock().expect("no panic"), asked, cluster)
             }
         };
         peer.script(ApiKey::Fetch, script(Logs::fetch));
@@ -304,7 +304,7 @@ impl Consumer {
 
     /// Answers the next fetch of partition 0 with an error.
     fn refuse(&self, error_code: ErrorCode) {
-        self.logs().answers.push_back(PartitionData { error_code, ..Default::default() });
+        self.logs().responses.push_back(PartitionData { error_code, ..Default::default() });
     }
 
     fn count(&self, api: ApiKey) -> usize {
@@ -695,7 +695,7 @@ fn consumer_26_leader_with_an_older_epoch_is_ignored_for_a_time() {
 #[test]
 fn permanent_failure_of_a_fetch_reaches_its_partitions() {
     let refuse = |request: &PeerRequest, _: &mut FakeCluster| {
-        request.answer(&FetchResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() })
+        request.respond(&FetchResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() })
     };
     let mut refused = Consumer::new(&[1, 2], &[]);
     refused.harness.peer.script(ApiKey::Fetch, refuse);
@@ -722,7 +722,7 @@ fn permanent_failure_of_a_fetch_reaches_its_partitions() {
 fn retriable_fetch_failure_is_retried_with_backoff() {
     let mut consumer = Consumer::new(&[1], &[]);
     consumer.harness.peer.script(ApiKey::Fetch, |request, _| {
-        request.answer(&FetchResponse { error_code: ErrorCode::REQUEST_TIMED_OUT, ..Default::default() })
+        request.respond(&FetchResponse { error_code: ErrorCode::REQUEST_TIMED_OUT, ..Default::default() })
     });
     consumer.assign(&[(0, 0)]);
     consumer.run(secs(10));

@@ -83,7 +83,7 @@ fn consumer_16_unknown_end_of_the_epoch_applies_the_policy() {
     consumer.harness.peer.script(ApiKey::OffsetForLeaderEpoch, |request, _| {
         let topic =
             OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions: vec![EpochEndOffset::default()] };
-        request.answer(&OffsetForLeaderEpochResponse { topics: vec![topic], ..Default::default() })
+        request.respond(&OffsetForLeaderEpochResponse { topics: vec![topic], ..Default::default() })
     });
     consumer.cluster().move_leader("t", 0, 2);
     consumer.run(secs(2));

@@ -30,7 +30,7 @@ fn metadata_64_stale_topic_id_does_not_reset_a_consumer() {
             responses += 1;
             let is_stale = if is_one_broker { request.broker == 1 } else { responses <= 3 };
             let asked: MetadataRequest = request.decode();
-            if is_stale { request.answer(&stale.metadata(&asked)) } else { Reply::AsUsual }
+            if is_stale { request.respond(&stale.metadata(&asked)) } else { Reply::AsUsual }
         });
         for _ in 0..10 {
             consumer.handle.metadata().request_update(RefreshReason::Requested);

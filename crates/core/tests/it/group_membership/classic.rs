@@ -180,7 +180,7 @@ fn consumer_45_only_the_leader_joins_again_for_new_racks() {
         world.members[member].harness.peer.script(ApiKey::Metadata, |request, cluster| {
             let mut response = cluster.metadata(&request.decode());
             response.brokers[0].rack = Some("r".to_owned());
-            request.answer(&response)
+            request.respond(&response)
         });
         world.run(secs(10));
         assert_eq!(world.group().generation, generation, "{rack:?} {member}");

@@ -29,7 +29,7 @@ fn consumer_19_position_after_a_marker_is_committed() {
             partitions,
             ..Default::default()
         }];
-        Reply::After(ms(500), Box::new(request.answer(&FetchResponse { responses, ..Default::default() })))
+        Reply::After(ms(500), Box::new(request.respond(&FetchResponse { responses, ..Default::default() })))
     });
     world.run(secs(10));
     assert_eq!(world.group().committed[&partition(0)], 10);
@@ -70,7 +70,7 @@ fn consumer_20_lagging_broker_does_not_reset_the_position() {
     let mut lagging = None;
     world.peer().script(ApiKey::Metadata, move |request, _| {
         let lags = *lagging.get_or_insert(request.broker) == request.broker;
-        if lags { request.answer(&outdated.metadata(&request.decode())) } else { Reply::AsUsual }
+        if lags { request.respond(&outdated.metadata(&request.decode())) } else { Reply::AsUsual }
     });
     world.run(secs(20));
     world.append(1);
@@ -256,7 +256,7 @@ fn consumer_80_auto_commit_repairs_a_delayed_commit() {
 #[test]
 fn consumer_80_response_without_the_partition_is_an_error() {
     let mut world = World::of_one(1, &[MANUAL]);
-    world.peer().script(ApiKey::OffsetCommit, |request, _| request.answer(&OffsetCommitResponse::default()));
+    world.peer().script(ApiKey::OffsetCommit, |request, _| request.respond(&OffsetCommitResponse::default()));
     let pending = world.members[0].commit(0, 5);
     let error = outcome(&mut world, pending).expect_err("not confirmed").to_string();
     assert!(error.contains("t-0"), "{error}");

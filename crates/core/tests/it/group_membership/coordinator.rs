@@ -51,7 +51,7 @@ struct AssignedMember {
     seen_at: Instant,
 }
 
-/// A request whose answer comes later.
+/// A request whose response comes later.
 #[derive(Clone, Debug)]
 pub struct DelayedRequest {
     /// The number of the consumer that has sent the request.
@@ -104,9 +104,9 @@ pub struct FakeGroup {
     pub logs: BTreeMap<TopicPartition, i64>,
     /// Errors for the next requests of these APIs.
     pub refusals: VecDeque<(ApiKey, ErrorCode)>,
-    /// Errors of partitions in all answers to OffsetCommit and OffsetFetch.
+    /// Errors of partitions in all responses to OffsetCommit and OffsetFetch.
     pub partition_errors: BTreeMap<TopicPartition, ErrorCode>,
-    /// The assignment in all answers to ConsumerGroupHeartbeat, instead of a computed one.
+    /// The assignment in all responses to ConsumerGroupHeartbeat, instead of a computed one.
     pub forced: Option<Assignment>,
     /// Answers that are ready to be sent.
     pub due: Vec<(DelayedRequest, Bytes)>,
@@ -120,7 +120,7 @@ pub struct FakeGroup {
 }
 
 fn frame(request: &PeerRequest, response: &impl Message) -> Bytes {
-    match request.answer(response) {
+    match request.respond(response) {
         Reply::Bytes(frame) => frame,
         other => panic!("{other:?} is not a response"),
     }
@@ -155,7 +155,7 @@ impl FakeGroup {
     }
 
     /// Handles a request of the client with this number.
-    pub fn answer(&mut self, client: usize, request: &PeerRequest, cluster: &FakeCluster) -> Reply {
+    pub fn respond(&mut self, client: usize, request: &PeerRequest, cluster: &FakeCluster) -> Reply {
         let refused = self.refusals.iter().position(|(api, _)| *api == request.api);
         let refusal = refused.and_then(|place| self.refusals.remove(place)).map(|(_, code)| code);
         let of_group = !matches!(request.api, ApiKey::FindCoordinator | ApiKey::Fetch | ApiKey::ListOffsets);
@@ -191,14 +191,14 @@ impl FakeGroup {
             error_code,
             ..Default::default()
         };
-        request.answer(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
+        request.respond(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
     }
 
     fn join(&mut self, delayed: DelayedRequest, refusal: Option<ErrorCode>) -> Reply {
         let asked: JoinGroupRequest = delayed.request.decode();
         let refuse = |error_code, member_id: &str| {
             let member_id = member_id.to_owned();
-            delayed.request.answer(&JoinGroupResponse { error_code, member_id, ..Default::default() })
+            delayed.request.respond(&JoinGroupResponse { error_code, member_id, ..Default::default() })
         };
         if let Some(code) = refusal {
             return refuse(code, &asked.member_id);
@@ -233,7 +233,7 @@ impl FakeGroup {
                     ..Default::default()
                 };
                 self.members.insert(id, member);
-                return delayed.request.answer(&response);
+                return delayed.request.respond(&response);
             }
         } else if !self.pending.remove(&id) && !self.members.contains_key(&id) {
             return refuse(ErrorCode::UNKNOWN_MEMBER_ID, "");
@@ -336,8 +336,9 @@ impl FakeGroup {
     /// Assigns the partitions in turn. A partition is assigned only after its former owner has released it.
     fn assign(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>, cluster: &FakeCluster) -> Reply {
         let asked: ConsumerGroupHeartbeatRequest = request.decode();
-        let refuse =
-            |error_code| request.answer(&ConsumerGroupHeartbeatResponse { error_code, ..Default::default() });
+        let refuse = |error_code| {
+            request.respond(&ConsumerGroupHeartbeatResponse { error_code, ..Default::default() })
+        };
         self.assigned_members.retain(|_, member| request.at < member.seen_at + SESSION_TIMEOUT);
         let epoch = self.assigned_members.get(&asked.member_id).map(|member| member.epoch);
         match (refusal, asked.member_epoch, epoch) {
@@ -347,7 +348,7 @@ impl FakeGroup {
                 self.generation += 1;
                 let member_epoch = asked.member_epoch;
                 return request
-                    .answer(&ConsumerGroupHeartbeatResponse { member_epoch, ..Default::default() });
+                    .respond(&ConsumerGroupHeartbeatResponse { member_epoch, ..Default::default() });
             }
             (_, 0, _) => {
                 assert_eq!(asked.topic_partitions, Some(Vec::new()), "a new member owns nothing");
@@ -385,7 +386,7 @@ impl FakeGroup {
         member.assigned.clone_from(&assigned);
         let topic =
             TopicPartitions { topic_id: cluster.topics["t"].id, partitions: assigned.into_iter().collect() };
-        request.answer(&ConsumerGroupHeartbeatResponse {
+        request.respond(&ConsumerGroupHeartbeatResponse {
             member_id: Some(asked.member_id),
             member_epoch: member.epoch,
             heartbeat_interval_ms: 1_000,
@@ -412,12 +413,12 @@ impl FakeGroup {
         let is_preparing = matches!(self.phase, GroupPhase::Preparing { .. });
         let refusal = refusal.or(is_preparing.then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         if let Some(error_code) = refusal {
-            return delayed.request.answer(&SyncGroupResponse { error_code, ..Default::default() });
+            return delayed.request.respond(&SyncGroupResponse { error_code, ..Default::default() });
         }
         assert_eq!(asked.protocol_name.as_ref(), Some(&self.protocol));
         if self.phase == GroupPhase::Stable {
             let assignment = self.members[&asked.member_id].assignment.clone();
-            return delayed.request.answer(&SyncGroupResponse { assignment, ..Default::default() });
+            return delayed.request.respond(&SyncGroupResponse { assignment, ..Default::default() });
         }
         if let Some(member) = self.members.get_mut(&asked.member_id) {
             member.syncing = Some(delayed);
@@ -431,11 +432,11 @@ impl FakeGroup {
         for (id, member) in &mut self.members {
             member.assignment = assignments.remove(id).unwrap_or_default();
         }
-        self.answer_syncs();
+        self.respond_syncs();
         Reply::Nothing
     }
 
-    fn answer_syncs(&mut self) {
+    fn respond_syncs(&mut self) {
         for member in self.members.values_mut() {
             if let Some(delayed) = member.syncing.take() {
                 let assignment = member.assignment.clone();
@@ -454,7 +455,7 @@ impl FakeGroup {
         let is_preparing = matches!(self.phase, GroupPhase::Preparing { .. });
         let error_code = refusal.or(is_preparing.then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         let error_code = error_code.unwrap_or_default();
-        request.answer(&HeartbeatResponse { error_code, ..Default::default() })
+        request.respond(&HeartbeatResponse { error_code, ..Default::default() })
     }
 
     fn leave(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>) -> Reply {
@@ -469,7 +470,7 @@ impl FakeGroup {
                 self.prepare_rebalance(false, request.at);
             }
         }
-        request.answer(&LeaveGroupResponse { error_code: refusal.unwrap_or_default(), ..Default::default() })
+        request.respond(&LeaveGroupResponse { error_code: refusal.unwrap_or_default(), ..Default::default() })
     }
 
     fn commit(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>, cluster: &FakeCluster) -> Reply {
@@ -499,7 +500,7 @@ impl FakeGroup {
             }
             topics.push(OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions });
         }
-        request.answer(&OffsetCommitResponse { topics, ..Default::default() })
+        request.respond(&OffsetCommitResponse { topics, ..Default::default() })
     }
 
     fn fetch_offsets(&self, request: &PeerRequest, error_code: ErrorCode, cluster: &FakeCluster) -> Reply {
@@ -524,7 +525,7 @@ impl FakeGroup {
         });
         let topics = if error_code.is_ok() { topics.collect() } else { Vec::new() };
         let group = OffsetFetchResponseGroup { group_id: group.group_id, topics, error_code };
-        request.answer(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
+        request.respond(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
     }
 
     /// There are no fetch sessions, so each request contains all partitions.
@@ -562,7 +563,7 @@ impl FakeGroup {
             }
         }
         let is_empty = responses.is_empty();
-        let response = request.answer(&FetchResponse { responses, ..Default::default() });
+        let response = request.respond(&FetchResponse { responses, ..Default::default() });
         if is_empty { Reply::After(ms(500), Box::new(response)) } else { response }
     }
 
@@ -580,6 +581,6 @@ impl FakeGroup {
             });
             ListOffsetsTopicResponse { partitions: partitions.collect(), name: topic.name.clone() }
         });
-        request.answer(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
+        request.respond(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
     }
 }

@@ -266,7 +266,7 @@ fn field_26_former_coordinator_is_left_at_once() {
     assert_eq!(world.group().generation, 1);
 }
 
-/// The member learns from the answer to a commit that it was removed.
+/// The member learns from the response to a commit that it was removed.
 #[test]
 fn field_27_refused_commit_ends_the_ownership() {
     let mut world = World::new(1);

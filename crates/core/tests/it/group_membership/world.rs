@@ -134,7 +134,7 @@ impl World {
         ] {
             let group = Arc::clone(&self.group);
             peer.script(api, move |request: &PeerRequest, cluster: &mut FakeCluster| {
-                group.lock().expect("no panic").answer(number, request, cluster)
+                group.lock().expect("no panic").respond(number, request, cluster)
             });
         }
         let mut settings = GroupConfig { group_id: "g".to_owned(), ..Default::default() };

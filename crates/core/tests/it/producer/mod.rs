@@ -40,7 +40,7 @@ fn partitions_with(settings: &[(&str, &str)], record: &Record<'_>) -> Vec<i32> {
     test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
         let mut response = cluster.metadata(&request.decode());
         response.brokers.iter_mut().for_each(|broker| broker.rack = Some(format!("r{}", broker.node_id)));
-        request.answer(&response)
+        request.respond(&response)
     });
     let topic = test.topic();
     let send = |_| match test.append(&topic, record, 0) {
@@ -169,7 +169,7 @@ fn invalid_record_and_its_batch_get_different_errors() {
         batch_index: 1,
         batch_index_error_message: Some("the key is missing".to_owned()),
     };
-    test.fault(Fault::Answer(Box::new(PartitionProduceResponse {
+    test.fault(Fault::ResponseFrame(Box::new(PartitionProduceResponse {
         error_code: ErrorCode::INVALID_RECORD,
         record_errors: vec![error],
         error_message: Some("one or more records were rejected".to_owned()),

@@ -23,10 +23,10 @@ fn successes(test: &mut Test, sent: Vec<Delivery>) -> Vec<bool> {
 
 #[test]
 fn idempotence_60_refused_batch_is_written_after_a_later_one() {
-    for answer in [Fault::None, Fault::Refuse(ErrorCode::DUPLICATE_SEQUENCE_NUMBER)] {
+    for response in [Fault::None, Fault::Refuse(ErrorCode::DUPLICATE_SEQUENCE_NUMBER)] {
         let mut test = Test::warm(config(), 1, &[1]);
         test.logs.borrow_mut().forget_producers();
-        [REFUSAL, Fault::None, answer].into_iter().for_each(|fault| test.fault(fault));
+        [REFUSAL, Fault::None, response].into_iter().for_each(|fault| test.fault(fault));
         let sent = send_each(&mut test, &["a", "b"]);
         assert_eq!(successes(&mut test, sent), [true, true]);
         assert_eq!(test.values(0), ["b", "a"]);

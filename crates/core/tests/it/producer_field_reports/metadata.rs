@@ -247,7 +247,7 @@ fn connections_60_second_connection_uses_the_new_address() {
 }
 
 #[test]
-fn connections_60_second_connection_needs_no_dns_answer() {
+fn connections_60_second_connection_needs_no_dns_response() {
     let mut test = Test::warm(config(), 1, &[1]);
     test.harness.peer.forget_connections_of(1);
     test.harness.peer.dns_silent = true;

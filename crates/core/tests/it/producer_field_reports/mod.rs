@@ -69,12 +69,12 @@ fn field_10_recreated_topic_gets_new_sequences() {
     let new: Vec<i32> = test
         .produced()
         .iter()
-        .filter(|p| p.partition == 0 && p.answer.is_ok())
+        .filter(|p| p.partition == 0 && p.response.is_ok())
         .skip(3)
         .map(|p| p.header.base_sequence)
         .collect();
     assert_eq!(new[0], 0, "{new:?}");
-    assert!(test.produced().iter().all(|p| p.answer != ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+    assert!(test.produced().iter().all(|p| p.response != ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
     test.settle();
 }
 
@@ -89,7 +89,7 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
         current_leader,
         ..Default::default()
     };
-    test.logs.borrow_mut().faults.push_back(Fault::Answer(Box::new(moved)));
+    test.logs.borrow_mut().faults.push_back(Fault::ResponseFrame(Box::new(moved)));
     test.harness.peer.latency = ms(5);
     // The topic is created again, with epochs starting at 0. The client notices it between the request to the old leader and the response.
     test.harness.peer.cluster.create("t", &[1]);
@@ -102,8 +102,8 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     test.harness.advance(ms(2));
     let delivery = test.send_now(0, "a");
     test.outcome(delivery).expect("written to the new topic");
-    let answers: Vec<_> = test.produced().iter().map(|p| (p.broker, p.answer)).collect();
-    assert_eq!(answers, [(1, ErrorCode::NOT_LEADER_OR_FOLLOWER), (1, ErrorCode::NONE)]);
+    let responses: Vec<_> = test.produced().iter().map(|p| (p.broker, p.response)).collect();
+    assert_eq!(responses, [(1, ErrorCode::NOT_LEADER_OR_FOLLOWER), (1, ErrorCode::NONE)]);
     test.settle();
 }
 
@@ -124,7 +124,7 @@ fn field_10_outdated_topic_id_causes_no_duplicates() {
         outcome.expect("written");
     }
     assert!(
-        test.produced().iter().any(|p| p.answer == ErrorCode::NOT_ENOUGH_REPLICAS),
+        test.produced().iter().any(|p| p.response == ErrorCode::NOT_ENOUGH_REPLICAS),
         "it went to the other"
     );
     assert_eq!(test.values(0), ["a", "b"], "once each");

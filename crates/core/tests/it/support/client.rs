@@ -116,8 +116,8 @@ impl Pure {
         self.metadata.poll(self.now);
         self.now = self.now.max(self.metadata.next_update_at());
         let planned = self.metadata.next_request(self.now).expect("a request is due");
-        let answer = self.cluster.metadata(&planned.request);
-        self.metadata.handle_response(&planned, &answer, version, self.now)
+        let response = self.cluster.metadata(&planned.request);
+        self.metadata.handle_response(&planned, &response, version, self.now)
     }
 
     /// The leader and epoch that the client knows.

@@ -95,11 +95,11 @@ impl FakeCluster {
     }
 
     /// The broker's response if the test has no script for the request.
-    pub fn answer(&self, request: &PeerRequest, broker: &Broker) -> Reply {
+    pub fn respond(&self, request: &PeerRequest, broker: &Broker) -> Reply {
         match request.api {
             ApiKey::ApiVersions => self.api_versions(request, broker),
-            ApiKey::Metadata => request.answer(&self.metadata(&request.decode())),
-            ApiKey::SaslHandshake => request.answer(&SaslHandshakeResponse {
+            ApiKey::Metadata => request.respond(&self.metadata(&request.decode())),
+            ApiKey::SaslHandshake => request.respond(&SaslHandshakeResponse {
                 error_code: ErrorCode::ILLEGAL_SASL_STATE,
                 mechanisms: Vec::new(),
             }),
@@ -130,14 +130,14 @@ impl FakeCluster {
     }
 
     fn metadata_of(&self, name: &str) -> MetadataResponseTopic {
-        let mut answer = MetadataResponseTopic { name: Some(name.to_owned()), ..Default::default() };
+        let mut response = MetadataResponseTopic { name: Some(name.to_owned()), ..Default::default() };
         let Some(topic) = self.topics.get(name) else {
-            answer.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-            return answer;
+            response.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            return response;
         };
-        answer.error_code = topic.error;
-        answer.topic_id = topic.id;
-        answer.is_internal = topic.internal;
+        response.error_code = topic.error;
+        response.topic_id = topic.id;
+        response.is_internal = topic.internal;
         if topic.error.is_ok() {
             let partition = |(index, partition): (i32, &FakePartition)| MetadataResponsePartition {
                 error_code: partition.error,
@@ -148,9 +148,9 @@ impl FakeCluster {
                 isr_nodes: partition.isr.clone(),
                 offline_replicas: Vec::new(),
             };
-            answer.partitions = (0..).zip(&topic.partitions).map(partition).collect();
+            response.partitions = (0..).zip(&topic.partitions).map(partition).collect();
         }
-        answer
+        response
     }
 
     /// KIP-511: a broker responds with version 0 if it does not support the requested version. KIP-1242: it rejects a request for another
@@ -169,7 +169,7 @@ impl FakeCluster {
             let is_meant = asked.cluster_id == self.id && host == Some(&*format!("b{}", broker.id));
             if asked.cluster_id.is_some() && !is_meant {
                 let error_code = ErrorCode::REBOOTSTRAP_REQUIRED;
-                return request.answer(&ApiVersionsResponse { error_code, ..Default::default() });
+                return request.respond(&ApiVersionsResponse { error_code, ..Default::default() });
             }
         }
         let api = |(api, range): &(ApiKey, milena_protocol::VersionRange)| ApiVersion {
@@ -189,6 +189,6 @@ impl FakeCluster {
             finalized_features: self.transaction_version.map(feature).into_iter().collect(),
             ..Default::default()
         };
-        request.answer_in(if known { request.version } else { 0 }, &response)
+        request.respond_in(if known { request.version } else { 0 }, &response)
     }
 }

@@ -89,12 +89,12 @@ impl PeerRequest {
     }
 
     /// Creates a response.
-    pub fn answer<M: Message>(&self, response: &M) -> Reply {
-        self.answer_in(self.version, response)
+    pub fn respond<M: Message>(&self, response: &M) -> Reply {
+        self.respond_in(self.version, response)
     }
 
     /// Creates a response in another version than the request.
-    pub fn answer_in<M: Message>(&self, version: i16, response: &M) -> Reply {
+    pub fn respond_in<M: Message>(&self, version: i16, response: &M) -> Reply {
         let frame =
             encode_response(self.api, version, self.correlation_id, response).expect("a valid answer");
         Reply::Bytes(frame.to_bytes().slice(4..))
@@ -319,7 +319,7 @@ impl Peer {
                     *then
                 }
                 Reply::AsUsual => {
-                    broker.other_cluster.as_ref().unwrap_or(&self.cluster).answer(&request, &broker)
+                    broker.other_cluster.as_ref().unwrap_or(&self.cluster).respond(&request, &broker)
                 }
                 Reply::Bytes(frame) => return vec![(delay, Some(frame))],
                 Reply::Nothing => return Vec::new(),

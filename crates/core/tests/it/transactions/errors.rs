@@ -185,7 +185,7 @@ fn transaction_errors_05_batch_after_a_retry_keeps_its_epoch() {
     test.send_now(0, "a");
     test.send_now(0, "b");
     test.commit().unwrap();
-    assert!(test.produced().iter().any(|batch| batch.answer == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+    assert!(test.produced().iter().any(|batch| batch.response == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
     assert!(test.produced().iter().all(|batch| batch.header.producer_epoch == 0));
     assert_eq!(test.values(0), ["first", "a", "b"]);
 }

@@ -28,7 +28,7 @@ struct AskedPartition {
 pub(super) struct AskedFetch {
     partitions: BTreeMap<Partition, AskedPartition>,
     /// The number of responses before the request was sent.
-    answers_before: u64,
+    responses_before: u64,
 }
 
 /// The connection and time of a response.
@@ -44,7 +44,7 @@ pub(super) struct Source {
 pub(super) struct FetchWitness {
     /// The partitions in each session of each broker.
     sessions: BTreeMap<(i32, i32), BTreeMap<Partition, AskedPartition>>,
-    answers: u64,
+    responses: u64,
     /// For each partition: the number of the last response, and its connection.
     last: BTreeMap<Partition, (u64, ConnectionId)>,
     /// The highest high watermark from a leader.
@@ -67,7 +67,7 @@ impl FetchWitness {
                 partitions.remove(&(topic.topic_id, *partition));
             }
         }
-        AskedFetch { partitions, answers_before: self.answers }
+        AskedFetch { partitions, responses_before: self.responses }
     }
 
     pub(super) fn note_response(
@@ -78,15 +78,15 @@ impl FetchWitness {
         response: FetchResponse,
         history: &mut History,
     ) {
-        self.answers += 1;
+        self.responses += 1;
         for topic in response.responses {
             for data in topic.partitions {
                 let partition = (topic.topic_id, data.partition_index);
                 let Some(known) = asked.partitions.get(&partition) else { continue };
                 // Responses in flight on two connections at the same time have no order.
-                let last = self.last.insert(partition, (self.answers, source.connection));
+                let last = self.last.insert(partition, (self.responses, source.connection));
                 let is_overtaken = last.is_some_and(|(number, connection)| {
-                    connection != source.connection && number > asked.answers_before
+                    connection != source.connection && number > asked.responses_before
                 });
                 if !is_overtaken {
                     self.note_partition(consumer, source, partition, *known, &data, history);

@@ -11,7 +11,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message};
 
 use super::decode;
-use crate::history::{CommitAnswer, GroupHistory, SentCommit};
+use crate::history::{CommitResponse, GroupHistory, SentCommit};
 
 /// A request to the coordinator without a response.
 pub(super) enum PendingGroupRequest {
@@ -45,9 +45,9 @@ impl GroupWitness<'_> {
                 let request = OffsetCommitRequest::decode(body, version).ok()?;
                 let (first, generation) = (history.commits.len(), request.generation_id_or_member_epoch);
                 for of in request.topics.iter().flat_map(|topic| &topic.partitions) {
-                    let (partition, offset, answer) =
-                        (of.partition_index, of.committed_offset, CommitAnswer::Unknown);
-                    history.commits.push(SentCommit { at, client, generation, partition, offset, answer });
+                    let (partition, offset, response) =
+                        (of.partition_index, of.committed_offset, CommitResponse::Unknown);
+                    history.commits.push(SentCommit { at, client, generation, partition, offset, response });
                 }
                 PendingGroupRequest::Commit(first..history.commits.len())
             }
@@ -72,12 +72,12 @@ impl GroupWitness<'_> {
             PendingGroupRequest::Commit(places) => {
                 let response: OffsetCommitResponse = decode(ApiKey::OffsetCommit, version, frame)?;
                 for commit in self.history.commits.get_mut(places)? {
-                    let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
-                    commit.answer =
-                        match answers.find(|of| of.partition_index == commit.partition)?.error_code {
-                            ErrorCode::NONE => CommitAnswer::Accepted(self.at),
-                            code if code.is_retriable() => CommitAnswer::Unknown,
-                            _ => CommitAnswer::Refused,
+                    let mut responses = response.topics.iter().flat_map(|topic| &topic.partitions);
+                    commit.response =
+                        match responses.find(|of| of.partition_index == commit.partition)?.error_code {
+                            ErrorCode::NONE => CommitResponse::Accepted(self.at),
+                            code if code.is_retriable() => CommitResponse::Unknown,
+                            _ => CommitResponse::Refused,
                         };
                 }
                 return None;

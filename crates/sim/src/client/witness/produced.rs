@@ -38,12 +38,12 @@ pub(super) fn note_response(
     history: &mut History,
 ) {
     for topic in &response.responses {
-        for answer in &topic.partition_responses {
-            if !matches!(answer.error_code, ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
+        for outcome in &topic.partition_responses {
+            if !matches!(outcome.error_code, ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
                 continue;
             }
-            history.last_answered.insert((producer, answer.index), topic.topic_id);
-            let is_meant = |one: &&Carried| (one.topic_id, one.partition) == (topic.topic_id, answer.index);
+            history.last_answered.insert((producer, outcome.index), topic.topic_id);
+            let is_meant = |one: &&Carried| (one.topic_id, one.partition) == (topic.topic_id, outcome.index);
             for record in carried.iter().filter(is_meant).flat_map(|one| &one.records) {
                 history.answered.insert(*record, topic.topic_id);
             }

@@ -438,8 +438,8 @@ fn elections_20_elect_leaders_can_force_an_unclean_election() {
     cluster.alter_partition(&[1]).unwrap();
     let force = |cluster: &mut Cluster| {
         let named = vec![(TOPIC.to_owned(), 0), ("u".to_owned(), 0)];
-        let answers = cluster.engine.handle_elect_leaders(ElectionKind::Unclean, Some(named));
-        let codes = answers.into_iter().map(|(_, answer)| answer.map_err(|error| error.code));
+        let responses = cluster.engine.handle_elect_leaders(ElectionKind::Unclean, Some(named));
+        let codes = responses.into_iter().map(|(_, response)| response.map_err(|error| error.code));
         codes.collect::<Vec<_>>()
     };
     let unknown = Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -455,8 +455,8 @@ fn elections_20_elect_leaders_can_force_an_unclean_election() {
 fn elections_21_preferred_election_needs_an_in_sync_replica() {
     let mut cluster = Cluster::with_partition([1, 2, 3], &[1, 2]);
     let elect = |cluster: &mut Cluster| {
-        let answers = cluster.engine.handle_elect_leaders(ElectionKind::Preferred, None);
-        let codes: Vec<_> = answers.into_iter().map(|(_, answer)| answer.map_err(|e| e.code)).collect();
+        let responses = cluster.engine.handle_elect_leaders(ElectionKind::Preferred, None);
+        let codes: Vec<_> = responses.into_iter().map(|(_, response)| response.map_err(|e| e.code)).collect();
         (codes, cluster.requests())
     };
     let (none, requests) = elect(&mut cluster);

@@ -357,7 +357,7 @@ impl World {
             }
             (2, _) => {
                 let kind = [ElectionKind::Preferred, ElectionKind::Clean][self.rng.random_range(0..2)];
-                let _answers = self.controllers[at].engine.handle_elect_leaders(kind, None);
+                let _responses = self.controllers[at].engine.handle_elect_leaders(kind, None);
             }
             (3, _) => {
                 let epoch = self.processes.get(&broker).map_or(-1, |process| process.broker_epoch);
@@ -423,9 +423,9 @@ impl World {
             isr,
         };
         let (broker, epoch) = (partition.leader, leader.broker_epoch);
-        let answers = self.controllers[at].engine.handle_alter_partition(broker, epoch, &[change]);
+        let responses = self.controllers[at].engine.handle_alter_partition(broker, epoch, &[change]);
         // Ignore errors: the checks prove that a rejected request changes nothing.
-        for accepted in answers.into_iter().flatten().flatten() {
+        for accepted in responses.into_iter().flatten().flatten() {
             let partition = (topic.id, i32::try_from(number).unwrap());
             self.history.accepted.insert((partition, accepted.partition_epoch), accepted.isr);
         }

@@ -9,8 +9,8 @@ use milena_protocol::messages::GroupMetadataValue;
 use tokio::time::Instant;
 
 use super::member::{
-    GroupMemory, HeldBytes, JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MAX_PROTOCOL_TYPE_BYTES,
-    Member, MemberInGeneration, SyncAnswer, SyncGroup,
+    GroupMemory, HeldBytes, JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MAX_PROTOCOL_TYPE_BYTES,
+    Member, MemberInGeneration, SyncGroup, SyncResult,
 };
 use crate::configs::GroupConfig;
 use crate::coordinator::group::description::{GroupDescription, MemberDescription};
@@ -20,11 +20,11 @@ use crate::tasks::MAX_TIMEOUT;
 /// The shortest wait for a static member when no joined member can become the leader.
 const MIN_WAIT_FOR_LEADER: Duration = Duration::from_secs(1);
 
-/// An answer that is ready to be sent, with the responder of its request.
+/// A response that is ready to be sent, with the responder of its request.
 #[derive(Debug)]
-pub(crate) enum GroupAnswer {
-    Join(Responder<JoinAnswer>, Result<JoinAnswer, ErrorCode>),
-    Sync(Responder<SyncAnswer>, Result<SyncAnswer, ErrorCode>),
+pub(crate) enum GroupResponse {
+    Join(Responder<JoinResult>, Result<JoinResult, ErrorCode>),
+    Sync(Responder<SyncResult>, Result<SyncResult, ErrorCode>),
 }
 
 /// The state of a group (Kafka: `ClassicGroupState`).
@@ -86,7 +86,7 @@ pub(crate) struct ClassicGroup {
     /// Member ids by instance id, for the static members in `members`.
     instances: SortedMap<String, String>,
     pending_write: Option<PendingWrite>,
-    answers: Vec<GroupAnswer>,
+    responses: Vec<GroupResponse>,
     memory: GroupMemory,
     /// Counts the group itself and its id.
     _held: HeldBytes,
@@ -112,7 +112,7 @@ impl ClassicGroup {
             pending: SortedMap::new(),
             instances: SortedMap::new(),
             pending_write: None,
-            answers: Vec::new(),
+            responses: Vec::new(),
             memory: memory.clone(),
             _held: memory.hold(size_of::<Self>() + id.len()),
         }
@@ -215,12 +215,12 @@ impl ClassicGroup {
         })
     }
 
-    /// Ends the group. Returns `error` as the answer to each waiting request.
-    pub(crate) fn fail_requests(mut self, error: ErrorCode) -> Vec<GroupAnswer> {
+    /// Ends the group. Returns `error` as the response to each waiting request.
+    pub(crate) fn fail_requests(mut self, error: ErrorCode) -> Vec<GroupResponse> {
         std::mem::take(&mut self.members)
             .into_values()
             .for_each(|member| self.fail_requests_of(member, error));
-        self.answers
+        self.responses
     }
 
     pub(crate) fn generation(&self) -> i32 {
@@ -245,9 +245,9 @@ impl ClassicGroup {
         self.state == ClassicGroupState::Empty && self.pending.is_empty()
     }
 
-    /// Takes the answers that are ready to be sent.
-    pub(crate) fn take_answers(&mut self) -> Vec<GroupAnswer> {
-        std::mem::take(&mut self.answers)
+    /// Takes the responses that are ready to be sent.
+    pub(crate) fn take_responses(&mut self) -> Vec<GroupResponse> {
+        std::mem::take(&mut self.responses)
     }
 
     /// Takes the change that must be written now. The caller passes the outcome to [`complete_write`](Self::complete_write) before it calls any
@@ -262,7 +262,7 @@ impl ClassicGroup {
     }
 
     /// Takes the waiting JoinGroup of a member.
-    pub(crate) fn take_join(&mut self, member_id: &str) -> Option<Responder<JoinAnswer>> {
+    pub(crate) fn take_join(&mut self, member_id: &str) -> Option<Responder<JoinResult>> {
         self.members.get_mut(member_id)?.joining.take()
     }
 
@@ -284,7 +284,7 @@ impl ClassicGroup {
             (PendingWrite::Assignments, Err(error)) => self.prepare_rebalance(error, now),
             (PendingWrite::StaticMember { member_id, leader_before, skips_assignment }, outcome) => {
                 let Some(joining) = self.take_join(&member_id) else { return };
-                let answer = outcome.map(|()| {
+                let response = outcome.map(|()| {
                     let mut joined = self.current_generation(&member_id);
                     if skips_assignment {
                         joined.skip_assignment = joined.leader == member_id;
@@ -293,9 +293,9 @@ impl ClassicGroup {
                         // that it is the leader.
                         (joined.leader, joined.members) = (leader_before, Vec::new());
                     }
-                    JoinAnswer::Joined(joined)
+                    JoinResult::Joined(joined)
                 });
-                self.answers.push(GroupAnswer::Join(joining, answer));
+                self.responses.push(GroupResponse::Join(joining, response));
             }
             (PendingWrite::Empty, _) => {}
         }
@@ -364,7 +364,7 @@ impl ClassicGroup {
     /// Handles a JoinGroup. `new_id` becomes the member's id if it has none yet.
     pub(crate) fn handle_join(
         &mut self,
-        to: Responder<JoinAnswer>,
+        to: Responder<JoinResult>,
         mut join: JoinGroup,
         new_id: String,
         config: &GroupConfig,
@@ -383,7 +383,9 @@ impl ClassicGroup {
                     _held: self.memory.hold(size_of::<PendingMember>() + new_id.len()),
                 };
                 self.pending.insert(new_id.clone(), pending);
-                return self.answers.push(GroupAnswer::Join(to, Ok(JoinAnswer::MemberIdRequired(new_id))));
+                return self
+                    .responses
+                    .push(GroupResponse::Join(to, Ok(JoinResult::MemberIdRequired(new_id))));
             }
             join.member_id = new_id;
             return match known {
@@ -403,7 +405,7 @@ impl ClassicGroup {
         let unchanged = member.protocols == join.protocols;
         let leads = self.leader.as_ref() == Some(&join.member_id);
         match self.state {
-            // The member repeats its JoinGroup, perhaps because the answer was lost. Only the leader of a stable group can
+            // The member repeats its JoinGroup, perhaps because the response was lost. Only the leader of a stable group can
             // start a rebalance without a change of its protocols.
             ClassicGroupState::CompletingRebalance { .. } | ClassicGroupState::Stable { .. }
                 if unchanged
@@ -411,13 +413,13 @@ impl ClassicGroup {
             {
                 member.renew_session(now);
                 let joined = self.current_generation(&join.member_id);
-                self.answers.push(GroupAnswer::Join(to, Ok(JoinAnswer::Joined(joined))));
+                self.responses.push(GroupResponse::Join(to, Ok(JoinResult::Joined(joined))));
             }
             _ => self.add_or_update(to, join, config, now),
         }
     }
 
-    pub(crate) fn handle_sync(&mut self, to: Responder<SyncAnswer>, sync: &SyncGroup, now: Instant) {
+    pub(crate) fn handle_sync(&mut self, to: Responder<SyncResult>, sync: &SyncGroup, now: Instant) {
         let differs = |given: &Option<String>, own: &Option<String>| given.is_some() && given != own;
         let checked =
             self.check_member(&sync.member_id, sync.instance_id.as_deref(), sync.generation).and_then(|()| {
@@ -433,19 +435,19 @@ impl ClassicGroup {
             (Ok(()), Some(member)) => member,
             (checked, _) => {
                 let error = checked.err().unwrap_or(ErrorCode::UNKNOWN_MEMBER_ID);
-                return self.answers.push(GroupAnswer::Sync(to, Err(error)));
+                return self.responses.push(GroupResponse::Sync(to, Err(error)));
             }
         };
         member.renew_session(now);
         match self.state {
             ClassicGroupState::Empty | ClassicGroupState::PreparingRebalance { .. } => {
-                self.answers.push(GroupAnswer::Sync(to, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
+                self.responses.push(GroupResponse::Sync(to, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
             }
             ClassicGroupState::CompletingRebalance { .. } => {
                 member.synced = true;
                 // A retry replaces the request that it repeats.
                 if let Some(before) = member.syncing.replace(to) {
-                    self.answers.push(GroupAnswer::Sync(before, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
+                    self.responses.push(GroupResponse::Sync(before, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
                 }
                 if is_leader {
                     self.take_assignments(&sync.assignments);
@@ -454,7 +456,7 @@ impl ClassicGroup {
             ClassicGroupState::Stable { .. } => {
                 member.synced = true;
                 let synced = self.assignment_of(&sync.member_id);
-                self.answers.push(GroupAnswer::Sync(to, Ok(synced)));
+                self.responses.push(GroupResponse::Sync(to, Ok(synced)));
             }
         }
     }
@@ -577,7 +579,7 @@ impl ClassicGroup {
     /// group's protocol changes.
     fn replace_static_member(
         &mut self,
-        to: Responder<JoinAnswer>,
+        to: Responder<JoinResult>,
         join: JoinGroup,
         old_id: &str,
         now: Instant,
@@ -610,7 +612,7 @@ impl ClassicGroup {
 
     fn add_or_update(
         &mut self,
-        to: Responder<JoinAnswer>,
+        to: Responder<JoinResult>,
         join: JoinGroup,
         config: &GroupConfig,
         now: Instant,
@@ -656,7 +658,7 @@ impl ClassicGroup {
             if let Some(to) = member.syncing.take() {
                 // The session timeout is paused while a request of the member waits.
                 member.renew_session(now);
-                self.answers.push(GroupAnswer::Sync(to, Err(error)));
+                self.responses.push(GroupResponse::Sync(to, Err(error)));
             }
         }
         let until = now + self.rebalance_timeout();
@@ -708,7 +710,7 @@ impl ClassicGroup {
         }
         for (id, to) in waiting {
             let joined = self.current_generation(&id);
-            self.answers.push(GroupAnswer::Join(to, Ok(JoinAnswer::Joined(joined))));
+            self.responses.push(GroupResponse::Join(to, Ok(JoinResult::Joined(joined))));
         }
     }
 
@@ -752,13 +754,13 @@ impl ClassicGroup {
         }
         for (id, to) in waiting {
             let synced = self.assignment_of(&id);
-            self.answers.push(GroupAnswer::Sync(to, Ok(synced)));
+            self.responses.push(GroupResponse::Sync(to, Ok(synced)));
         }
     }
 
-    fn assignment_of(&self, member_id: &str) -> SyncAnswer {
+    fn assignment_of(&self, member_id: &str) -> SyncResult {
         let member = self.members.get(member_id);
-        SyncAnswer {
+        SyncResult {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
             assignment: member.map(|member| member.assignment().clone()).unwrap_or_default(),
@@ -784,8 +786,8 @@ impl ClassicGroup {
         }
     }
 
-    fn refuse_join(&mut self, to: Responder<JoinAnswer>, error: ErrorCode) {
-        self.answers.push(GroupAnswer::Join(to, Err(error)));
+    fn refuse_join(&mut self, to: Responder<JoinResult>, error: ErrorCode) {
+        self.responses.push(GroupResponse::Join(to, Err(error)));
     }
 
     fn renew_session(&mut self, member_id: &str, now: Instant) {
@@ -823,10 +825,10 @@ impl ClassicGroup {
 
     fn fail_requests_of(&mut self, member: Member, error: ErrorCode) {
         if let Some(to) = member.joining {
-            self.answers.push(GroupAnswer::Join(to, Err(error)));
+            self.responses.push(GroupResponse::Join(to, Err(error)));
         }
         if let Some(to) = member.syncing {
-            self.answers.push(GroupAnswer::Sync(to, Err(error)));
+            self.responses.push(GroupResponse::Sync(to, Err(error)));
         }
     }
 

@@ -21,9 +21,9 @@ pub(crate) struct Member {
     pub(super) protocols: Vec<(String, Bytes)>,
     assignment: Bytes,
     /// A JoinGroup request that waits for the generation to begin.
-    pub(super) joining: Option<Responder<JoinAnswer>>,
+    pub(super) joining: Option<Responder<JoinResult>>,
     /// A SyncGroup request that waits for the leader's assignments.
-    pub(super) syncing: Option<Responder<SyncAnswer>>,
+    pub(super) syncing: Option<Responder<SyncResult>>,
     /// Whether the member has sent SyncGroup in this generation.
     pub(super) synced: bool,
     /// When the session ends. It does not end while a request of the member waits.
@@ -78,7 +78,7 @@ impl Member {
         self.joining.as_ref().is_some_and(|joining| !joining.is_closed())
     }
 
-    /// Whether a request of the member waits for its answer, on an open connection.
+    /// Whether a request of the member waits for its response, on an open connection.
     pub(super) fn waits(&self) -> bool {
         self.has_joined() || self.syncing.as_ref().is_some_and(|syncing| !syncing.is_closed())
     }
@@ -139,9 +139,9 @@ pub(crate) struct JoinGroup {
     pub(crate) supports_skipping_assignment: bool,
 }
 
-/// The answer to a JoinGroup request.
+/// The response to a JoinGroup request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum JoinAnswer {
+pub(crate) enum JoinResult {
     Joined(JoinedGeneration),
     /// The new member's id. The member must join again with it.
     MemberIdRequired(String),
@@ -174,9 +174,9 @@ pub(crate) struct SyncGroup {
     pub(crate) assignments: Vec<(String, Bytes)>,
 }
 
-/// The answer to a SyncGroup request: the member's assignment.
+/// The response to a SyncGroup request: the member's assignment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SyncAnswer {
+pub(crate) struct SyncResult {
     pub(crate) protocol_type: Option<String>,
     pub(crate) protocol: Option<String>,
     pub(crate) assignment: Bytes,

@@ -7,10 +7,10 @@
 mod group;
 mod member;
 
-pub(super) use group::{ClassicGroup, GroupAnswer, PendingWrite};
+pub(super) use group::{ClassicGroup, GroupResponse, PendingWrite};
 #[cfg(test)]
 pub(super) use member::MAX_BYTES;
 pub(super) use member::{GroupMemory, MAX_MEMBER_BYTES, held_bytes};
 pub(crate) use member::{
-    JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup,
+    JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup, SyncResult,
 };

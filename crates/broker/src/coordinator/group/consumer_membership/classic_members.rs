@@ -21,8 +21,8 @@ use super::requests::{GroupRefusal, find_member};
 use super::topics::{AssignedTopicNames, is_hash_unchecked};
 use crate::cluster_state::ClusterState;
 use crate::coordinator::group::classic::{
-    ClassicGroup, JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncAnswer,
-    SyncGroup,
+    ClassicGroup, JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
+    SyncResult,
 };
 use crate::coordinator::group::consumer::{
     ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, INITIAL_EPOCH, OwnedPartitions,
@@ -37,14 +37,14 @@ pub(crate) fn join(
     group: &ConsumerGroup,
     join: &JoinGroup,
     new_id: String,
-) -> Result<JoinAnswer, ErrorCode> {
+) -> Result<JoinResult, ErrorCode> {
     let converted = convert_member(context.cluster, join).filter(|_| has_common_protocol(group, join));
     let (member, owned) = converted.ok_or(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)?;
     let is_new = join.member_id.is_empty();
     let id = if is_new { new_id } else { join.member_id.clone() };
     let mut draft = GroupDraft::of(&join.group_id, group);
     match join.instance_id.as_deref() {
-        None if is_new && join.require_known_member => return Ok(JoinAnswer::MemberIdRequired(id)),
+        None if is_new && join.require_known_member => return Ok(JoinResult::MemberIdRequired(id)),
         None => {}
         Some(instance) if is_new => {
             if let Some(old_id) = group.static_member(instance) {
@@ -59,7 +59,7 @@ pub(crate) fn join(
     renew_session(context, draft.id, (&id, find_member(&draft.group, &id, None)?), RebalanceTimeout::Restart);
     let generation = draft.group.current(&id).epoch;
     draft.write(context);
-    Ok(JoinAnswer::Joined(JoinedGeneration {
+    Ok(JoinResult::Joined(JoinedGeneration {
         generation,
         protocol_type: Some(CONSUMER_PROTOCOL_TYPE.to_owned()),
         protocol: join.protocols.first().map(|(name, _)| name.clone()),
@@ -84,7 +84,7 @@ pub(crate) fn sync(
     context: &mut GroupContext<'_>,
     group: &ConsumerGroup,
     sync: &SyncGroup,
-) -> Result<SyncAnswer, ErrorCode> {
+) -> Result<SyncResult, ErrorCode> {
     let id = &sync.member_id;
     let member = find_classic_member(group, id, sync.instance_id.as_deref(), sync.generation)?;
     if sync.protocol_type.as_ref().is_some_and(|given| given != CONSUMER_PROTOCOL_TYPE)
@@ -93,12 +93,12 @@ pub(crate) fn sync(
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
     let current = group.current(id);
-    // A member that must revoke partitions keeps its old epoch, and learns from this answer which ones.
+    // A member that must revoke partitions keeps its old epoch, and learns from this response which ones.
     if current.epoch < group.target_epoch() && current.revoking.is_empty() {
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
     renew_session(context, &sync.group_id, (id, member), RebalanceTimeout::Stop);
-    Ok(SyncAnswer {
+    Ok(SyncResult {
         protocol_type: sync.protocol_type.clone(),
         protocol: sync.protocol.clone(),
         assignment: AssignedTopicNames::new(context.cluster, group).encode_assignment(current),
@@ -147,9 +147,9 @@ pub(crate) fn leave(
         draft.remove_member(id);
         Ok(())
     };
-    let answers = leaving.iter().map(remove).collect();
+    let responses = leaving.iter().map(remove).collect();
     draft.write(context);
-    answers
+    responses
 }
 
 fn find_classic_member<'a>(

@@ -34,7 +34,7 @@ pub(crate) fn describe(context: &mut GroupContext<'_>, to: Responder<DescribedGr
             ..Default::default()
         },
     };
-    context.answer(to, Ok(described));
+    context.respond(to, Ok(described));
 }
 
 fn describe_members(group: &ConsumerGroup, names: &AssignedTopicNames<'_>) -> Vec<Member> {

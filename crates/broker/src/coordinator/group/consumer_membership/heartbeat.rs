@@ -35,7 +35,7 @@ pub(crate) fn heartbeat(
         error_message: Some(refusal.message),
         ..Default::default()
     });
-    context.answer(to, Ok(response));
+    context.respond(to, Ok(response));
 }
 
 fn handle(
@@ -174,7 +174,7 @@ fn reconcile(
     heartbeat: &ConsumerHeartbeat,
 ) -> Result<(i32, Option<Assignment>), GroupRefusal> {
     let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
-    let has_missed_answer = request.member_epoch != draft.group.current(id).epoch;
+    let has_missed_response = request.member_epoch != draft.group.current(id).epoch;
     let has_changed = draft.reconcile(context, id, OwnedPartitions(request.topic_partitions.as_deref()));
     let current = draft.group.current(id);
     let rebalance = match (current.revoking.is_empty(), has_changed) {
@@ -183,7 +183,7 @@ fn reconcile(
         (false, false) => RebalanceTimeout::Start,
     };
     renew_session(context, draft.id, (id, find_member(&draft.group, id, None)?), rebalance);
-    let assignment = (has_changed || has_missed_answer || heartbeat.is_full()).then(|| {
+    let assignment = (has_changed || has_missed_response || heartbeat.is_full()).then(|| {
         let topics = by_topic(current.assigned.keys());
         let topics = topics.map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
         Assignment { topic_partitions: topics.collect() }

@@ -142,7 +142,7 @@ pub(super) fn find_member<'a>(
     group.members.get(member_id).ok_or_else(|| unknown(format!("member {member_id:.200}")))
 }
 
-/// Checks the epoch of a heartbeat. The previous epoch is accepted, because the answer with the current one may be lost.
+/// Checks the epoch of a heartbeat. The previous epoch is accepted, because the response with the current one may be lost.
 pub(super) fn check_epoch(
     current: &CurrentAssignment,
     epoch: i32,

@@ -32,9 +32,9 @@ pub(crate) struct ShareHeartbeat {
 }
 
 /// The response, and a change that the caller must apply.
-type ShareHeartbeatAnswer = (ShareGroupHeartbeatResponse, Option<ShareStateChange>);
+type ShareHeartbeatResult = (ShareGroupHeartbeatResponse, Option<ShareStateChange>);
 
-pub(crate) fn heartbeat(context: &mut GroupContext<'_>, heartbeat: &ShareHeartbeat) -> ShareHeartbeatAnswer {
+pub(crate) fn heartbeat(context: &mut GroupContext<'_>, heartbeat: &ShareHeartbeat) -> ShareHeartbeatResult {
     handle(context, heartbeat).unwrap_or_else(|refusal| {
         let (error_code, error_message) = (refusal.code, Some(refusal.message));
         (ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }, None)
@@ -56,7 +56,7 @@ fn validate(request: &ShareGroupHeartbeatRequest) -> Result<(), GroupRefusal> {
 fn handle(
     context: &mut GroupContext<'_>,
     heartbeat: &ShareHeartbeat,
-) -> Result<ShareHeartbeatAnswer, GroupRefusal> {
+) -> Result<ShareHeartbeatResult, GroupRefusal> {
     let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
     validate(request)?;
     let mut draft = find_or_create(context, &request.group_id)?;

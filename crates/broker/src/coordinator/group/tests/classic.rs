@@ -43,8 +43,8 @@ fn long_protocol_type_is_refused() {
 #[test]
 fn coordinator_02_new_member_gets_its_id_first() {
     let mut groups = Groups::new();
-    let answer_to_first = answer(groups.join_as("", known));
-    assert_eq!(answer_to_first, Ok(JoinAnswer::MemberIdRequired("m1".to_owned())));
+    let response_to_first = response_of(groups.join_as("", known));
+    assert_eq!(response_to_first, Ok(JoinResult::MemberIdRequired("m1".to_owned())));
     assert_eq!(joined(&mut groups.join_as("m1", known)).generation, 1);
     groups.sync("m1", 1, &[("m1", "all")]);
     // A new member that never joins again delays the rebalance only for its session timeout.
@@ -163,8 +163,8 @@ fn coordinator_07_assignments_are_answered_when_replicated() {
     let mut leader = groups.sync("m1", 3, &[("m1", "one")]);
     assert!(leader.try_receive().is_none() && follower.try_receive().is_none());
     groups.shard.replicate();
-    assert_eq!(answer(leader).unwrap().assignment, "one");
-    assert_eq!(answer(follower).unwrap().assignment, "", "the leader assigned nothing to this member");
+    assert_eq!(response_of(leader).unwrap().assignment, "one");
+    assert_eq!(response_of(follower).unwrap().assignment, "", "the leader assigned nothing to this member");
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn coordinator_07_refused_assignments_begin_a_new_rebalance() {
     let follower = groups.sync("m2", 3, &[]);
     groups.shard.refuses_with = Some(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     let leader = groups.sync("m1", 3, &[("m1", "one"), ("m2", "two")]);
-    let errors = (answer(leader).unwrap_err(), answer(follower).unwrap_err());
+    let errors = (response_of(leader).unwrap_err(), response_of(follower).unwrap_err());
     assert_eq!(errors, (ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::COORDINATOR_NOT_AVAILABLE));
     assert_eq!(groups.heartbeat("m1", 3), Err(ErrorCode::REBALANCE_IN_PROGRESS));
     groups.shard.refuses_with = None;
@@ -188,8 +188,8 @@ fn coordinator_08_unknown_member_and_old_generation_are_refused() {
     let mut groups = Groups::pair();
     assert_eq!(groups.heartbeat("m1", 1), Err(ErrorCode::ILLEGAL_GENERATION));
     assert_eq!(groups.heartbeat("m9", 2), Err(ErrorCode::UNKNOWN_MEMBER_ID));
-    assert_eq!(answer(groups.sync("m1", 1, &[])), Err(ErrorCode::ILLEGAL_GENERATION));
-    assert_eq!(answer(groups.sync("m9", 2, &[])), Err(ErrorCode::UNKNOWN_MEMBER_ID));
+    assert_eq!(response_of(groups.sync("m1", 1, &[])), Err(ErrorCode::ILLEGAL_GENERATION));
+    assert_eq!(response_of(groups.sync("m9", 2, &[])), Err(ErrorCode::UNKNOWN_MEMBER_ID));
     let sync = SyncGroup {
         group_id: "g".to_owned(),
         member_id: "m1".to_owned(),
@@ -200,8 +200,12 @@ fn coordinator_08_unknown_member_and_old_generation_are_refused() {
         assignments: Vec::new(),
     };
     let synced = groups.shard.submit(key(), move |context, to| membership::sync(context, to, &sync));
-    assert_eq!(answer(synced), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
-    assert_eq!(answer(groups.sync("m2", 2, &[])).unwrap().assignment, "two", "a retry after a lost response");
+    assert_eq!(response_of(synced), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+    assert_eq!(
+        response_of(groups.sync("m2", 2, &[])).unwrap().assignment,
+        "two",
+        "a retry after a lost response"
+    );
 }
 
 #[test]
@@ -213,7 +217,7 @@ fn coordinator_08_leader_without_an_assignment_is_replaced() {
         assert_eq!(groups.heartbeat("m1", 3), Ok(()));
         groups.shard.advance(REBALANCE / 12);
     }
-    assert_eq!(answer(waiting), Err(ErrorCode::REBALANCE_IN_PROGRESS));
+    assert_eq!(response_of(waiting), Err(ErrorCode::REBALANCE_IN_PROGRESS));
     assert_eq!(joined(&mut groups.join("m2")).leader, "m2");
 }
 
@@ -303,7 +307,7 @@ fn coordinator_12_static_member_rejoins_without_a_rebalance() {
     let back = joined(&mut groups.join_as("", with_instance));
     assert_eq!((back.member_id.as_str(), back.generation), ("m4", 2));
     assert!(back.skip_assignment && back.leader == "m4" && back.members.len() == 2);
-    assert_eq!(answer(groups.sync("m4", 2, &[])).unwrap().assignment, "one");
+    assert_eq!(response_of(groups.sync("m4", 2, &[])).unwrap().assignment, "one");
     assert_eq!(groups.heartbeat("m2", 2), Ok(()));
     assert_eq!(refused(groups.join_as("m1", with_instance)), ErrorCode::FENCED_INSTANCE_ID);
 
@@ -355,7 +359,7 @@ fn coordinator_13_unknown_instance_is_an_unknown_member() {
 fn coordinator_14_members_leave_together_in_one_rebalance() {
     let mut groups = with_static_member();
     let pending = groups.join_as("", known);
-    let Ok(JoinAnswer::MemberIdRequired(pending)) = answer(pending) else { panic!("no id") };
+    let Ok(JoinResult::MemberIdRequired(pending)) = response_of(pending) else { panic!("no id") };
     let left = groups.leave(&[("", Some("i")), (&pending, None), ("m9", None), ("", Some("j"))]);
     let unknown = Err(ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(left, [Ok(()), Ok(()), unknown, unknown]);
@@ -371,7 +375,7 @@ fn silent_members_are_removed_when_memory_is_full() {
             join.session_timeout = Duration::from_mins(30);
             join.protocols = vec![("range".to_owned(), Bytes::from(vec![0; MAX_MEMBER_BYTES / 2]))];
         });
-        answer(join)
+        response_of(join)
     };
     assert!(join(&mut groups, 0).is_ok());
     let most = (1..100).take_while(|group| join(&mut groups, *group).is_ok()).count() + 1;

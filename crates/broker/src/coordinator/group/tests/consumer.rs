@@ -167,8 +167,8 @@ fn coordinator_22_static_member_keeps_its_place() {
 fn coordinator_14_admin_removes_a_consumer_by_instance_id() {
     let mut groups = Groups::new();
     groups.send(as_static(joining("a")));
-    let answers = groups.leave(&[("b", Some("i")), ("", Some("i")), ("a", None)]);
-    assert_eq!(answers, [Err(ErrorCode::FENCED_INSTANCE_ID), Ok(()), Err(ErrorCode::UNKNOWN_MEMBER_ID)]);
+    let responses = groups.leave(&[("b", Some("i")), ("", Some("i")), ("a", None)]);
+    assert_eq!(responses, [Err(ErrorCode::FENCED_INSTANCE_ID), Ok(()), Err(ErrorCode::UNKNOWN_MEMBER_ID)]);
     assert_eq!(groups.consumer_group().members, []);
 }
 
@@ -258,7 +258,7 @@ fn coordinator_47_revocation_ends_with_the_next_coordinator() {
     let mut revoked = groups.submit_heartbeat(owning("a", 2, &[0, 1]));
     assert!(revoked.try_receive().is_none(), "the answer waits for replication");
     groups.shard.replicate();
-    assert_eq!(answer(revoked).unwrap().member_epoch, 3);
+    assert_eq!(response_of(revoked).unwrap().member_epoch, 3);
     assert_eq!(groups.send(plain("b", 3)), (3, Some(vec![2, 3])));
 }
 

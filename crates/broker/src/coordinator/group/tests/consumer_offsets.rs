@@ -11,7 +11,10 @@ fn coordinator_32_old_epoch_may_commit_what_it_still_holds() {
     assert_eq!(groups.commit_as("b", 2), stale);
     assert_eq!(groups.commit_as("", -1), Err(ErrorCode::UNKNOWN_MEMBER_ID));
     let old_version = MemberInGeneration { supports_member_epochs: false, ..member("a", 3) };
-    assert_eq!(answer(groups.commit(old_version, "t", offset(1, 7, 0))), Err(ErrorCode::UNSUPPORTED_VERSION));
+    assert_eq!(
+        response_of(groups.commit(old_version, "t", offset(1, 7, 0))),
+        Err(ErrorCode::UNSUPPORTED_VERSION)
+    );
     groups.send(Request { subscribed_topic_names: Some(vec![]), ..plain("a", 3) });
     assert_eq!(groups.commit_as("a", 2), Ok(()), "while it revokes the partition");
     groups.send(owning("a", 3, &[]));
@@ -23,8 +26,10 @@ fn coordinator_34_fetch_of_a_member_needs_its_epoch() {
     let mut groups = Groups::consumer_pair();
     let mut error_of = |id: &str, epoch| {
         let member = Some((id.to_owned(), epoch));
-        answer(groups.shard.submit(key(), |context, to| committed::fetch(context, to, "g", member, None)))
-            .err()
+        response_of(
+            groups.shard.submit(key(), |context, to| committed::fetch(context, to, "g", member, None)),
+        )
+        .err()
     };
     assert_eq!(error_of("a", 3), None);
     assert_eq!(error_of("a", 2), Some(ErrorCode::STALE_MEMBER_EPOCH));
@@ -36,7 +41,7 @@ fn with_offsets() -> Groups {
     let mut groups = Groups::new();
     groups.send(joining("a"));
     groups.commit_as("a", 2).unwrap();
-    answer(groups.commit(member("a", 2), "u", offset(2, 7, groups.shard.now_ms))).unwrap();
+    response_of(groups.commit(member("a", 2), "u", offset(2, 7, groups.shard.now_ms))).unwrap();
     groups
 }
 
@@ -59,7 +64,7 @@ fn coordinator_37_consumer_group_in_use_is_not_deleted() {
     let topics = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0])];
     let deleted =
         groups.shard.submit(key(), |context, to| committed::delete_offsets(context, to, "g", topics));
-    let errors: Vec<_> = answer(deleted).unwrap().into_values().collect();
+    let errors: Vec<_> = response_of(deleted).unwrap().into_values().collect();
     assert_eq!(errors, [ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE]);
     assert_eq!(groups.delete("g"), Err(ErrorCode::NON_EMPTY_GROUP));
     groups.send(plain("a", -1));

@@ -69,7 +69,7 @@ pub(super) fn classic_partitions(assignment: &Bytes) -> Vec<i32> {
 
 impl Groups {
     /// Sends a heartbeat of a client that may describe all topics but `hidden_topic`.
-    pub(super) fn submit_heartbeat(&mut self, request: Request) -> PendingAnswer<Response> {
+    pub(super) fn submit_heartbeat(&mut self, request: Request) -> PendingResponse<Response> {
         let (client_id, client_host) = ("c".to_owned(), "/127.0.0.1".to_owned());
         let hidden = self.hidden_topic;
         let heartbeat = ConsumerHeartbeat {
@@ -82,7 +82,7 @@ impl Groups {
     }
 
     pub(super) fn response_to(&mut self, request: Request) -> Response {
-        answer(self.submit_heartbeat(request)).unwrap()
+        response_of(self.submit_heartbeat(request)).unwrap()
     }
 
     pub(super) fn error_of(&mut self, request: Request) -> ErrorCode {
@@ -98,7 +98,7 @@ impl Groups {
     }
 
     pub(super) fn consumer_group(&mut self) -> DescribedGroup {
-        answer(
+        response_of(
             self.shard
                 .submit(key(), |context, to| consumer_membership::describe(context, to, "g".to_owned())),
         )
@@ -106,7 +106,7 @@ impl Groups {
     }
 
     /// Sends the JoinGroup of a cooperative member that owns partitions of `t`.
-    pub(super) fn join_owning(&mut self, member_id: &str, partitions: &[i32]) -> PendingAnswer<JoinAnswer> {
+    pub(super) fn join_owning(&mut self, member_id: &str, partitions: &[i32]) -> PendingResponse<JoinResult> {
         let owned = consumer_protocol_subscription::TopicPartition {
             topic: "t".to_owned(),
             partitions: partitions.to_vec(),

@@ -11,7 +11,7 @@ fn coordinator_45_members_stay_when_the_coordinator_changes() {
     groups.shard.advance(SESSION / 10 * 9);
     assert_eq!((groups.heartbeat("m1", 2), groups.heartbeat("m2", 2)), (Ok(()), Ok(())));
     assert_eq!(groups.commit_as("m2", 2), Ok(()));
-    assert_eq!(answer(groups.sync("m2", 2, &[])).unwrap().assignment, "two");
+    assert_eq!(response_of(groups.sync("m2", 2, &[])).unwrap().assignment, "two");
     let description = groups.describe().unwrap();
     assert_eq!((description.state, description.protocol.as_str()), ("Stable", "range"));
     assert_eq!(description.members[0].metadata, subscription(&["t"]));

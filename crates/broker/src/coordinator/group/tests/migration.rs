@@ -25,7 +25,7 @@ fn classic() -> Groups {
 /// Joins and syncs as m1. Returns the generation and the assignment.
 fn rejoin(groups: &mut Groups, owned: &[i32]) -> (i32, Vec<i32>) {
     let generation = joined(&mut groups.join_owning("m1", owned)).generation;
-    (generation, classic_partitions(&answer(groups.sync("m1", generation, &[])).unwrap().assignment))
+    (generation, classic_partitions(&response_of(groups.sync("m1", generation, &[])).unwrap().assignment))
 }
 
 /// A stable group in epoch 2: the classic member m1 has partitions 0 and 1, and the static member `a` has 2 and 3.
@@ -57,7 +57,7 @@ fn coordinator_27_upgrade_ends_a_waiting_sync() {
     let _joins = (groups.join(""), groups.join("m1"));
     let waiting = groups.sync("m2", 2, &[]);
     groups.send(joining("a"));
-    assert_eq!(answer(waiting).map(drop), REJOIN);
+    assert_eq!(response_of(waiting).map(drop), REJOIN);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn coordinator_29_classic_member_rejoins_for_freed_partitions() {
     groups.send(joining("a"));
     groups.shard.advance(ASSIGNMENT_INTERVAL);
     let first = groups.join_as("", |join| join.require_known_member = true);
-    assert_eq!(answer(first), Ok(JoinAnswer::MemberIdRequired("m1".to_owned())));
+    assert_eq!(response_of(first), Ok(JoinResult::MemberIdRequired("m1".to_owned())));
     assert_eq!((rejoin(&mut groups, &[]), groups.heartbeat("m1", 3)), ((3, vec![]), Ok(())));
     groups.send(owning("a", 2, &[0, 1]));
     assert_eq!((groups.heartbeat("m1", 3), rejoin(&mut groups, &[])), (REJOIN, (3, vec![2, 3])));

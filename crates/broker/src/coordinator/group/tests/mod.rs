@@ -22,7 +22,7 @@ use milena_protocol::messages::{ConsumerProtocolSubscription, OffsetCommitValue}
 use milena_protocol::{Encoder, ErrorCode, Message, Uuid};
 
 use super::classic::{
-    JoinAnswer, JoinGroup, JoinedGeneration, LeavingMember, MemberInGeneration, SyncAnswer, SyncGroup,
+    JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup, SyncResult,
 };
 use super::context::{GroupContext, GroupShard};
 use super::description::GroupDescription;
@@ -31,7 +31,7 @@ use super::{listing, membership, offsets as committed};
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
 use crate::configs::{GroupConfig, GroupConfigs};
 use crate::coordinator::runtime::harness::ShardHarness;
-use crate::coordinator::runtime::{OperationKey, PendingAnswer};
+use crate::coordinator::runtime::{OperationKey, PendingResponse};
 
 const SESSION: Duration = Duration::from_secs(10);
 const REBALANCE: Duration = Duration::from_mins(1);
@@ -90,7 +90,11 @@ impl Groups {
         self.shard.cluster.topics.insert(name.to_owned(), topic.into());
     }
 
-    fn join_as(&mut self, member_id: &str, change: impl FnOnce(&mut JoinGroup)) -> PendingAnswer<JoinAnswer> {
+    fn join_as(
+        &mut self,
+        member_id: &str,
+        change: impl FnOnce(&mut JoinGroup),
+    ) -> PendingResponse<JoinResult> {
         let mut join = JoinGroup {
             group_id: "g".to_owned(),
             member_id: member_id.to_owned(),
@@ -111,7 +115,7 @@ impl Groups {
         self.shard.submit(key, |context, to| membership::join(context, to, join, new_id))
     }
 
-    fn join(&mut self, member_id: &str) -> PendingAnswer<JoinAnswer> {
+    fn join(&mut self, member_id: &str) -> PendingResponse<JoinResult> {
         self.join_as(member_id, |_| {})
     }
 
@@ -120,7 +124,7 @@ impl Groups {
         member_id: &str,
         generation: i32,
         assignments: &[(&str, &'static str)],
-    ) -> PendingAnswer<SyncAnswer> {
+    ) -> PendingResponse<SyncResult> {
         let assignments = assignments.iter().map(|(id, to)| ((*id).to_owned(), (*to).into())).collect();
         self.sync_bytes(member_id, generation, assignments)
     }
@@ -130,7 +134,7 @@ impl Groups {
         member_id: &str,
         generation: i32,
         assignments: Vec<(String, Bytes)>,
-    ) -> PendingAnswer<SyncAnswer> {
+    ) -> PendingResponse<SyncResult> {
         let sync = SyncGroup {
             group_id: "g".to_owned(),
             member_id: member_id.to_owned(),
@@ -146,7 +150,7 @@ impl Groups {
     fn heartbeat(&mut self, member_id: &str, generation: i32) -> Result<(), ErrorCode> {
         let member = member(member_id, generation);
         let key = OperationKey::Shared("g".to_owned());
-        answer(self.shard.submit(key, move |context, to| membership::heartbeat(context, to, &member)))
+        response_of(self.shard.submit(key, move |context, to| membership::heartbeat(context, to, &member)))
     }
 
     fn leave(&mut self, members: &[(&str, Option<&str>)]) -> Vec<Result<(), ErrorCode>> {
@@ -156,7 +160,7 @@ impl Groups {
         };
         let leaving: Vec<_> = members.iter().map(leaving).collect();
         let left = move |context: &mut GroupContext<'_>, to| membership::leave(context, to, "g", &leaving);
-        answer(self.shard.submit(key(), left)).unwrap()
+        response_of(self.shard.submit(key(), left)).unwrap()
     }
 
     fn commit(
@@ -164,7 +168,7 @@ impl Groups {
         committer: MemberInGeneration,
         topic: &str,
         offset: OffsetCommitValue,
-    ) -> PendingAnswer<()> {
+    ) -> PendingResponse<()> {
         let offsets = vec![(topic.to_owned(), 0, offset)];
         let key = OperationKey::Shared(committer.group_id.clone());
         self.shard.submit(key, move |context, to| committed::commit(context, to, &committer, offsets, None))
@@ -173,23 +177,23 @@ impl Groups {
     /// Commits offset 7 of partition 0 of topic `t`.
     fn commit_as(&mut self, member_id: &str, generation: i32) -> Result<(), ErrorCode> {
         let offset = offset(1, 7, self.shard.now_ms);
-        answer(self.commit(member(member_id, generation), "t", offset))
+        response_of(self.commit(member(member_id, generation), "t", offset))
     }
 
     fn offsets(&mut self, group_id: &'static str) -> GroupOffsets {
         let key = OperationKey::Shared(group_id.to_owned());
         let fetch =
             move |context: &mut GroupContext<'_>, to| committed::fetch(context, to, group_id, None, None);
-        answer(self.shard.submit(key, fetch)).unwrap().committed
+        response_of(self.shard.submit(key, fetch)).unwrap().committed
     }
 
     fn delete(&mut self, group_id: &'static str) -> Result<(), ErrorCode> {
         let key = OperationKey::Exclusive(group_id.to_owned());
-        answer(self.shard.submit(key, move |context, to| committed::delete_group(context, to, group_id)))
+        response_of(self.shard.submit(key, move |context, to| committed::delete_group(context, to, group_id)))
     }
 
     fn describe(&mut self) -> Option<GroupDescription> {
-        answer(self.shard.submit(key(), |context, to| listing::describe(context, to, "g"))).unwrap()
+        response_of(self.shard.submit(key(), |context, to| listing::describe(context, to, "g"))).unwrap()
     }
 
     fn state(&mut self) -> &'static str {
@@ -198,7 +202,7 @@ impl Groups {
 
     /// Id and state of each group.
     fn list(&mut self) -> Vec<(String, &'static str)> {
-        let listed = answer(self.shard.submit(OperationKey::All, listing::list)).unwrap();
+        let listed = response_of(self.shard.submit(OperationKey::All, listing::list)).unwrap();
         listed.into_iter().map(|group| (group.group_id, group.state)).collect()
     }
 
@@ -218,7 +222,8 @@ impl Groups {
         let mut follower = groups.sync("m2", 2, &[]);
         assert!(follower.try_receive().is_none(), "it waits for the leader");
         let leader = groups.sync("m1", 2, &[("m1", "one"), ("m2", "two")]);
-        let assignments = (answer(leader).unwrap().assignment, answer(follower).unwrap().assignment);
+        let assignments =
+            (response_of(leader).unwrap().assignment, response_of(follower).unwrap().assignment);
         assert_eq!(assignments, ("one".into(), "two".into()));
         assert_eq!(groups.state(), "Stable");
         groups
@@ -234,18 +239,18 @@ fn member(member_id: &str, generation: i32) -> MemberInGeneration {
     MemberInGeneration { group_id, member_id, instance_id: None, generation, supports_member_epochs: true }
 }
 
-/// Returns the answer; panics if there is none yet.
-fn answer<T>(mut pending: PendingAnswer<T>) -> Result<T, ErrorCode> {
+/// Returns the response; panics if there is none yet.
+fn response_of<T>(mut pending: PendingResponse<T>) -> Result<T, ErrorCode> {
     pending.try_receive().expect("an answer")
 }
 
-fn joined(pending: &mut PendingAnswer<JoinAnswer>) -> JoinedGeneration {
+fn joined(pending: &mut PendingResponse<JoinResult>) -> JoinedGeneration {
     match pending.try_receive() {
-        Some(Ok(JoinAnswer::Joined(joined))) => joined,
+        Some(Ok(JoinResult::Joined(joined))) => joined,
         other => panic!("{other:?}"),
     }
 }
 
-fn refused(pending: PendingAnswer<JoinAnswer>) -> ErrorCode {
-    answer(pending).expect_err("a refused join")
+fn refused(pending: PendingResponse<JoinResult>) -> ErrorCode {
+    response_of(pending).expect_err("a refused join")
 }

@@ -11,7 +11,7 @@ const CHECK_INTERVAL: Duration = Duration::from_mins(10);
 fn commit_alone(groups: &mut Groups, group: &str, topic: &str, topic_id: u8) -> Result<(), ErrorCode> {
     let alone = MemberInGeneration { group_id: group.to_owned(), ..member("", -1) };
     let offset = offset(topic_id, 7, groups.shard.now_ms);
-    answer(groups.commit(alone, topic, offset))
+    response_of(groups.commit(alone, topic, offset))
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn coordinator_31_members_and_standalone_consumers_can_commit() {
     assert_eq!(commit_alone(&mut groups, "", "t", 1), Err(ErrorCode::INVALID_GROUP_ID));
     let unknown = MemberInGeneration { group_id: "new".to_owned(), ..member("m1", 2) };
     let offset = offset(1, 7, 0);
-    assert_eq!(answer(groups.commit(unknown, "t", offset)), Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    assert_eq!(response_of(groups.commit(unknown, "t", offset)), Err(ErrorCode::GROUP_ID_NOT_FOUND));
     let listed = groups.list();
     assert_eq!(listed, [("g".to_owned(), "CompletingRebalance"), ("other".to_owned(), "Empty")]);
 }
@@ -47,13 +47,13 @@ fn coordinator_33_commit_and_fetch_are_answered_when_replicated() {
     assert!(commit.try_receive().is_none() && fetched.try_receive().is_none());
     assert_eq!(groups.offsets("quiet"), GroupOffsets::new(), "other groups do not wait");
     groups.shard.replicate();
-    assert_eq!(answer(commit), Ok(()));
-    assert_eq!(answer(fetched).unwrap().committed["t"][&0], first);
+    assert_eq!(response_of(commit), Ok(()));
+    assert_eq!(response_of(fetched).unwrap().committed["t"][&0], first);
 
     groups.shard.is_stalled = true;
     let late = groups.commit(member("m1", 2), "t", offset(1, 8, 0));
     groups.shard.advance(Duration::from_secs(5));
-    assert_eq!(answer(late), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    assert_eq!(response_of(late), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     groups.shard.replicate();
     assert_eq!(groups.offsets("g")["t"][&0].offset, 8, "it is in the log nevertheless");
 }
@@ -64,7 +64,7 @@ fn refused_commit_changes_nothing() {
     assert_eq!(groups.commit_as("m1", 2), Ok(()));
     groups.shard.refuses_with = Some(ErrorCode::NOT_COORDINATOR);
     let refused = groups.commit(member("m1", 2), "t", offset(1, 9, 0));
-    assert_eq!(answer(refused), Err(ErrorCode::NOT_COORDINATOR));
+    assert_eq!(response_of(refused), Err(ErrorCode::NOT_COORDINATOR));
     assert_eq!(groups.offsets("g")["t"][&0].offset, 7);
 }
 
@@ -93,11 +93,11 @@ fn commit_after_a_new_generation_waits_for_the_next_turn() {
     };
     let (sync, synced) =
         ShardHarness::operation(key(), move |context, to| membership::sync(context, to, &sync));
-    let (own, own_answer) = commit(member("m1", 3));
-    let (other, other_answer) = commit(MemberInGeneration { group_id: "h".to_owned(), ..member("", -1) });
+    let (own, own_response) = commit(member("m1", 3));
+    let (other, other_response) = commit(MemberInGeneration { group_id: "h".to_owned(), ..member("", -1) });
     assert_eq!(groups.shard.run(vec![sync, own, other]), 2);
-    assert_eq!(answer(synced).unwrap().assignment, "all");
-    assert_eq!((answer(own_answer), answer(other_answer)), (Ok(()), Ok(())));
+    assert_eq!(response_of(synced).unwrap().assignment, "all");
+    assert_eq!((response_of(own_response), response_of(other_response)), (Ok(()), Ok(())));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn commits_over_the_memory_limit_are_refused() {
     let metadata = "x".repeat(MAX_STATE_BYTES);
     let large = OffsetCommitValue { metadata, ..offset(1, 7, 0) };
     let refused = groups.commit(member("", -1), "t", large);
-    assert_eq!(answer(refused), Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
+    assert_eq!(response_of(refused), Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
     assert_eq!(groups.commit_as("", -1), Ok(()));
 }
 
@@ -115,7 +115,10 @@ fn metadata_cannot_grow_over_the_memory_limit() {
     let mut groups = Groups::new();
     assert_eq!(groups.commit_as("", -1), Ok(()));
     let large = OffsetCommitValue { metadata: "x".repeat(MAX_STATE_BYTES), ..offset(1, 8, 0) };
-    assert_eq!(answer(groups.commit(member("", -1), "t", large)), Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
+    assert_eq!(
+        response_of(groups.commit(member("", -1), "t", large)),
+        Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE)
+    );
 }
 
 #[test]
@@ -123,8 +126,8 @@ fn coordinator_36_offsets_expire_after_the_last_member() {
     let mut groups = Groups::pair();
     let offset = |groups: &Groups, topic_id| offset(topic_id, 7, groups.shard.now_ms);
     let (subscribed, other) = (offset(&groups, 1), offset(&groups, 2));
-    assert_eq!(answer(groups.commit(member("m1", 2), "t", subscribed)), Ok(()));
-    assert_eq!(answer(groups.commit(member("m1", 2), "u", other)), Ok(()));
+    assert_eq!(response_of(groups.commit(member("m1", 2), "t", subscribed)), Ok(()));
+    assert_eq!(response_of(groups.commit(member("m1", 2), "u", other)), Ok(()));
     let live = |groups: &mut Groups, time: Duration| {
         for _ in 0..time.as_secs() / 5 {
             assert_eq!((groups.heartbeat("m1", 2), groups.heartbeat("m2", 2)), (Ok(()), Ok(())));
@@ -175,13 +178,13 @@ fn coordinator_37_offsets_in_use_are_not_deleted() {
     let mut groups = Groups::pair();
     assert_eq!(groups.commit_as("m1", 2), Ok(()));
     let other = offset(2, 7, 0);
-    assert_eq!(answer(groups.commit(member("m1", 2), "u", other)), Ok(()));
+    assert_eq!(response_of(groups.commit(member("m1", 2), "u", other)), Ok(()));
     let delete = |groups: &mut Groups, group: &'static str| {
         let topics: TopicPartitions = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0, 3])];
         let key = OperationKey::Exclusive(group.to_owned());
         let delete =
             move |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, group, topics);
-        answer(groups.shard.submit(key, delete))
+        response_of(groups.shard.submit(key, delete))
     };
     let deleted = delete(&mut groups, "g").unwrap();
     assert_eq!((deleted["t"], deleted["u"]), (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE));
@@ -200,7 +203,7 @@ fn coordinator_37_offsets_of_another_protocol_type_stay() {
     let key = OperationKey::Exclusive("g".to_owned());
     let topics = vec![("t".to_owned(), vec![0])];
     let delete = |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
-    assert_eq!(answer(groups.shard.submit(key, delete)), Err(ErrorCode::NON_EMPTY_GROUP));
+    assert_eq!(response_of(groups.shard.submit(key, delete)), Err(ErrorCode::NON_EMPTY_GROUP));
 }
 
 #[test]

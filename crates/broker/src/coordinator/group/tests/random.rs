@@ -34,8 +34,8 @@ pub(super) fn inject_fault(groups: &mut Groups, random: &mut Random) {
 struct Client {
     id: String,
     generation: i32,
-    joining: Option<PendingAnswer<JoinAnswer>>,
-    syncing: Option<PendingAnswer<SyncAnswer>>,
+    joining: Option<PendingResponse<JoinResult>>,
+    syncing: Option<PendingResponse<SyncResult>>,
 }
 
 /// The member that made the assignment of each generation.
@@ -55,7 +55,7 @@ impl Client {
     fn step(&mut self, groups: &mut Groups, assignors: &mut Assignors, random: &mut Random) {
         if let Some(joining) = &mut self.joining {
             match joining.try_receive() {
-                Some(Ok(JoinAnswer::Joined(joined))) => {
+                Some(Ok(JoinResult::Joined(joined))) => {
                     self.joining = None;
                     (self.id, self.generation) = (joined.member_id, joined.generation);
                     let assignor = Bytes::from(self.id.clone());

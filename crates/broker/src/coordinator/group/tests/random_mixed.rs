@@ -17,10 +17,10 @@ enum Protocol {
 
 #[derive(Debug)]
 enum InFlight {
-    ConsumerHeartbeat(PendingAnswer<Response>),
-    Join(PendingAnswer<JoinAnswer>),
-    Sync(PendingAnswer<SyncAnswer>),
-    Heartbeat(PendingAnswer<()>),
+    ConsumerHeartbeat(PendingResponse<Response>),
+    Join(PendingResponse<JoinResult>),
+    Sync(PendingResponse<SyncResult>),
+    Heartbeat(PendingResponse<()>),
 }
 
 /// A member as a client sees it.
@@ -46,7 +46,7 @@ impl MixedClient {
     fn step(&mut self, groups: &mut Groups) {
         if self.in_flight.is_none() {
             self.in_flight = Some(self.send_request(groups));
-        } else if let Err(error) = self.receive_answer(groups) {
+        } else if let Err(error) = self.receive_response(groups) {
             self.handle_error(error);
         }
     }
@@ -75,7 +75,7 @@ impl MixedClient {
         }
     }
 
-    fn receive_answer(&mut self, groups: &mut Groups) -> Result<(), ErrorCode> {
+    fn receive_response(&mut self, groups: &mut Groups) -> Result<(), ErrorCode> {
         let assigned = match self.in_flight.as_mut().unwrap() {
             InFlight::ConsumerHeartbeat(pending) => {
                 let Some(response) = pending.try_receive().transpose()? else { return Ok(()) };
@@ -86,7 +86,7 @@ impl MixedClient {
                 partitions_in(response)
             }
             InFlight::Join(pending) => {
-                if let Some(JoinAnswer::Joined(joined)) = pending.try_receive().transpose()? {
+                if let Some(JoinResult::Joined(joined)) = pending.try_receive().transpose()? {
                     let assignments = assign_as_leader(&joined);
                     (self.id, self.epoch) = (joined.member_id, joined.generation);
                     self.in_flight =

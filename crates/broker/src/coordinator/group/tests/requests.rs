@@ -98,12 +98,12 @@ impl Requests {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let session = Arc::new(ConnectionSession::anonymous(address, DEFAULT_LISTENER.into()));
         // The handler takes a frame without its length prefix, and returns one with the prefix.
-        let answer = match self.0.handle(session, frame.slice(4..)).await.unwrap() {
-            Reply::Now(answer) => answer,
+        let response = match self.0.handle(session, frame.slice(4..)).await.unwrap() {
+            Reply::Now(response) => response,
             Reply::Later(later) => later.await.unwrap(),
             Reply::InTurn(_) => panic!("only records are answered in turn"),
         };
-        let mut decoder = Decoder::new(answer.unwrap().to_bytes().slice(4..));
+        let mut decoder = Decoder::new(response.unwrap().to_bytes().slice(4..));
         decode_response_header(&mut decoder, R::API_KEY, version).unwrap();
         R::Response::decode(&mut decoder, version).unwrap()
     }

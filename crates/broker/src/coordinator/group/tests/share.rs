@@ -15,9 +15,9 @@ impl Groups {
     ) -> T {
         let pending = self.shard.submit(key(), |context, to| {
             let result = operation(context, "g");
-            context.answer(to, Ok(result));
+            context.respond(to, Ok(result));
         });
-        answer(pending).unwrap()
+        response_of(pending).unwrap()
     }
 
     fn share_heartbeat(

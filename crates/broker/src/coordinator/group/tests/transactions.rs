@@ -15,7 +15,7 @@ impl Groups {
     ) -> Result<(), ErrorCode> {
         let offsets = vec![("t".to_owned(), 0, offset(1, value, self.shard.now_ms))];
         let write = Some(TransactionalWrite::Records(ProducerInstance::new(producer_id, 0), None));
-        answer(
+        response_of(
             self.shard
                 .submit(key(), move |context, to| committed::commit(context, to, &committer, offsets, write)),
         )
@@ -24,7 +24,7 @@ impl Groups {
     fn end(&mut self, producer_id: i64, commit: bool) {
         let end = EndTransactionMarker { commit, coordinator_epoch: 0 };
         let marker = TxnMarker { producer: ProducerInstance::new(producer_id, 0), end, bumps_epoch: false };
-        answer(
+        response_of(
             self.shard
                 .submit(OperationKey::All, move |context, to| committed::write_marker(context, to, marker)),
         )
@@ -33,9 +33,10 @@ impl Groups {
 
     /// The committed offset, and whether it is stable.
     fn position(&mut self) -> (Option<i64>, bool) {
-        let found =
-            answer(self.shard.submit(key(), |context, to| committed::fetch(context, to, "g", None, None)))
-                .unwrap();
+        let found = response_of(
+            self.shard.submit(key(), |context, to| committed::fetch(context, to, "g", None, None)),
+        )
+        .unwrap();
         (found.committed.get("t").map(|partitions| partitions[&0].offset), found.unstable.is_empty())
     }
 }
@@ -110,7 +111,7 @@ fn full_shard_lets_a_transaction_replace_offsets() {
     while bytes > 0 {
         let other = MemberInGeneration { group_id: format!("other-{count}"), ..member("", -1) };
         let large = OffsetCommitValue { metadata: "x".repeat(bytes), ..offset(1, 7, 0) };
-        match answer(groups.commit(other, "t", large)) {
+        match response_of(groups.commit(other, "t", large)) {
             Ok(()) => count += 1,
             Err(_) => bytes /= 2,
         }

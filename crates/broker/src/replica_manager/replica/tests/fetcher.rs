@@ -95,7 +95,7 @@ fn list_offsets(fetcher: &mut ReplicaFetcher, logs: &mut Logs, now: Duration) ->
     }
 }
 
-fn answer(partitions: Vec<PartitionData>) -> FetchResponse {
+fn respond(partitions: Vec<PartitionData>) -> FetchResponse {
     let topic = FetchableTopicResponse { topic_id: TOPIC, partitions, ..Default::default() };
     FetchResponse { responses: vec![topic], ..Default::default() }
 }
@@ -126,7 +126,7 @@ fn replication_23_fetch_has_follower_id_epochs_and_log_end() {
     assert_eq!((asked.fetch_offset, asked.last_fetched_epoch, asked.high_watermark), (10, 2, 8));
     // One request in flight at a time.
     assert_eq!(fetcher.poll_request(&mut logs, Duration::ZERO), None);
-    let response = answer(vec![data(0, b"abc"), data(1, b"")]);
+    let response = respond(vec![data(0, b"abc"), data(1, b"")]);
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     assert_eq!(
         logs.done,
@@ -144,7 +144,7 @@ fn replication_28_diverging_epoch_truncates_the_log() {
     let (mut fetcher, mut logs) = following(1);
     fetch(&mut fetcher, &mut logs, Duration::ZERO);
     let diverging_epoch = EpochEndOffset { epoch: 1, end_offset: 6 };
-    let response = answer(vec![PartitionData { diverging_epoch, ..data(0, b"") }]);
+    let response = respond(vec![PartitionData { diverging_epoch, ..data(0, b"") }]);
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     assert_eq!(logs.done, ["t-0 epoch 3: 1 ends at 6"]);
     assert!(fetcher.poll_request(&mut logs, Duration::ZERO).is_some());
@@ -157,7 +157,7 @@ fn response_for_an_old_epoch_or_log_end_is_ignored() {
     fetcher.add_partition(FollowedPartition { name: name(0), topic_id: TOPIC, leader_epoch: 4 });
     logs.ends.get_mut(&name(1)).unwrap().end_offset = 5;
     fetcher.remove_partition(&name(2));
-    let response = answer(vec![data(0, b"abc"), data(1, b"abc"), data(2, b"abc"), data(9, b"abc")]);
+    let response = respond(vec![data(0, b"abc"), data(1, b"abc"), data(2, b"abc"), data(9, b"abc")]);
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     assert_eq!(logs.done, Vec::<String>::new());
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
@@ -170,7 +170,7 @@ fn response_for_an_old_epoch_or_log_end_is_ignored() {
 fn failed_partition_backs_off_alone() {
     let (mut fetcher, mut logs) = following(2);
     fetch(&mut fetcher, &mut logs, Duration::ZERO);
-    let response = answer(vec![failed(0, ErrorCode::UNKNOWN_LEADER_EPOCH), data(1, b"a")]);
+    let response = respond(vec![failed(0, ErrorCode::UNKNOWN_LEADER_EPOCH), data(1, b"a")]);
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
     assert_eq!(request.topics[0].partitions.iter().map(|asked| asked.partition).collect::<Vec<_>>(), [1]);
@@ -193,7 +193,7 @@ fn failed_partition_backs_off_alone() {
     // A success resets the backoff.
     now += Duration::from_secs(1);
     fetch(&mut fetcher, &mut logs, now);
-    fetcher.handle_fetch_response(answer(vec![data(0, b""), data(1, b"")]), &mut logs, now);
+    fetcher.handle_fetch_response(respond(vec![data(0, b""), data(1, b"")]), &mut logs, now);
     fetch(&mut fetcher, &mut logs, now);
     fetcher.handle_disconnect(now);
     assert_eq!(fetcher.next_timeout(), Some(now + BACKOFF));
@@ -204,7 +204,7 @@ fn follower_behind_the_leaders_start_restarts_there() {
     let (mut fetcher, mut logs) = following(1);
     fetch(&mut fetcher, &mut logs, Duration::ZERO);
     fetcher.handle_fetch_response(
-        answer(vec![failed(0, ErrorCode::OFFSET_OUT_OF_RANGE)]),
+        respond(vec![failed(0, ErrorCode::OFFSET_OUT_OF_RANGE)]),
         &mut logs,
         Duration::ZERO,
     );
@@ -223,7 +223,7 @@ fn follower_ahead_of_the_leaders_end_truncates_there() {
     let (mut fetcher, mut logs) = following(1);
     fetch(&mut fetcher, &mut logs, Duration::ZERO);
     fetcher.handle_fetch_response(
-        answer(vec![failed(0, ErrorCode::OFFSET_OUT_OF_RANGE)]),
+        respond(vec![failed(0, ErrorCode::OFFSET_OUT_OF_RANGE)]),
         &mut logs,
         Duration::ZERO,
     );
@@ -243,7 +243,7 @@ fn named(request: &FetchRequest) -> (Vec<i32>, Vec<i32>) {
 #[test]
 fn session_request_names_only_changed_partitions() {
     let (mut fetcher, mut logs) = following(3);
-    let in_session = |partitions| FetchResponse { session_id: 9, ..answer(partitions) };
+    let in_session = |partitions| FetchResponse { session_id: 9, ..respond(partitions) };
     let epoch = |request: &FetchRequest| (request.session_id, request.session_epoch);
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
     assert_eq!((epoch(&request), named(&request)), ((0, 0), (vec![0, 1, 2], vec![])));

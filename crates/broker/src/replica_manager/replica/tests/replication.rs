@@ -299,7 +299,7 @@ impl Cluster {
     /// Runs a decision of the controller, and queues the requests that it sends.
     fn decide_with<T>(&mut self, decide: impl FnOnce(&mut ControllerEngine) -> T) -> T {
         let controller = self.controller.as_mut().unwrap();
-        let answer = decide(&mut controller.engine);
+        let response = decide(&mut controller.engine);
         while let Some(effect) = controller.engine.poll_effect() {
             let Effect::Send(request) = effect else { continue };
             let roles = match request.body {
@@ -315,7 +315,7 @@ impl Cluster {
         if let Some(state) = controller.engine.state().partition("t", 0) {
             self.roles = roles_of(state);
         }
-        answer
+        response
     }
 
     /// Passes the live brokers to the controller.
@@ -401,7 +401,7 @@ impl Cluster {
     fn elect(&mut self, leader: Option<i32>) {
         if self.controller.is_some() {
             let named = Some(vec![("t".to_owned(), 0)]);
-            let _answers =
+            let _responses =
                 self.decide_with(|engine| engine.handle_elect_leaders(ElectionKind::Preferred, named));
             return;
         }
@@ -503,30 +503,32 @@ impl Cluster {
         let (Some(request), Some((leader, _))) = (broker.request.take(), &broker.fetcher) else { return };
         let leader = *leader;
         let (lose_request, lose_response) = (self.rng.random_bool(loss), self.rng.random_bool(loss));
-        let answer = match self.local(leader).filter(|_| !lose_request) {
+        let outcome = match self.local(leader).filter(|_| !lose_request) {
             None => None,
             Some(local) => match &request {
                 FetcherRequest::Fetch(fetch) => {
                     let (data, changes) = local.serve_fetch(fetch, now);
                     self.note_changes(leader, changes);
-                    Some(Answer::Fetch(data))
+                    Some(LeaderResponse::Fetch(data))
                 }
                 FetcherRequest::ListOffsets(request) => {
-                    Some(Answer::ListOffsets(local.serve_list_offsets(request)))
+                    Some(LeaderResponse::ListOffsets(local.serve_list_offsets(request)))
                 }
             },
         };
         let broker = self.brokers.get_mut(&id).unwrap();
         let (Some(local), Some((_, fetcher))) = (&mut broker.local, &mut broker.fetcher) else { return };
-        match answer.filter(|_| !lose_response) {
+        match outcome.filter(|_| !lose_response) {
             None => fetcher.handle_disconnect(now),
-            Some(Answer::Fetch(data)) => {
+            Some(LeaderResponse::Fetch(data)) => {
                 let topic =
                     FetchableTopicResponse { topic_id: TOPIC, partitions: vec![data], ..Default::default() };
                 let response = FetchResponse { responses: vec![topic], ..Default::default() };
                 fetcher.handle_fetch_response(response, local, now);
             }
-            Some(Answer::ListOffsets(response)) => fetcher.handle_list_offsets_response(response, local, now),
+            Some(LeaderResponse::ListOffsets(response)) => {
+                fetcher.handle_list_offsets_response(response, local, now);
+            }
         }
     }
 
@@ -557,9 +559,9 @@ impl Cluster {
                 isr: request.isr.clone(),
             };
             let broker_epoch = self.brokers[&id].broker_epoch;
-            let answer =
+            let response =
                 self.decide_with(|engine| engine.handle_alter_partition(id, broker_epoch, &[change]));
-            return match answer.map(|mut answers| answers.remove(0)) {
+            return match response.map(|mut responses| responses.remove(0)) {
                 Ok(Ok(state)) => AlterPartitionResult::Altered {
                     leader_epoch: state.leader_epoch,
                     partition_epoch: state.partition_epoch,
@@ -706,7 +708,7 @@ fn roles_of(state: &crate::cluster_state::PartitionRegistration) -> Roles {
     }
 }
 
-enum Answer {
+enum LeaderResponse {
     Fetch(PartitionData),
     ListOffsets(ListOffsetsResponse),
 }

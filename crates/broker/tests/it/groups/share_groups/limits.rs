@@ -26,10 +26,10 @@ async fn share_25_acknowledgement_waits_for_replication() {
     let mut member = queue.member("a").await;
     member.fetch().await;
     let stopped = stop_replication(&queue);
-    let mut answer = pin!(member.acknowledge(0, &[ACCEPT]));
-    assert!(timeout(SILENCE, &mut answer).await.is_err());
+    let mut response = pin!(member.acknowledge(0, &[ACCEPT]));
+    assert!(timeout(SILENCE, &mut response).await.is_err());
     drop(stopped);
-    assert_eq!(answer.await, OK);
+    assert_eq!(response.await, OK);
 }
 
 #[tokio::test]

@@ -160,8 +160,8 @@ async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
 #[tokio::test]
 async fn admin_12_creation_waits_for_a_late_broker() -> TestResult {
     let (cluster, admin) = start().await?;
-    let answers = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&answers);
+    let responses = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&responses);
     let late = InterceptAction::change::<MetadataRequest>(move |response| {
         if let [topic] = &mut response.topics[..]
             && counter.fetch_add(1, Ordering::SeqCst) < 2
@@ -171,7 +171,7 @@ async fn admin_12_creation_waits_for_a_late_broker() -> TestResult {
     });
     let _guard = cluster.intercept(Intercept::on(ApiKey::Metadata).broker(3), late)?;
     admin.create_topic(NewTopic::new("u")).wait_for_leaders().await?;
-    assert!(answers.load(Ordering::SeqCst) > 2);
+    assert!(responses.load(Ordering::SeqCst) > 2);
     Ok(())
 }
 

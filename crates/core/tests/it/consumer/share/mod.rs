@@ -46,7 +46,7 @@ struct Script {
 }
 
 impl Script {
-    fn answer(&mut self, asked: &PeerRequest) -> Reply {
+    fn respond(&mut self, asked: &PeerRequest) -> Reply {
         let is_refused = self.refusals.front().is_some_and(|(api, _)| *api == asked.api);
         let error_code =
             is_refused.then(|| self.refusals.pop_front()).flatten().map_or(ErrorCode::NONE, |(_, code)| code);
@@ -60,12 +60,12 @@ impl Script {
                     port: 9092,
                     ..Default::default()
                 };
-                asked.answer(&FindCoordinatorResponse {
+                asked.respond(&FindCoordinatorResponse {
                     coordinators: vec![coordinator],
                     ..Default::default()
                 })
             }
-            ApiKey::ShareGroupHeartbeat => asked.answer(&ShareGroupHeartbeatResponse {
+            ApiKey::ShareGroupHeartbeat => asked.respond(&ShareGroupHeartbeatResponse {
                 error_code,
                 member_epoch: 1,
                 heartbeat_interval_ms: 1_000,
@@ -90,7 +90,7 @@ impl Script {
                 });
                 let responses =
                     vec![ShareAcknowledgeTopicResponse { topic_id, partitions: partitions.collect() }];
-                asked.answer(&ShareAcknowledgeResponse {
+                asked.respond(&ShareAcknowledgeResponse {
                     error_code,
                     acquisition_lock_timeout_ms,
                     responses,
@@ -126,7 +126,7 @@ impl Script {
                     responses,
                     ..Default::default()
                 };
-                Reply::After(ms(wait.into()), Box::new(asked.answer(&response)))
+                Reply::After(ms(wait.into()), Box::new(asked.respond(&response)))
             }
         }
     }
@@ -185,7 +185,7 @@ impl Worker {
             ApiKey::ShareAcknowledge,
         ] {
             let script = Rc::clone(&script);
-            peer.script(api, move |asked, _| script.borrow_mut().answer(asked));
+            peer.script(api, move |asked, _| script.borrow_mut().respond(asked));
         }
         let mut settings = ShareConfig { group_id: "g".to_owned(), ..Default::default() };
         settings.consumer.client = config(3);

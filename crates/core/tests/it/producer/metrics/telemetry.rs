@@ -27,7 +27,7 @@ fn subscribed(config: ProducerConfig, seed: u64, metrics: &'static [&str], mut e
     peer.broker(1).max_versions.clear();
     let mut id = ID;
     peer.script(SUBSCRIBE, move |request, _| {
-        request.answer(&GetTelemetrySubscriptionsResponse {
+        request.respond(&GetTelemetrySubscriptionsResponse {
             client_instance_id: std::mem::take(&mut id),
             accepted_compression_types: vec![9, 3, 4],
             push_interval_ms: 10_000,
@@ -37,7 +37,7 @@ fn subscribed(config: ProducerConfig, seed: u64, metrics: &'static [&str], mut e
         })
     });
     peer.script(PUSH, move |request, _| {
-        request.answer(&PushTelemetryResponse {
+        request.respond(&PushTelemetryResponse {
             error_code: std::mem::take(&mut error),
             throttle_time_ms: 5_000,
         })

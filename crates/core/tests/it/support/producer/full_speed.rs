@@ -162,7 +162,7 @@ impl FullSpeed {
         let mut peer = Peer::new(1);
         peer.cluster.create("t", &vec![1; self.partitions]);
         peer.script(ApiKey::InitProducerId, |request, _| {
-            request.answer(&InitProducerIdResponse { producer_id: 1, ..Default::default() })
+            request.respond(&InitProducerIdResponse { producer_id: 1, ..Default::default() })
         });
         let counted = Rc::new(Cell::new((0, 0)));
         let (count, batch_time, mut free_at) = (Rc::clone(&counted), self.batch_time, START);
@@ -170,7 +170,7 @@ impl FullSpeed {
             let (response, batches) = acknowledge(&request.decode());
             count.set((count.get().0 + 1, count.get().1 + u64::from(batches)));
             free_at = free_at.max(request.at) + REQUEST_TIME + batch_time * batches;
-            crate::support::Reply::After(free_at - request.at, Box::new(request.answer(&response)))
+            crate::support::Reply::After(free_at - request.at, Box::new(request.respond(&response)))
         });
         let (engine, shared) = ProducerEngine::new(config, 1, START);
         let mut harness = Harness::new(engine, peer);
@@ -183,9 +183,9 @@ impl FullSpeed {
 fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32) {
     let mut batches = 0;
     let topics = request.topic_data.iter().map(|topic| {
-        let answer = |index| PartitionProduceResponse { index, ..Default::default() };
+        let response = |index| PartitionProduceResponse { index, ..Default::default() };
         let partition_responses: Vec<_> =
-            topic.partition_data.iter().map(|data| answer(data.index)).collect();
+            topic.partition_data.iter().map(|data| respond(data.index)).collect();
         batches += u32::try_from(partition_responses.len()).expect("a small number");
         TopicProduceResponse { name: topic.name.clone(), topic_id: topic.topic_id, partition_responses }
     });

@@ -42,7 +42,7 @@ pub enum Fault {
     /// Writes the batches and responds after this time.
     Slow(Duration),
     /// Writes nothing and returns this response, completed with topic and partition.
-    Answer(Box<PartitionProduceResponse>),
+    ResponseFrame(Box<PartitionProduceResponse>),
 }
 
 /// A batch that a broker has received.
@@ -56,7 +56,7 @@ pub struct Produced {
     pub partition: i32,
     pub header: BatchHeader,
     pub bytes: Bytes,
-    pub answer: ErrorCode,
+    pub response: ErrorCode,
 }
 
 impl Produced {
@@ -75,7 +75,7 @@ impl Produced {
             self.request,
             h.producer_epoch,
             h.base_sequence,
-            self.answer.name()
+            self.response.name()
         )
     }
 }
@@ -195,13 +195,13 @@ impl Logs {
     fn init_producer_id(&mut self, request: &PeerRequest) -> Reply {
         let error_code = self.init_errors.pop_front().unwrap_or(ErrorCode::NONE);
         self.next_producer += 1;
-        let answer = InitProducerIdResponse {
+        let response = InitProducerIdResponse {
             error_code,
             producer_id: self.next_producer,
             producer_epoch: self.first_epoch,
             ..Default::default()
         };
-        request.answer(&answer)
+        request.respond(&response)
     }
 
     fn produce(&mut self, request: &PeerRequest, cluster: &mut FakeCluster) -> Reply {
@@ -213,7 +213,7 @@ impl Logs {
             ..Default::default()
         };
         for topic in &body.topic_data {
-            let mut answers = TopicProduceResponse {
+            let mut responses = TopicProduceResponse {
                 name: topic.name.clone(),
                 topic_id: topic.topic_id,
                 ..Default::default()
@@ -225,8 +225,9 @@ impl Logs {
             let named = by_id.map(|(name, t)| (name.clone(), t.id));
             for data in &topic.partition_data {
                 let bytes = data.records.clone().expect("records");
-                let mut answer = self.partition(request, cluster, named.as_ref(), data.index, &bytes, &fault);
-                answer.index = data.index;
+                let mut outcome =
+                    self.partition(request, cluster, named.as_ref(), data.index, &bytes, &fault);
+                outcome.index = data.index;
                 let header = BatchHeader::parse(&bytes).expect("a batch");
                 self.produced.push(Produced {
                     at: request.at,
@@ -237,19 +238,19 @@ impl Logs {
                     partition: data.index,
                     header,
                     bytes,
-                    answer: answer.error_code,
+                    outcome: outcome.error_code,
                 });
-                if answer.current_leader.leader_id >= 0 {
-                    let (host, port) = cluster.brokers[&answer.current_leader.leader_id].clone();
-                    let node_id = answer.current_leader.leader_id;
+                if outcome.current_leader.leader_id >= 0 {
+                    let (host, port) = cluster.brokers[&outcome.current_leader.leader_id].clone();
+                    let node_id = outcome.current_leader.leader_id;
                     response.node_endpoints.push(NodeEndpoint { node_id, host, port, ..Default::default() });
                 }
-                answers.partition_responses.push(answer);
+                responses.partition_responses.push(outcome);
             }
             if self.reversed {
-                answers.partition_responses.reverse();
+                responses.partition_responses.reverse();
             }
-            response.responses.push(answers);
+            response.responses.push(responses);
         }
         if self.reversed {
             response.responses.reverse();
@@ -263,10 +264,10 @@ impl Logs {
             Fault::Lose | Fault::WriteAndLose => Reply::Disconnect,
             // The later responses do not arrive either: the connection is dead, but not closed.
             Fault::Swallow | Fault::WriteAndSwallow => {
-                Reply::After(NEVER, Box::new(request.answer(&response)))
+                Reply::After(NEVER, Box::new(request.respond(&response)))
             }
-            _ if delay.is_zero() => request.answer(&response),
-            _ => Reply::After(delay, Box::new(request.answer(&response))),
+            _ if delay.is_zero() => request.respond(&response),
+            _ => Reply::After(delay, Box::new(request.respond(&response))),
         }
     }
 
@@ -283,7 +284,7 @@ impl Logs {
             |error_code| PartitionProduceResponse { error_code, base_offset: -1, ..Default::default() };
         match fault {
             Fault::Refuse(code) => return refusal(*code),
-            Fault::Answer(answer) => return (**answer).clone(),
+            Fault::ResponseFrame(response) => return (**response).clone(),
             Fault::Lose | Fault::Swallow => return refusal(ErrorCode::NETWORK_EXCEPTION),
             _ => {}
         }
@@ -299,12 +300,12 @@ impl Logs {
         };
         let known = &cluster.topics[name].partitions[usize::try_from(partition).expect("valid")];
         if known.leader != request.broker {
-            let mut answer = refusal(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            let mut response = refusal(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             if self.hints && request.version >= 10 && known.leader >= 0 {
-                answer.current_leader =
+                response.current_leader =
                     LeaderIdAndEpoch { leader_id: known.leader, leader_epoch: known.epoch };
             }
-            return answer;
+            return response;
         }
         if bytes.len() > self.max_batch {
             return refusal(ErrorCode::MESSAGE_TOO_LARGE);
@@ -314,7 +315,7 @@ impl Logs {
             return PartitionProduceResponse { record_errors, ..refusal(ErrorCode::INVALID_RECORD) };
         }
         let log = self.logs.entry((*id, partition)).or_default();
-        let mut answer = match log.append(bytes, self.duplicates_are_errors) {
+        let mut response = match log.append(bytes, self.duplicates_are_errors) {
             Ok(base_offset) => PartitionProduceResponse {
                 base_offset,
                 log_append_time_ms: self.log_append_time.unwrap_or(-1),
@@ -323,9 +324,9 @@ impl Logs {
             Err(code) => refusal(code),
         };
         if let Fault::WriteAndRefuse(code) = fault {
-            answer = refusal(*code);
+            response = refusal(*code);
         }
-        answer
+        response
     }
 }
 

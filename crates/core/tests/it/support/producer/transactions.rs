@@ -44,17 +44,17 @@ impl ScriptedCoordinator {
     fn serve(&mut self, request: &PeerRequest) -> Reply {
         let place = self.faults.iter().position(|(api, _)| *api == request.api);
         match place.and_then(|place| self.faults.remove(place)) {
-            None => self.answer(request, ErrorCode::NONE),
-            Some((_, Fault::Refuse(code))) => self.answer(request, code),
+            None => self.respond(request, ErrorCode::NONE),
+            Some((_, Fault::Refuse(code))) => self.respond(request, code),
             Some((_, Fault::Slow(delay))) => {
-                Reply::After(delay, Box::new(self.answer(request, ErrorCode::NONE)))
+                Reply::After(delay, Box::new(self.respond(request, ErrorCode::NONE)))
             }
             Some((_, Fault::Lose)) => Reply::Disconnect,
             Some(other) => panic!("{other:?}"),
         }
     }
 
-    fn answer(&mut self, request: &PeerRequest, error_code: ErrorCode) -> Reply {
+    fn respond(&mut self, request: &PeerRequest, error_code: ErrorCode) -> Reply {
         let before = self.identity;
         if error_code.is_ok()
             && (request.api == InitProducerId || (request.api == EndTxn && request.version >= 5))
@@ -66,14 +66,14 @@ impl ScriptedCoordinator {
         match request.api {
             FindCoordinator => {
                 let coordinators = vec![Coordinator { error_code, node_id: self.node, ..Default::default() }];
-                request.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })
+                request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
             }
             ApiKey::DescribeTransactions => {
                 let transaction_state =
                     if self.unwritten_markers > 0 { "PrepareCommit" } else { "CompleteCommit" }.to_owned();
                 self.unwritten_markers = self.unwritten_markers.saturating_sub(1);
                 let transaction_states = vec![TransactionState { transaction_state, ..Default::default() }];
-                request.answer(&DescribeTransactionsResponse { transaction_states, throttle_time_ms: 0 })
+                request.respond(&DescribeTransactionsResponse { transaction_states, throttle_time_ms: 0 })
             }
             InitProducerId => {
                 let mut response =
@@ -81,7 +81,7 @@ impl ScriptedCoordinator {
                 if request.decode::<InitProducerIdRequest>().keep_prepared_txn {
                     (response.ongoing_txn_producer_id, response.ongoing_txn_producer_epoch) = before;
                 }
-                request.answer(&response)
+                request.respond(&response)
             }
             AddPartitionsToTxn => {
                 let topic = request.decode::<AddPartitionsToTxnRequest>().v3_and_below_topics.remove(0);
@@ -92,12 +92,12 @@ impl ScriptedCoordinator {
                 let results_by_partition = topic.partitions.into_iter().map(result).collect();
                 let results_by_topic_v3_and_below =
                     vec![AddPartitionsToTxnTopicResult { name: topic.name, results_by_partition }];
-                request.answer(&AddPartitionsToTxnResponse {
+                request.respond(&AddPartitionsToTxnResponse {
                     results_by_topic_v3_and_below,
                     ..Default::default()
                 })
             }
-            AddOffsetsToTxn => request.answer(&AddOffsetsToTxnResponse { error_code, throttle_time_ms: 0 }),
+            AddOffsetsToTxn => request.respond(&AddOffsetsToTxnResponse { error_code, throttle_time_ms: 0 }),
             TxnOffsetCommit => {
                 let partitions = vec![TxnOffsetCommitResponsePartition { partition_index: 0, error_code }];
                 let topics = vec![TxnOffsetCommitResponseTopic {
@@ -105,9 +105,9 @@ impl ScriptedCoordinator {
                     topic_id: INPUT_ID,
                     partitions,
                 }];
-                request.answer(&TxnOffsetCommitResponse { topics, throttle_time_ms: 0 })
+                request.respond(&TxnOffsetCommitResponse { topics, throttle_time_ms: 0 })
             }
-            _ => request.answer(&EndTxnResponse {
+            _ => request.respond(&EndTxnResponse {
                 error_code,
                 producer_id,
                 producer_epoch,
