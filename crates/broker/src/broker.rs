@@ -24,7 +24,7 @@ use crate::node::{
     Background, BrokerContext, DataDir, DataDirState, Membership, RegistryOwner, RunningBroker,
     create_context, start_controlled_shutdown,
 };
-use crate::tasks::{self, TaskGate};
+use crate::tasks::{self, BoxFuture, TaskGate};
 
 /// How long a start waits for a directory or a port that another broker is still using.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
@@ -138,7 +138,17 @@ impl Broker {
         }
     }
 
-    async fn start_on(
+    /// The future is large. In a box, it is compiled once, and not again in each crate that starts a broker.
+    fn start_on(
+        config: BrokerConfig,
+        data_dir: DataDir,
+        cluster: RegistryOwner,
+        faults: BrokerFaults,
+    ) -> BoxFuture<'static, Result<Self, BrokerError>> {
+        Box::pin(Self::start_parts(config, data_dir, cluster, faults))
+    }
+
+    async fn start_parts(
         config: BrokerConfig,
         data_dir: DataDir,
         cluster: RegistryOwner,
