@@ -89,7 +89,7 @@ impl MetricsPage {
                             }
                         }
                         let is_scrape = Arc::default();
-                        let scrape = respond(stream, access.clone(), Arc::clone(&is_scrape), ask.clone());
+                        let scrape = serve_scrape(stream, access.clone(), Arc::clone(&is_scrape), ask.clone());
                         oldest_first.push_back((connections.spawn(timeout(SCRAPE_TIMEOUT, scrape)), is_scrape));
                     }
                     Err(_) => sleep(ACCEPT_BACKOFF).await,
@@ -111,7 +111,7 @@ impl MetricsPage {
     }
 }
 
-async fn respond(
+async fn serve_scrape(
     stream: TcpStream,
     access: ScrapeAccess,
     is_scrape: Arc<AtomicBool>,

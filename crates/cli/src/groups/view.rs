@@ -46,7 +46,7 @@ impl GroupsSnapshot {
             for (_, groups) in admin.list_groups().await? {
                 match groups {
                     Ok(groups) => {
-                        listed.extend(groups.into_iter().map(|group| (group.group_id.clone(), group)))
+                        listed.extend(groups.into_iter().map(|group| (group.group_id.clone(), group)));
                     }
                     Err(error) => snapshot.errors.push(error.to_string()),
                 }

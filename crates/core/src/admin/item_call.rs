@@ -210,7 +210,7 @@ impl<K: Clone + Display, V: 'static> PendingItems<K, V> {
     }
 
     /// The results, if they have arrived. They can be taken only once, here or by awaiting.
-    pub fn try_take(&mut self) -> Option<Result<Vec<(K, Result<V>)>>> {
+    pub fn try_take(&mut self) -> Option<<Self as Future>::Output> {
         self.results.try_take().map(|results| self.with_types(results))
     }
 

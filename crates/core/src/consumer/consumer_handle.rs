@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
-
 use super::{FetchBuffer, FetchOutcome, FetchedBatches, StartAt};
 use crate::client::{CallQueue, ClientHandle, Pending, Slot};
 use crate::cluster::TopicPartition;
@@ -28,7 +26,7 @@ pub type PendingOffsets = Pending<Offsets>;
 /// A call that waits for offsets.
 #[derive(Debug)]
 pub(super) struct OffsetsCall {
-    pub(super) starts: SortedMap<TopicPartition, StartAt>,
+    pub(super) starts: BTreeMap<TopicPartition, StartAt>,
     /// Whether a timestamp after the last record gives the end of the log, instead of no offset.
     pub(super) falls_back_to_end: bool,
     pub(super) deadline: Instant,
@@ -58,7 +56,7 @@ impl ConsumerHandle {
     /// error.
     pub fn find_offsets(
         &self,
-        starts: SortedMap<TopicPartition, StartAt>,
+        starts: BTreeMap<TopicPartition, StartAt>,
         deadline: Instant,
     ) -> PendingOffsets {
         self.call(starts, true, deadline)
@@ -72,7 +70,7 @@ impl ConsumerHandle {
 
     fn call(
         &self,
-        starts: SortedMap<TopicPartition, StartAt>,
+        starts: BTreeMap<TopicPartition, StartAt>,
         falls_back_to_end: bool,
         deadline: Instant,
     ) -> PendingOffsets {

@@ -164,7 +164,7 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                         call.take_response(partition, response, &mut query.asked);
                     }
                     (Purpose::Call(call), QueryOutcome::Ended(Err(failure))) => {
-                        call.fail(failure.into(), &mut query.asked)
+                        call.fail(failure.into(), &mut query.asked);
                     }
                     (Purpose::Call(call), QueryOutcome::Refused(error)) => call.fail(error, &mut query.asked),
                     _ if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) => {}
@@ -178,10 +178,10 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                         turn.state.report(&partition, error);
                     }
                     (Purpose::Position, QueryOutcome::Ended(result)) => {
-                        take_position(&partition, result, config, turn.state)
+                        take_position(&partition, result, config, turn.state);
                     }
                     (Purpose::Validation, QueryOutcome::Ended(result)) => {
-                        validate(&partition, result, config, turn.state)
+                        validate(&partition, result, config, turn.state);
                     }
                 }
             }

@@ -341,7 +341,7 @@ fn selection_of(topics: &[&str]) -> Result<TopicSelection, String> {
     });
     let patterns = patterns.collect::<Result<Vec<_>, _>>()?;
     if patterns.is_empty() {
-        return Ok(TopicSelection::Names(names));
+        return Ok(TopicSelection::Names(names.into_iter().collect()));
     }
     Ok(TopicSelection::Matching(Arc::new(move |topic| {
         names.contains(topic) || patterns.iter().any(|pattern| pattern.is_match(topic))

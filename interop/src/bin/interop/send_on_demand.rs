@@ -15,7 +15,7 @@ pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
         let (count, size): (usize, usize) = (count.parse()?, size.parse()?);
         let mut deliveries = Vec::new();
         for number in numbers.by_ref().take(count) {
-            deliveries.push(producer.send(Record::to(*topic).value(&format!("{number:<size$}"))).await);
+            deliveries.push(producer.send(Record::to(topic).value(&format!("{number:<size$}"))).await);
         }
         let mut acknowledged = 0;
         for delivery in deliveries.into_iter().flatten() {

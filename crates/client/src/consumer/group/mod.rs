@@ -128,7 +128,7 @@ impl GroupConsumer {
         if names.iter().any(|name| name.trim().is_empty()) {
             return Err(refused("cannot subscribe: the name of a topic is empty"));
         }
-        self.select(TopicSelection::Names(names), PartitionSource::Names)
+        self.select(TopicSelection::Names(names.into_iter().collect()), PartitionSource::Names)
     }
 
     /// Replaces the subscription with all topics that match a pattern, including those that are created later.

@@ -11,6 +11,10 @@ use crate::error::Error;
 
 /// What the driver has queued for the reader of a partition.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all values are batches, which a box would only make slower"
+)]
 pub(super) enum Received {
     /// Batches with the broker that they came from.
     Batches(NodeId, FetchedBatches),

@@ -251,7 +251,7 @@ impl CommitManager {
         }
         match commit.offsets.keys().find_map(error_of) {
             Some(error) if error.code().is_some() && !error.is_retriable() => {
-                self.note_error(&error, Remedy::None, &commit)
+                self.note_error(&error, Remedy::None, &commit);
             }
             Some(error) => self.note_error(&error, Remedy::NextCommit, &commit),
             None => self.last_error = None,

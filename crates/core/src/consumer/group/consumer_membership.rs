@@ -192,7 +192,7 @@ impl ConsumerMembership {
                 self.repeat_heartbeat(false, turn);
             }
             code => {
-                self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn)
+                self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn);
             }
         }
     }

@@ -255,7 +255,7 @@ impl Consumer {
             let partition = i32::try_from(partition).expect("few partitions");
             logs.lock().expect("no panic").logs.insert(("t".to_owned(), partition), FakeLog::default());
         }
-        let script = |response: fn(&mut Logs, &PeerRequest, &FakeCluster) -> Reply| {
+        let script = |respond: fn(&mut Logs, &PeerRequest, &FakeCluster) -> Reply| {
             let logs = Arc::clone(&logs);
             move |asked: &PeerRequest, cluster: &mut FakeCluster| {
                 respond(&mut logs.lock().expect("no panic"), asked, cluster)

@@ -183,7 +183,7 @@ impl FullSpeed {
 fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32) {
     let mut batches = 0;
     let topics = request.topic_data.iter().map(|topic| {
-        let response = |index| PartitionProduceResponse { index, ..Default::default() };
+        let respond = |index| PartitionProduceResponse { index, ..Default::default() };
         let partition_responses: Vec<_> =
             topic.partition_data.iter().map(|data| respond(data.index)).collect();
         batches += u32::try_from(partition_responses.len()).expect("a small number");

@@ -238,7 +238,7 @@ impl Logs {
                     partition: data.index,
                     header,
                     bytes,
-                    outcome: outcome.error_code,
+                    response: outcome.error_code,
                 });
                 if outcome.current_leader.leader_id >= 0 {
                     let (host, port) = cluster.brokers[&outcome.current_leader.leader_id].clone();
