@@ -124,7 +124,9 @@ impl Admin {
             let wanted = groups.iter().flat_map(|(_, group)| group).flat_map(|group| group.partitions.keys());
             let wanted: BTreeSet<_> = wanted.cloned().collect();
             let mut end_errors = Vec::new();
-            let ends = end_offsets(&call, &wanted, &mut end_errors).await?;
+            // Members and commits are worth showing also without the ends.
+            let ends = end_offsets(&call, &wanted, &mut end_errors).await;
+            let ends = ends.map_err(|error| end_errors.push(error)).unwrap_or_default();
             Ok(LagReport { groups: groups.map(|group| group.with_ends(&ends)), end_errors })
         })
     }
