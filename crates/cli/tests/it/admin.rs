@@ -43,7 +43,10 @@ fn configs_of_each_resource_are_changed_and_listed() {
     assert_eq!(json!(listed), expected);
     assert!(sandbox.ok(&words("configs describe -t t")).contains("broker-defaults  retention.ms    7"));
     assert!(
-        sandbox.run(&words("configs alter -t t retention.ms=soon")).error(1).contains("expected a number")
+        sandbox
+            .run(&words("configs alter -t t retention.ms=soon"))
+            .error(1)
+            .contains("expected a whole number")
     );
 }
 
