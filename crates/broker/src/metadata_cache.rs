@@ -264,7 +264,7 @@ pub struct TopicUpdate {
     pub partitions: Vec<PartitionUpdate>,
 }
 
-/// A changed partition. The leader [`LEADER_DURING_DELETE`] means that it was deleted.
+/// A changed partition. The leader `LEADER_DURING_DELETE` means that it was deleted.
 pub type PartitionUpdate = PartitionMetadata;
 
 /// The update is from a controller that was replaced.

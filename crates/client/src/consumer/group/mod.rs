@@ -431,7 +431,7 @@ fn refused(text: &'static str) -> Error {
     Error::new(ErrorKind::Refused, Fault::Caller, text)
 }
 
-/// A regular expression for [`subscribe_pattern`](super::GroupConsumer::subscribe_pattern). It must match the whole name of a
+/// A regular expression for [`subscribe_pattern`](GroupConsumer::subscribe_pattern). It must match the whole name of a
 /// topic, as in Kafka.
 ///
 /// ```
