@@ -2,13 +2,8 @@
 //!
 //! This crate is a part of the `milena` command, and its Rust API is not stable. Start with [`UiServer`].
 //!
-//! | module | what it is |
-//! |---|---|
-//! | `server` | the routes and the connections |
-//! | `http` | access checks, errors, streamed responses, the files of the page (in `assets/`) |
-//! | `app` | the state that all tabs share, its events, and values that a task refreshes |
-//! | `control` | the messages of an embedded cluster's control socket |
-//! | `cluster`, `topics`, `records`, `settings`, `groups`, `faults`, `incident` | the data of the pages with these names |
+//! `server` has the routes, and each page has a module for its data. Tasks refresh the state in `app`, which
+//! all tabs share.
 #![forbid(unsafe_code)]
 
 mod app;

@@ -1,11 +1,7 @@
 //! `milena consume`: records of topics, printed in order within each partition.
 //!
-//! | file | content |
-//! |---|---|
-//! | `standalone.rs` | reads partitions without a group |
-//! | `member.rs` | reads as a member of a group, and commits |
-//! | `share_member.rs` | reads as a member of a share group, and acknowledges |
-//! | `printer.rs` | writes records to standard output |
+//! Start with `standalone.rs`, which reads without a group. Members of a group also commit, and members of a
+//! share group acknowledge. All write to standard output through `printer.rs`.
 
 mod member;
 mod printer;

@@ -3,16 +3,8 @@
 //! Each partition is written in order, and stops at the first refused record. So the target always holds a prefix of the source. A checkpoint
 //! pairs an offset of the source with one of the target. The records that the target holds after it are compared, and skipped in the source.
 //!
-//! | file | content |
-//! |---|---|
-//! | `target_topics.rs` | creates and checks the topics in the target |
-//! | `checkpoint.rs` | the progress of a partition |
-//! | `range_reader.rs` | reads a range of offsets from each partition |
-//! | `resume.rs` | finds the place at which each partition continues |
-//! | `target_limits.rs`, `target_writer.rs` | write the records |
-//! | `copy.rs` | copies the records and writes the checkpoints |
-//! | `tombstones.rs` | finds the keys whose tombstones were not copied |
-//! | `group_offsets.rs` | translates the offsets of groups |
+//! Start with `copy.rs`. Before it runs, the topics of the target are created or checked, and `resume.rs`
+//! finds where each partition continues.
 
 mod checkpoint;
 mod copy;

@@ -1,9 +1,6 @@
 //! `milena topics reassign`. Kafka: `ReassignPartitionsCommand`.
 //!
-//! | file | content |
-//! |---|---|
-//! | `plan.rs` | decides which replicas move |
-//! | `throttle.rs` | sets and removes the replication throttle |
+//! Start with `plan.rs`, which decides which replicas move.
 
 mod plan;
 mod throttle;

@@ -1,12 +1,6 @@
 //! [`Client`]: the part that producers, consumers and admin clients have in common.
 //!
-//! | file | what it is |
-//! |---|---|
-//! | `events.rs` | the callbacks that wait for a poll |
-//! | `lookups.rs` | metadata, watermarks and groups |
-//! | `snapshot.rs` | the statistics of brokers and topics |
-//! | `tokens.rs` | tokens for OAUTHBEARER |
-//! | `traffic.rs` | counters and histograms |
+//! Start with `events.rs`: as in librdkafka, callbacks wait in a queue until the application polls.
 
 mod events;
 pub(crate) mod lookups;

@@ -1,10 +1,7 @@
 //! The properties of a client, with librdkafka's names, values and defaults.
 //!
-//! | file | what it is |
-//! |---|---|
-//! | `properties.rs`, `properties.tsv` | all properties, and the checks of their values |
-//! | `settings.rs` | converts them into Milena's settings |
-//! | `security.rs` | the same for TLS and SASL |
+//! Start with `properties.tsv`, which has all properties. Their values are checked, and then converted into
+//! Milena's settings.
 
 mod properties;
 mod security;

@@ -1,11 +1,7 @@
 //! The producers.
 //!
-//! | file | what it is |
-//! |---|---|
-//! | `records.rs` | [`BaseRecord`] and [`FutureRecord`] |
-//! | `queue.rs`, `sent.rs`, `retained.rs` | the records from `send` to their callback |
-//! | `base_producer.rs` | [`BaseProducer`] and [`ThreadedProducer`] |
-//! | `future_producer.rs` | [`FutureProducer`] |
+//! Start with `queue.rs`, which follows a record from `send` to its callback. [`BaseProducer`],
+//! [`ThreadedProducer`] and [`FutureProducer`] all use it.
 
 pub mod base_producer;
 pub mod future_producer;

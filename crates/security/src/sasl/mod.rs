@@ -1,12 +1,7 @@
 //! The SASL mechanisms: their messages, and their steps without sockets.
 //!
-//! | file | content |
-//! |---|---|
-//! | `mechanism.rs` | the names of the mechanisms |
-//! | `gs2.rs` | the header that the first messages of SCRAM and OAUTHBEARER share |
-//! | `plain.rs` | PLAIN (RFC 4616) |
-//! | `scram.rs` | SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802) |
-//! | `oauthbearer.rs` | OAUTHBEARER (RFC 7628) |
+//! The mechanisms are PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628). The first messages of
+//! the last two share a GS2 header.
 
 mod gs2;
 mod mechanism;

@@ -1,10 +1,7 @@
 //! A consumer group: its members come, go and stall, and its coordinator fails in every state.
 //!
-//! | file | content |
-//! |---|---|
-//! | `member_machine.rs` | starts one member after the other on a machine, and disturbs them |
-//! | `member.rs` | the application of a member |
-//! | `coordinator_faults.rs` | faults that hit the coordinator during a chosen request |
+//! Start with `member.rs`, the application. Each machine runs one member after the other, and disturbs them.
+//! The faults of the coordinator hit it during a chosen request.
 
 pub(crate) mod coordinator_faults;
 mod member;

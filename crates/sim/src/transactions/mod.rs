@@ -1,10 +1,7 @@
 //! Transactions: processors copy the topic exactly once, while they, their coordinators and the leaders fail.
 //!
-//! | file | content |
-//! |---|---|
-//! | `processor.rs` | the application that consumes, transforms and produces, and the faults of its machine |
-//! | `output.rs` | reads the output with read_committed, and from the logs |
-//! | `broker_faults.rs` | faults that hit a coordinator or a leader during a chosen request |
+//! Start with `processor.rs`, the application. Faults hit a coordinator or a leader during a chosen request.
+//! The output is read twice: with read_committed, and from the logs.
 
 pub(crate) mod broker_faults;
 pub(crate) mod output;

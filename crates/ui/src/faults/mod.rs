@@ -1,9 +1,7 @@
 //! The faults of an embedded cluster, and what producers feel of them.
 //!
-//! - `control`: the client of the cluster's control socket.
-//! - `probe`: a producer that measures its waits.
-//! - `timeline`: leaders, events and the effect of each fault, from the cluster's reports and the probe's waits.
-//! - `watch`: the task that connects them while the page is visible.
+//! Start with `watch.rs`, a task that runs while the page is visible. It joins the reports of the cluster's
+//! control socket and the waits of a probing producer into one timeline.
 
 mod control;
 mod probe;

@@ -1,9 +1,7 @@
 //! The parts of the server that know nothing of Kafka's topics and groups.
 //!
-//! - `access`: the checks of host, origin and token, and the security headers.
-//! - `assets`: the files of the page.
-//! - `error`: [`ApiError`].
-//! - `lists`: pages of a list, and streamed responses.
+//! Start with `access.rs`, which checks the host, the origin and the token of a request. A handler fails with
+//! an [`ApiError`].
 
 mod access;
 mod assets;

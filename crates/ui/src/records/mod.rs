@@ -1,12 +1,7 @@
 //! Reads, searches and produces records. Each request has its own consumer, so its fetches end with it.
 //!
-//! - `access`: the selection of a request, and the offsets of its partitions.
-//! - `scan`: reads blocks of records within a budget. `merge` decides which blocks.
-//! - `follow`: reads new records.
-//! - `single`: reads or produces one record.
-//! - `search`: the search terms, with `fields` of JSON values and `decimal` numbers.
-//! - `json`: a record in the format of `milena consume -J`.
-//! - `histogram`: the records over time.
+//! Start with `scan.rs`, which reads blocks of records within a budget. `merge.rs` decides which blocks, and
+//! `search.rs` which records match.
 
 mod access;
 mod decimal;

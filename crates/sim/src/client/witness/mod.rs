@@ -1,11 +1,6 @@
 //! [`Witness`]: reads the frames of a client, so that the checkers do not depend on the client's own code.
 //!
-//! | file | content |
-//! |---|---|
-//! | `produced.rs` | the topic ids of sent and acknowledged records |
-//! | `fetched.rs` | the records, high watermarks and rejected offsets in fetch responses |
-//! | `acquired.rs` | the records that are locked for a member of a share group |
-//! | `grouped.rs` | the commits and assignments of a member |
+//! It records what the client has produced, fetched, acquired and committed, and the assignments of a member.
 
 mod acquired;
 mod fetched;
