@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// copyTopic copies records in transactions until its input ends. examples/exactly-once/main.rs describes it.
+// copyTopic copies records in transactions until its input ends.
+// interop/src/bin/interop/exactly_once/mod.rs describes it.
 func copyTopic(bootstrap []string, input, group, output string) error {
 	session, err := kgo.NewGroupTransactSession(
 		kgo.TransactionalID("FranzGo"),

@@ -6,7 +6,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 /**
  * The Java client as a member of a share group: Worker.java worker BOOTSTRAP TOPIC GROUP.
  *
- * examples/share-group/history.rs describes the input and the output. The program ends with its input.
+ * interop/src/bin/interop/share_group/history.rs describes the input and the output.
+ * The program ends with its input.
  */
 public class Worker {
     static volatile boolean mustHold;

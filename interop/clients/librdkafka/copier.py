@@ -1,4 +1,4 @@
-"""librdkafka copies records in transactions. examples/exactly-once/main.rs describes it."""
+"""librdkafka copies records in transactions. interop/src/bin/interop/exactly_once/mod.rs describes it."""
 
 import faulthandler
 import sys
