@@ -224,8 +224,9 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             event = wake => event,
             () = timeout => None,
         };
-        // After a pause of the process, timeouts have expired although answers have arrived. Read these responses first, as
-        // Kafka's client does. Otherwise the engine would suspect all brokers and close their connections.
+        // After a pause of the process, timeouts have expired although responses have arrived.
+        // Read them first, as Kafka's client does.
+        // Otherwise the engine would suspect all brokers and close their connections.
         // It would also send new records on connections that the brokers have closed meanwhile (unhealthy_64).
         if self.clock.now() >= last_turn_at + LATE {
             for _ in 0..YIELDS_WHEN_LATE {

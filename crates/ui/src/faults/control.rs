@@ -14,7 +14,7 @@ use crate::control::{ControlResponse, ReportedBroker};
 use crate::http::{ApiError, ApiResult};
 use crate::os::{self, Socket};
 
-/// The lines that response one command.
+/// The lines of the response to one command.
 pub(super) struct ControlConnection(Lines<BufReader<Socket>>);
 
 impl ControlConnection {

@@ -110,7 +110,7 @@ where
         response
     }
 
-    /// Creates an operation for [`run`](Self::run), and its pending answer.
+    /// Creates an operation for [`run`](Self::run), and its pending response.
     pub(in crate::coordinator) fn operation<T: Send + 'static>(
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,

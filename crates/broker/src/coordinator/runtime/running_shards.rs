@@ -114,8 +114,9 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.shards.lock().clear();
     }
 
-    /// Queues an operation on a partition, and returns its pending answer. Await this in the order of a connection's requests,
-    /// and the response later. It waits only while the queue is full.
+    /// Queues an operation on a partition, and returns its pending response.
+    /// Await this in the order of a connection's requests, and the response later.
+    /// It waits only while the queue is full.
     ///
     /// The response is NOT_COORDINATOR when this broker does not lead the partition, and COORDINATOR_LOAD_IN_PROGRESS at
     /// once while its log is read.

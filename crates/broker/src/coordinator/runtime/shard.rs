@@ -107,7 +107,7 @@ impl<S: CoordinatorShard> Operation<S> {
     }
 }
 
-/// The records, answers and follow-up work of an operation.
+/// The records, responses and follow-up work of an operation.
 pub(super) struct Output<S: CoordinatorShard> {
     pub(super) records: Vec<S::Record>,
     pub(super) may_split: bool,

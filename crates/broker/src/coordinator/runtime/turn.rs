@@ -201,7 +201,7 @@ pub(super) struct DeferredResponses {
     /// waits for its own key only, so a stalled follower does not delay heartbeats of groups that write nothing.
     ends: SortedMap<String, i64>,
     prune_at: usize,
-    /// The waiting answers with their deadlines, by the high watermark that they need.
+    /// The waiting responses with their deadlines, by the high watermark that they need.
     waiting: SortedMap<i64, Vec<(Instant, SendResponse)>>,
 }
 
@@ -267,7 +267,7 @@ impl DeferredResponses {
 
     /// Returns the deadline of the next response.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        // Answers that need a lower offset were added earlier, so their deadlines are earlier.
+        // Responses that need a lower offset were added earlier, so their deadlines are earlier.
         self.waiting.values().next()?.first().map(|(deadline, _)| *deadline)
     }
 

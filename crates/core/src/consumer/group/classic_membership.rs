@@ -310,7 +310,7 @@ impl ClassicMembership {
         self.repeat_join(reason, turn);
     }
 
-    /// Handles a JoinGroup or SyncGroup without a usable answer.
+    /// Handles a JoinGroup or SyncGroup without a usable response.
     fn handle_failure(&mut self, failure: RequestFailure, turn: &mut ConsumerTurn<'_>) {
         if !is_temporary(&failure) {
             return self.fail(self.lifecycle.failure(failure), turn);

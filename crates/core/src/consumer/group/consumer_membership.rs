@@ -66,8 +66,8 @@ pub(super) struct ConsumerMembership {
     has_sent_regex: bool,
     heartbeat: Option<RequestToken>,
     heartbeat_at: Instant,
-    /// Until this time, heartbeats have all fields. One that was given up may still arrive, and get the only answer with a new
-    /// assignment.
+    /// Until this time, heartbeats have all fields.
+    /// One that was given up may still arrive, and get the only response with a new assignment.
     sends_all_until: Instant,
 }
 
@@ -170,7 +170,7 @@ impl ConsumerMembership {
                     self.reconciliation.set_target(assignment);
                 }
             }
-            // In answer to a join they are errors: the group has another protocol, for example.
+            // In response to a join they are errors: the group has another protocol, for example.
             code @ (ErrorCode::FENCED_MEMBER_EPOCH
             | ErrorCode::UNKNOWN_MEMBER_ID
             | ErrorCode::GROUP_ID_NOT_FOUND)
