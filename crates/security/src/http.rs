@@ -220,17 +220,24 @@ fn is_loopback(host: &str) -> bool {
 
 /// Only `https:` URLs use a proxy: it could read the credentials in the others. The error omits the value, which can have a password.
 fn proxy_for(url: &Uri) -> Result<Option<Intercept>> {
-    let variable = |name: &str| env::var(name).or_else(|_| env::var(name.to_lowercase())).unwrap_or_default();
-    let matcher = Matcher::builder().https(variable("HTTPS_PROXY")).no(variable("NO_PROXY")).build();
-    match matcher.intercept(url) {
+    let value = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
+    let variable = |name: &str| value(name).or_else(|| value(&name.to_lowercase()));
+    let Some(address) = variable("HTTPS_PROXY") else { return Ok(None) };
+    let exceptions = variable("NO_PROXY").unwrap_or_default();
+    let through = |proxy: &str| Matcher::builder().https(proxy).no(&exceptions).build().intercept(url);
+    // The matcher ignores an address that it cannot read. So a valid one decides whether the URL needs a proxy.
+    if through("http://localhost").is_none() {
+        return Ok(None);
+    }
+    match through(&address) {
         Some(proxy)
-            if proxy.uri().scheme_str() != Some("http") || host_and_port(proxy.uri(), 80).is_none() =>
+            if proxy.uri().scheme_str() == Some("http") && host_and_port(proxy.uri(), 80).is_some() =>
         {
-            bail!(
-                "HTTPS_PROXY is not supported: use http://HOST:PORT, or add the host of this URL to NO_PROXY"
-            )
+            Ok(Some(proxy))
         }
-        proxy => Ok(proxy),
+        _ => bail!(
+            "HTTPS_PROXY is not supported: use http://HOST:PORT, or add the host of this URL to NO_PROXY"
+        ),
     }
 }
 

@@ -172,7 +172,8 @@ fn https_goes_through_the_proxy() {
 fn proxy_errors_do_not_contain_its_password() {
     let (address, _) =
         serve(|mut client| read_head(&mut client).and_then(|_| client.write_all(b"HTTP/1.1 407 No\r\n\r\n")));
-    for (scheme, expected) in [("http", "HTTP 407"), ("socks5", "HTTPS_PROXY is not supported")] {
+    let unsupported = "HTTPS_PROXY is not supported";
+    for (scheme, expected) in [("http", "HTTP 407"), ("socks5", unsupported), ("ftp", unsupported)] {
         let output =
             get_in_child("https://guest", &[("https_proxy", &format!("{scheme}://id:s3cret@{address}"))]);
         assert!(output.contains(expected) && !output.contains("s3cret"), "{output}");
