@@ -6,8 +6,6 @@
 //! This is a crate and not a feature of `milena-security`, so that a program that adds the broker does not compile the client again.
 
 mod authenticator;
-#[cfg(test)]
-mod authenticator_tests;
 mod certificate_authority;
 mod client_verifier;
 mod jwks;
@@ -17,9 +15,9 @@ mod mechanisms;
 mod principal_mapper;
 mod scram_credential;
 mod server_tls;
-mod token_validator;
 #[cfg(test)]
-mod token_validator_tests;
+mod tests;
+mod token_validator;
 
 pub use authenticator::{LoginStep, SMALL_FRAME_BYTES, SaslServerAuthenticator, SaslServerConfig};
 pub use certificate_authority::{CertificateAuthority, IssuedCertificate};

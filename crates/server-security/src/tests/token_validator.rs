@@ -14,7 +14,7 @@ use rustls::{ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use crate::authenticator_tests::{NOW, TestConnection, listener};
+use super::authenticator::{NOW, TestConnection, listener};
 use crate::{CertificateAuthority, ListenerSettings, SaslServerConfig};
 
 /// An RSA key, and tokens that OpenSSL has signed with it: RS256 and PS256.

@@ -1,0 +1,4 @@
+//! Tests of logins with the private parts of the crate.
+
+mod authenticator;
+mod token_validator;
