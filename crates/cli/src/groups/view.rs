@@ -29,7 +29,7 @@ pub(super) enum Detail {
 
 /// The groups at one time.
 #[derive(Default)]
-struct GroupsSnapshot {
+struct DescribedGroups {
     groups: Vec<GroupLag>,
     /// Groups that cannot be described, such as streams groups.
     only_listed: Vec<GroupListing>,
@@ -37,7 +37,7 @@ struct GroupsSnapshot {
     errors: Vec<String>,
 }
 
-impl GroupsSnapshot {
+impl DescribedGroups {
     /// Collects these groups, or all if `names` is empty.
     async fn collect(admin: &Admin, names: &BTreeSet<&str>) -> milena::Result<Self> {
         let mut snapshot = Self::default();
@@ -88,7 +88,7 @@ pub(super) async fn run(
         if args.watch {
             return watch(admin, names, detail, args.json).await;
         }
-        let snapshot = GroupsSnapshot::collect(admin, names).await.context("cannot describe groups")?;
+        let snapshot = DescribedGroups::collect(admin, names).await.context("cannot describe groups")?;
         if snapshot.groups.is_empty() && snapshot.only_listed.is_empty() && snapshot.errors.is_empty() {
             say("there are no groups; `milena consume -g GROUP -t TOPIC` creates one");
         } else {
@@ -111,7 +111,7 @@ async fn watch(
     let gap = if is_json { "" } else { "\n" };
     let (mut out, mut last_printed) = (Sink::stdout(), None);
     loop {
-        let current = match GroupsSnapshot::collect(admin, names).await {
+        let current = match DescribedGroups::collect(admin, names).await {
             Ok(snapshot) => (render(&snapshot, detail, is_json), snapshot.errors),
             Err(error) if error.is_retriable() => (String::new(), vec![error.to_string()]),
             Err(error) => return Err(error).context("cannot describe groups"),
@@ -127,7 +127,7 @@ async fn watch(
     }
 }
 
-fn render(snapshot: &GroupsSnapshot, detail: Detail, is_json: bool) -> String {
+fn render(snapshot: &DescribedGroups, detail: Detail, is_json: bool) -> String {
     if is_json {
         let listed = snapshot
             .only_listed
