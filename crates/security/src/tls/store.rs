@@ -2,9 +2,11 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+#[cfg(feature = "keystores")]
+use super::jks::Jks;
 use super::pem::Pem;
 #[cfg(feature = "keystores")]
-use super::{jks::Jks, pkcs12};
+use super::pkcs12;
 use crate::error::{Result, bail};
 use crate::secret::Secret;
 
