@@ -46,7 +46,8 @@ async function produce() {
 }
 
 async function consume() {
-  const consumer = kafka.consumer({ groupId, retry: { retries: 300 } })
+  // If the coordinator dies during a batch, all retries go to that dead broker. Only the restart after the last one finds the new one.
+  const consumer = kafka.consumer({ groupId, retry: { retries: 1 }, sessionTimeout: 10000 })
   await consumer.connect()
   await consumer.subscribe({ topics: [topic], fromBeginning: true })
   await consumer.run({
