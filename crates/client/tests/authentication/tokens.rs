@@ -173,7 +173,8 @@ async fn security_24_assertions_replace_the_client_secret() {
 
 #[tokio::test]
 async fn security_25_unsecured_token_needs_both_sides_to_agree() {
-    let jwks = concat!("file:", env!("CARGO_MANIFEST_DIR"), "/../server-security/src/openssl_jwks.json");
+    let jwks =
+        concat!("file:", env!("CARGO_MANIFEST_DIR"), "/../server-security/src/tests/openssl_jwks.json");
     let settings = [
         MECHANISMS,
         ("sasl.oauthbearer.jwks.endpoint.url", jwks),
