@@ -81,17 +81,16 @@ impl Client {
 
     /// Receives a frame. Returns `None` if the broker has closed the connection.
     pub async fn receive_frame(&mut self) -> Option<Bytes> {
-        let frames = FrameReader::new(100 * 1024 * 1024);
+        let (frames, started_at) = (FrameReader::new(100 * 1024 * 1024), Instant::now());
         loop {
             if let Some(frame) = frames.next_frame(&mut self.received).unwrap() {
                 return Some(frame);
             }
-            match tokio::time::timeout(SOON, self.stream.read_buf(&mut self.received))
-                .await
-                .expect("no answer")
-            {
-                Ok(0) | Err(_) => return None,
-                Ok(_) => {}
+            match tokio::time::timeout(SOON, self.stream.read_buf(&mut self.received)).await {
+                Ok(Ok(0) | Err(_)) => return None,
+                Ok(Ok(_)) => {}
+                // In virtual time, the timeout ends at once while the kernel waits in real time, as after a full receive window.
+                Err(_) => assert!(started_at.elapsed() < SOON, "no response"),
             }
         }
     }
