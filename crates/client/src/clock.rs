@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant as StdInstant, UNIX_EPOCH};
 
 use milena_core::time::{Instant, WallClock};
 
+use crate::machine::Machine;
 use crate::process::Process;
 
 /// A monotonic clock that can also calculate the wall-clock time. So a record's timestamp needs no second clock reading.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    /// The process of the client. It is here because all handles of a client have its clock.
+    /// The process and the machine of the client. They are here because all handles of a client have its clock.
     pub(crate) process: Process,
+    pub(crate) machine: Machine,
     origin: StdInstant,
     /// The wall-clock time at `origin` in milliseconds. Updated regularly, because the wall clock may be adjusted, and the monotonic clock
     /// stops while the machine sleeps.
@@ -26,9 +28,11 @@ impl Clock {
     const RESYNC: Duration = Duration::from_secs(1);
 
     pub(crate) fn new() -> Self {
+        let machine = Machine::current();
         let clock = Self {
             process: Process::default(),
-            origin: StdInstant::now(),
+            origin: machine.now(),
+            machine,
             wall_at_origin: AtomicI64::new(0),
             synced_at: AtomicU64::new(0),
         };
@@ -38,7 +42,11 @@ impl Clock {
 
     /// The time since the clock was created.
     pub(crate) fn now(&self) -> Instant {
-        Instant::from_nanos(u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        Instant::from_nanos(u64::try_from(self.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.machine.now().saturating_duration_since(self.origin)
     }
 
     /// Milliseconds since the Unix epoch at `now`.
@@ -59,7 +67,7 @@ impl Clock {
     #[cold]
     fn resync(&self) {
         let now = self.now().as_nanos();
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let wall = self.machine.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
         let wall = i64::try_from(wall.as_millis()).unwrap_or(i64::MAX);
         self.wall_at_origin.store(wall - millis(now), Ordering::Relaxed);
         self.synced_at.store(now, Ordering::Relaxed);
@@ -75,7 +83,7 @@ impl Clock {
         // Longer than any timeout, and within the range of tokio's timer.
         const HORIZON: Duration = Duration::from_secs(86_400 * 365);
         let since_origin = Duration::from_nanos(instant.as_nanos());
-        let ahead = since_origin.saturating_sub(self.origin.elapsed()).min(HORIZON);
+        let ahead = since_origin.saturating_sub(self.elapsed()).min(HORIZON);
         tokio::time::Instant::now() + ahead
     }
 }

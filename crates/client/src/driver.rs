@@ -3,9 +3,8 @@
 //! The driver needs its own thread. A task on the caller's runtime would not run while the caller does not yield
 //! (`send` seldom waits), and blocking code of the caller would delay requests.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::num::NonZero;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::Poll;
@@ -18,13 +17,14 @@ use milena_core::engine::{Command, Engine, Event};
 use milena_core::network::{ConnectionId, NodeId};
 use milena_core::signal::Signal;
 use milena_core::time::Instant;
-use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::task::{AbortHandle, spawn_blocking, yield_now};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::{AbortHandle, yield_now};
 use tokio::time::sleep_until;
 
 use crate::clock::Clock;
 use crate::connection::{self, Outgoing};
 use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::machine::Machine;
 use crate::meters::DriverMeter;
 use crate::security::SaslExchange;
 use crate::transport::{ChannelBuilder, Connector};
@@ -44,15 +44,23 @@ const YIELDS_WHEN_LATE: usize = 3;
 /// Reports when a driver's thread has ended.
 #[derive(Clone, Debug)]
 pub(crate) struct DriverHandle {
-    /// The driver's thread owns the sender, and drops it when it ends.
-    alive: watch::Receiver<()>,
+    /// It has no permits, and is closed when the driver ends. A watch channel would wake its waiters in random order.
+    alive: Arc<Semaphore>,
 }
 
 impl DriverHandle {
     /// Waits until the driver has ended. All connections are then closed.
     pub(crate) async fn ended(&self) {
-        let mut alive = self.alive.clone();
-        while alive.changed().await.is_ok() {}
+        let _closed = self.alive.acquire().await;
+    }
+}
+
+/// Tells the [`DriverHandle`] on drop that the driver has ended.
+struct Life(Arc<Semaphore>);
+
+impl Drop for Life {
+    fn drop(&mut self) {
+        self.0.close();
     }
 }
 
@@ -75,12 +83,23 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
             format!("cannot start the client's driver: {error}"),
         )
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = OwnRuntime(Some(runtime.map_err(failed)?));
     if let Some(metrics) = engine.metrics() {
         metrics.set_wall_clock(clock.wall());
     }
-    let (life, alive) = watch::channel(());
+    let alive = Arc::new(Semaphore::new(0));
+    let life = Life(Arc::clone(&alive));
+    #[cfg(feature = "simulation")]
+    if let Some(world) = clock.machine.world.clone() {
+        let channels = ChannelBuilder { connector: world, security: channels.security };
+        let driver = Driver::new(engine, signal, Arc::clone(&clock), channels, max_frame);
+        spawn_task(&clock.machine, async move {
+            let _life = life;
+            driver.run().await;
+        });
+        return Ok(DriverHandle { alive });
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = OwnRuntime(Some(runtime.map_err(failed)?));
     let drive = move || {
         let _life = life;
         if let Some(runtime) = &runtime.0 {
@@ -110,7 +129,7 @@ struct Driver<E, C> {
     clock: Arc<Clock>,
     channels: Arc<ChannelBuilder<C>>,
     max_frame: usize,
-    connections: HashMap<ConnectionId, Handle>,
+    connections: BTreeMap<ConnectionId, Handle>,
     events: mpsc::Receiver<Event>,
     report: mpsc::Sender<Event>,
     /// Limits the number of compression jobs that run at the same time to the number of processors.
@@ -132,8 +151,8 @@ struct Handle {
 struct OwnedTask(AbortHandle);
 
 impl OwnedTask {
-    fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Self {
-        Self(tokio::spawn(task).abort_handle())
+    fn spawn(machine: &Machine, task: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self(spawn_task(machine, task))
     }
 }
 
@@ -141,6 +160,11 @@ impl Drop for OwnedTask {
     fn drop(&mut self) {
         self.0.abort();
     }
+}
+
+/// Starts a task on the driver's runtime.
+fn spawn_task(machine: &Machine, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+    machine.spawn(&tokio::runtime::Handle::current(), task).abort_handle()
 }
 
 impl<E: Engine, C: Connector> Driver<E, C> {
@@ -152,30 +176,32 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         max_frame: usize,
     ) -> Self {
         let (report, events) = mpsc::channel(EVENT_QUEUE);
+        let codecs = Arc::new(Semaphore::new(clock.machine.processors()));
         Self {
             engine,
             signal,
             clock,
             channels: Arc::new(channels),
             max_frame,
-            connections: HashMap::new(),
+            connections: BTreeMap::new(),
             events,
             report,
-            codecs: Arc::new(Semaphore::new(thread::available_parallelism().map_or(1, NonZero::get))),
+            codecs,
             found: Vec::new(),
         }
     }
 
     async fn run(mut self) {
         let authenticator = self.channels.security.authenticator.clone();
-        let _refreshes = authenticator
-            .map(|authenticator| OwnedTask::spawn(async move { authenticator.keep_fresh().await }));
+        let _refreshes = authenticator.map(|authenticator| {
+            OwnedTask::spawn(&self.clock.machine, async move { authenticator.keep_fresh().await })
+        });
         #[cfg(feature = "metrics")]
         let _publisher = self.engine.metrics().map(|metrics| {
-            OwnedTask::spawn(crate::meters::publish_periodically(
-                Arc::clone(metrics),
-                Arc::clone(&self.clock),
-            ))
+            OwnedTask::spawn(
+                &self.clock.machine,
+                crate::meters::publish_periodically(Arc::clone(metrics), Arc::clone(&self.clock)),
+            )
         });
         let mut meter = self.engine.metrics().map(DriverMeter::new);
         loop {
@@ -184,6 +210,10 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 meter.record_turn(now);
             }
             self.engine.poll(now);
+            #[cfg(feature = "simulation")]
+            if self.clock.machine.world.is_some() {
+                self.engine.check_invariants();
+            }
             while let Some(command) = self.engine.poll_command() {
                 self.execute_command(command);
             }
@@ -199,6 +229,11 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                     self.engine.handle_event(event, now);
                 }
                 continue;
+            }
+            // The simulation has only one thread. Let the application run between two turns.
+            #[cfg(feature = "simulation")]
+            if self.clock.machine.world.is_some() {
+                yield_now().await;
             }
             self.wait(now, self.engine.next_timeout()).await;
         }
@@ -250,7 +285,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 let (frames, queue) = mpsc::unbounded_channel();
                 let (channels, name) = (Arc::clone(&self.channels), Arc::clone(&host));
                 let (report, max_frame) = (self.report.clone(), self.max_frame);
-                let _task = OwnedTask::spawn(async move {
+                let _task = OwnedTask::spawn(&self.clock.machine, async move {
                     connection::run(connection, &channels, (&name, address), queue, report, max_frame).await;
                 });
                 self.connections.insert(connection, Handle { frames, _task, host, login: None });
@@ -262,14 +297,15 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             Command::Close { connection } => drop(self.connections.remove(&connection)),
             Command::Run(mut job) => {
                 let (report, codecs) = (self.report.clone(), Arc::clone(&self.codecs));
-                tokio::spawn(async move {
+                let machine = self.clock.machine.clone();
+                spawn_task(&self.clock.machine, async move {
                     let _permit = codecs.acquire_owned().await;
-                    let ended = spawn_blocking(move || {
+                    let ended = machine.run_blocking(move || {
                         // A panic in a codec fails only this batch. The job contains the error.
                         let _ = catch_unwind(AssertUnwindSafe(|| job.run()));
                         job
                     });
-                    if let Ok(job) = ended.await {
+                    if let Some(job) = ended.await {
                         // Ignore the error: the driver may have ended.
                         let _ = report.send(Event::JobEnded(job)).await;
                     }
@@ -297,7 +333,9 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 let (sender, replies) = mpsc::channel(1);
                 let exchange = SaslExchange { connection, events: self.report.clone(), replies };
                 let host = Arc::clone(&handle.host);
-                let task = OwnedTask::spawn(async move { authenticator.log_in(&host, exchange).await });
+                let task = OwnedTask::spawn(&self.clock.machine, async move {
+                    authenticator.log_in(&host, exchange).await
+                });
                 handle.login = Some((task, sender));
             }
             SaslCommand::Reply(reply) => {
@@ -313,15 +351,11 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         }
     }
 
-    /// Resolves a host name without blocking the driver (unhealthy_39). Tokio runs the system's resolver on
-    /// another thread.
+    /// Resolves a host name without blocking the driver (unhealthy_39).
     fn resolve(&self, node: NodeId, host: Arc<str>, port: u16) {
-        let report = self.report.clone();
-        tokio::spawn(async move {
-            let result = match tokio::net::lookup_host((host.as_ref(), port)).await {
-                Ok(addresses) => Ok(addresses.collect()),
-                Err(error) => Err(error.to_string()),
-            };
+        let (report, machine) = (self.report.clone(), self.clock.machine.clone());
+        spawn_task(&self.clock.machine, async move {
+            let result = machine.resolve(&host, port).await.map_err(|error| error.to_string());
             let _ = report.send(Event::Resolved { node, host, result }).await;
         });
     }

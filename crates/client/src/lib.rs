@@ -171,6 +171,9 @@ pub mod producer;
 pub mod properties;
 pub mod record;
 pub mod security;
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod simulation;
 
 /// The sample of README.md compiles.
 #[cfg(doctest)]
@@ -187,6 +190,7 @@ mod clock;
 mod connection;
 mod driver;
 mod error;
+mod machine;
 mod meters;
 mod process;
 mod receive_buffer;

@@ -51,7 +51,8 @@ impl AdminBuilder {
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, mut handle) = AdminEngine::new(&config.client, self.topics, rand::random(), clock.now());
+        let (engine, mut handle) =
+            AdminEngine::new(&config.client, self.topics, clock.machine.random_seed(), clock.now());
         handle.set_max_retries(config.retries);
         let signal = Arc::clone(handle.signal());
         let max_frame = config.client.max_response_size;

@@ -156,7 +156,7 @@ impl Producer {
     pub(crate) fn start(config: ProducerConfig, channels: ChannelBuilder<impl Connector>) -> Result<Self> {
         let clock = Arc::new(Clock::new());
         let max_frame = config.client.max_response_size;
-        let (engine, shared) = ProducerEngine::new(config, rand::random(), clock.now());
+        let (engine, shared) = ProducerEngine::new(config, clock.machine.random_seed(), clock.now());
         let signal = Arc::clone(shared.signal());
         let driver =
             driver::spawn("milena-producer", engine, signal, Arc::clone(&clock), channels, max_frame)?;

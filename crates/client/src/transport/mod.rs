@@ -2,6 +2,8 @@
 //! work with any stream.
 
 mod progress;
+#[cfg(feature = "simulation")]
+mod simulated;
 mod tcp;
 mod tls;
 

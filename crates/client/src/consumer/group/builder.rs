@@ -89,7 +89,8 @@ impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
         config.consumer.client.validate()?;
         config.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, handle) = ConsumerEngine::new_member(&config, clock.wall(), rand::random(), clock.now());
+        let (engine, handle) =
+            ConsumerEngine::new_member(&config, clock.wall(), clock.machine.random_seed(), clock.now());
         let signal = Arc::clone(handle.consumer().client().signal());
         let max_frame = config.consumer.max_response_size();
         let driver = driver::spawn("milena-group", engine, signal, Arc::clone(&clock), channels, max_frame)?;

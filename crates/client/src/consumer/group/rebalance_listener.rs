@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::GroupControl;
 use crate::error::{Error, Result};
+use crate::machine::Machine;
 
 /// Callbacks for a rebalance (Kafka: `ConsumerRebalanceListener`). [`poll`](super::GroupConsumer::poll) runs
 /// them, one at a time.
@@ -90,7 +91,7 @@ enum RunningCallback {
 }
 
 /// Waits for the running callback. Returns None if there is none, or if its runtime has ended: its event then comes again.
-struct CallbackWait<'a>(&'a mut Option<RunningCallback>);
+struct CallbackWait<'a>(&'a mut Option<RunningCallback>, &'a Machine);
 
 impl Future for CallbackWait<'_> {
     type Output = Option<CallbackOutcome>;
@@ -118,7 +119,7 @@ impl Drop for CallbackWait<'_> {
             (Some(RunningCallback::InPoll(_)), _) if std::thread::panicking() => None,
             (Some(RunningCallback::InPoll(callback)), Ok(runtime)) => {
                 let callback = callback.into_inner().unwrap_or_else(PoisonError::into_inner);
-                Some(RunningCallback::InTask(runtime.spawn(callback)))
+                Some(RunningCallback::InTask(self.1.spawn(&runtime, callback)))
             }
             (running, _) => running,
         };
@@ -192,7 +193,9 @@ impl Callbacks {
         if self.running.is_none() {
             return;
         }
-        let Some((event, outcome)) = CallbackWait(&mut self.running).await else { return };
+        let Some((event, outcome)) = CallbackWait(&mut self.running, &control.clock.machine).await else {
+            return;
+        };
         control.handle.complete_rebalance_event(&event, outcome.is_ok());
         if let Err(error) = outcome {
             self.error

@@ -294,7 +294,7 @@ impl ShareConsumerBuilder {
         let (config, channels) = self.settings.finish()?;
         config.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, handle) = ShareEngine::new(&config, rand::random(), clock.now());
+        let (engine, handle) = ShareEngine::new(&config, clock.machine.random_seed(), clock.now());
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.consumer.max_response_size();
         let driver = driver::spawn("milena-share", engine, signal, Arc::clone(&clock), channels, max_frame)?;

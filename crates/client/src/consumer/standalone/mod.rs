@@ -318,7 +318,8 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());
-        let (engine, handle) = ConsumerEngine::new(&config, clock.wall(), rand::random(), clock.now());
+        let (engine, handle) =
+            ConsumerEngine::new(&config, clock.wall(), clock.machine.random_seed(), clock.now());
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.max_response_size();
         let driver =
