@@ -17,8 +17,6 @@
 //!
 //! Not simulated: retention, compaction, and the code for real sockets.
 
-#![forbid(unsafe_code)]
-
 pub mod chance;
 pub mod checkers;
 mod client;
@@ -26,16 +24,20 @@ pub mod defect;
 pub mod faults;
 mod groups;
 pub mod history;
+mod memory;
 mod monitor;
 pub mod network;
 pub mod plan;
+pub mod process;
 mod recreation;
 mod run;
 pub mod scenario;
 mod share_worker;
 pub mod sim;
+pub mod swarm;
 mod tap;
 pub mod trace;
 mod transactions;
+mod witness;
 
 pub use run::{Options, Report, count_panics, run};

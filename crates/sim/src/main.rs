@@ -12,6 +12,7 @@ use clap::Parser;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
 use milena_sim::defect::Defect;
 use milena_sim::scenario::Scenario;
+use milena_sim::swarm::Forced;
 use milena_sim::trace::TraceMode;
 use milena_sim::{Options, Report, count_panics, run};
 use parking_lot::Mutex;
@@ -39,6 +40,15 @@ struct Arguments {
     /// Give the brokers an error that the checkers must find: early-acknowledgement, swapped-end, accepted-release, released-accept
     #[arg(long, value_name = "NAME", requires = "seed", value_parser = parse_defect)]
     defect: Option<Defect>,
+    /// Turn a feature on, or set a choice or a setting
+    #[arg(long, value_name = "NAME[=VALUE]", value_delimiter = ',')]
+    with: Vec<String>,
+    /// Turn a feature off, or leave a setting at its default. A name that ends with * is a prefix
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    without: Vec<String>,
+    /// Turn off all features and settings that the seed's first error does not need, and list the others
+    #[arg(long, requires = "seed")]
+    shrink: bool,
     /// The number of seeds to run in parallel
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -56,16 +66,55 @@ fn main() -> Result<ExitCode> {
             .init();
     }
     count_panics();
+    let mut forced = Forced::default();
+    arguments.without.iter().for_each(|name| forced.turn_off(name));
+    arguments.with.iter().for_each(|choice| forced.turn_on(choice));
+    let options =
+        Options { forced, scenario: arguments.scenario, defect: arguments.defect, trace: TraceMode::Off };
     let failed = match arguments.seed {
         Some(seed) => {
             let trace = if arguments.trace { TraceMode::Print } else { TraceMode::Hash };
-            let report = run(seed, Options { trace, scenario: arguments.scenario, defect: arguments.defect });
+            let options = if arguments.shrink { shrink(seed, options) } else { options };
+            let report = run(seed, Options { trace, ..options });
             summarise(&report)?;
+            if arguments.shrink || arguments.trace {
+                let choices = report.choices.iter().map(|(name, value)| format!("{name}={value}"));
+                writeln!(
+                    std::io::stdout(),
+                    "  its world: --without '*' --with '{}'",
+                    choices.collect::<Vec<_>>().join(",")
+                )?;
+            }
             usize::from(!report.violations.is_empty())
         }
-        None => play_all(parse_range(&arguments.seeds)?, arguments.scenario, arguments.jobs)?,
+        None => play_all(parse_range(&arguments.seeds)?, &options, arguments.jobs)?,
     };
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Turns off as many choices as possible, as long as the run has the same kind of error. Tries large groups of choices first.
+fn shrink(seed: u64, mut options: Options) -> Options {
+    let mut report = run(seed, options.clone());
+    let Some(wanted) = report.violations.first().map(|violation| kind(violation)) else { return options };
+    let mut group_size = report.choices.len();
+    while group_size > 1 {
+        group_size = group_size.div_ceil(3);
+        let names: Vec<String> = report.choices.keys().cloned().collect();
+        for group in names.chunks(group_size) {
+            let mut smaller = options.clone();
+            group.iter().for_each(|name| smaller.forced.turn_off(name));
+            let tried = run(seed, smaller.clone());
+            if tried.violations.iter().any(|violation| kind(violation) == wanted) {
+                (options, report) = (smaller, tried);
+            }
+        }
+    }
+    options
+}
+
+/// The kind of an error: its text up to the first colon, without numbers.
+fn kind(violation: &str) -> String {
+    violation.chars().take_while(|letter| *letter != ':').filter(|letter| !letter.is_ascii_digit()).collect()
 }
 
 fn parse_defect(name: &str) -> Result<Defect, String> {
@@ -87,7 +136,7 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
     Ok(range)
 }
 
-fn play_all(seeds: Range<u64>, scenario: Scenario, jobs: usize) -> Result<usize> {
+fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> {
     let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
     let failed = Mutex::new(Vec::new());
     let coverage = Mutex::new(BTreeMap::<String, u64>::new());
@@ -99,13 +148,15 @@ fn play_all(seeds: Range<u64>, scenario: Scenario, jobs: usize) -> Result<usize>
                     if seed >= seeds.end {
                         return;
                     }
-                    let report = run(seed, Options { scenario, ..Options::default() });
+                    let report = run(seed, options.clone());
                     if !report.violations.is_empty() {
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
                     }
                     let of_share_group = report.history.share.coverage.into_iter().map(str::to_owned);
-                    for what in of_share_group.chain(report.history.transactions.coverage) {
+                    for what in
+                        of_share_group.chain(report.history.transactions.coverage).chain(report.visits)
+                    {
                         *coverage.lock().entry(what).or_default() += 1;
                     }
                 }
@@ -140,7 +191,6 @@ fn summarise(report: &Report) -> Result<()> {
         report.hash
     )?;
     // Print only one error of each kind.
-    let kind = |violation: &String| violation.split(':').next().unwrap_or_default().to_owned();
     let mut kinds = BTreeMap::new();
     for violation in &report.violations {
         kinds.entry(kind(violation)).or_insert((violation, 0)).1 += 1;

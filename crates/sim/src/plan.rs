@@ -15,6 +15,7 @@ use milena_storage::{FsyncPolicy, LogConfig};
 use crate::chance::Chance;
 use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
+use crate::swarm::Swarm;
 
 pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
 pub use share_groups::{DELIVERY_LIMIT, SharePlan};
@@ -34,6 +35,8 @@ pub(crate) const fn secs(seconds: u64) -> Duration {
 /// The parameters of a run, except for its faults.
 #[derive(Debug, Clone)]
 pub struct Plan {
+    /// The features and settings that the seed turns on.
+    pub swarm: Swarm,
     /// The ids of the brokers.
     pub brokers: Vec<i32>,
     /// The difference between the ids of a broker and its replacement. 0 if there are no replacements.
@@ -100,7 +103,7 @@ pub struct ConsumerPlan {
 
 impl Plan {
     /// Creates a random cluster with clients.
-    pub fn random(chance: &mut Chance) -> Self {
+    pub fn random(swarm: Swarm, chance: &mut Chance) -> Self {
         let brokers = chance.pick(&[3, 3, 3, 4, 5]);
         let is_durable = chance.percent(60);
         let segment_bytes = chance.pick(&[3_000, 8_000, 1 << 20]);
@@ -109,6 +112,7 @@ impl Plan {
         let producers = chance.range(1, 2);
         let partitions = chance.pick(&[1, 2, 3]);
         Self {
+            swarm,
             brokers: (1..=brokers).collect(),
             spare_ids: 0,
             partitions,
@@ -131,6 +135,12 @@ impl Plan {
             faults_for: secs(chance.range(4, 20)),
             calm_for: secs(15),
         }
+    }
+
+    /// The value of `bootstrap.servers`.
+    #[must_use]
+    pub fn bootstrap(&self) -> String {
+        self.brokers.iter().map(|id| format!("broker-{id}:{CLIENT_PORT}")).collect::<Vec<_>>().join(",")
     }
 
     /// The ids of the consumers. They follow the ids of the producers.

@@ -1,7 +1,7 @@
 //! [`run`]: runs a seed from an empty disk to the final check.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,6 +24,7 @@ use crate::network::Network;
 use crate::plan::{OUTPUT, Plan, TOPIC};
 use crate::scenario::Scenario;
 use crate::sim::{Host, Phase, Sim, Surroundings};
+use crate::swarm::{Forced, Swarm};
 use crate::trace::{Trace, TraceMode};
 use crate::transactions::{output, processor};
 use crate::{checkers, note, share_worker};
@@ -39,8 +40,10 @@ const SPARE_IDS: i32 = 10;
 const GROWS_BY: i32 = 2;
 
 /// How to run a seed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Options {
+    /// Choices that do not depend on the seed.
+    pub forced: Forced,
     /// The kind of faults.
     pub scenario: Scenario,
     /// What to do with the trace.
@@ -62,6 +65,10 @@ pub struct Report {
     pub history: History,
     /// The virtual duration of the run.
     pub lasted: Duration,
+    /// The features and settings that were on, with their values.
+    pub choices: BTreeMap<String, String>,
+    /// The rare cases that the run has reached.
+    pub visits: BTreeSet<String>,
 }
 
 thread_local! {
@@ -94,7 +101,7 @@ pub fn run(seed: u64, options: Options) -> Report {
 
 async fn play(seed: u64, options: Options) -> Report {
     let mut chance = Chance::new(seed);
-    let mut plan = Plan::random(&mut chance);
+    let mut plan = Plan::random(Swarm::new(seed, options.forced), &mut chance);
     match options.scenario {
         Scenario::AllReplaced => plan.spare_ids = SPARE_IDS,
         Scenario::TopicRecreated => plan.partitions_max += GROWS_BY,
@@ -126,7 +133,8 @@ async fn play(seed: u64, options: Options) -> Report {
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }
-    Report { seed, violations, hash: sim.trace.hash(), history, lasted: sim.now() }
+    let (choices, visits) = (sim.plan.swarm.choices(), sim.visits());
+    Report { seed, violations, hash: sim.trace.hash(), history, lasted: sim.now(), choices, visits }
 }
 
 struct ScenarioRun {

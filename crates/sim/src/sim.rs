@@ -2,7 +2,9 @@
 
 mod host;
 
+use std::collections::BTreeSet;
 use std::io;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use tokio::time::Instant;
 pub use self::host::{Ending, Host};
 use crate::chance::Chance;
 use crate::history::History;
+use crate::memory::Charged;
 use crate::network::{MachineId, Network};
 use crate::plan::Plan;
 use crate::trace::Trace;
@@ -56,6 +59,7 @@ pub struct Sim {
     started: Instant,
     history: Mutex<History>,
     chance: Mutex<Chance>,
+    visits: Mutex<BTreeSet<String>>,
 }
 
 impl Sim {
@@ -81,6 +85,7 @@ impl Sim {
             started: Instant::now(),
             history: Mutex::default(),
             chance: Mutex::new(chance),
+            visits: Mutex::default(),
         })
     }
 
@@ -91,8 +96,20 @@ impl Sim {
     }
 
     /// The recorded events for the checkers.
-    pub fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock()
+    pub fn history(&self) -> HistoryGuard<'_> {
+        HistoryGuard { history: self.history.lock(), _uncharged: Charged::to_nobody() }
+    }
+
+    /// Notes that the run has reached a rare case.
+    pub fn visit(&self, case: &str) {
+        let _uncharged = Charged::to_nobody();
+        self.visits.lock().insert(case.to_owned());
+    }
+
+    /// The rare cases that the run has reached.
+    #[must_use]
+    pub fn visits(&self) -> BTreeSet<String> {
+        self.visits.lock().clone()
     }
 
     /// The generator for parts of the run without their own one.
@@ -116,6 +133,27 @@ impl Sim {
     #[must_use]
     pub fn host(&self, id: i32) -> Option<&Arc<Host>> {
         self.hosts.iter().find(|host| host.id == id)
+    }
+}
+
+/// The locked history. Memory that is allocated meanwhile does not count for the running process.
+#[derive(Debug)]
+pub struct HistoryGuard<'a> {
+    history: MutexGuard<'a, History>,
+    _uncharged: Charged,
+}
+
+impl Deref for HistoryGuard<'_> {
+    type Target = History;
+
+    fn deref(&self) -> &History {
+        &self.history
+    }
+}
+
+impl DerefMut for HistoryGuard<'_> {
+    fn deref_mut(&mut self) -> &mut History {
+        &mut self.history
     }
 }
 

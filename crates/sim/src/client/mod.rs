@@ -4,7 +4,6 @@ mod consumer;
 mod driver;
 mod producer;
 mod wire;
-mod witness;
 
 pub(crate) use consumer::{parse_records, records_of, start_consumer};
 pub(crate) use driver::{now, run_client, wall_clock};

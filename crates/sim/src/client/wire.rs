@@ -12,9 +12,9 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
-use super::witness::Witness;
 use crate::network::{MachineId, Network};
 use crate::sim::{Sim, broker_named};
+use crate::witness::Witness;
 
 /// Executes the commands of an engine.
 pub(super) struct Wire {

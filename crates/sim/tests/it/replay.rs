@@ -20,9 +20,9 @@ fn seed_determines_the_history() {
 
 #[test]
 fn seed_determines_the_history_of_a_group() {
-    let options = Options { scenario: Scenario::Groups, trace: TraceMode::Hash, defect: None };
+    let options = Options { scenario: Scenario::Groups, trace: TraceMode::Hash, ..Options::default() };
     for seed in 0..3 {
-        assert_eq!(run(seed, options).hash, run(seed, options).hash, "seed {seed}");
+        assert_eq!(run(seed, options.clone()).hash, run(seed, options.clone()).hash, "seed {seed}");
     }
 }
 
@@ -41,8 +41,8 @@ fn groups_survive_their_coordinator_in_every_state() {
 
 #[test]
 fn seed_determines_the_history_of_transactions() {
-    let options = Options { scenario: Scenario::Transactions, trace: TraceMode::Hash, defect: None };
-    assert_eq!(run(0, options).hash, run(0, options).hash);
+    let options = Options { scenario: Scenario::Transactions, trace: TraceMode::Hash, ..Options::default() };
+    assert_eq!(run(0, options.clone()).hash, run(0, options.clone()).hash);
 }
 
 /// Runs seeds until they have had the three transaction versions, and a failure of the coordinator in each of its six states.
@@ -61,8 +61,8 @@ fn transactions_18_each_input_has_one_result_despite_faults() {
 
 #[test]
 fn seed_determines_the_history_of_a_share_group() {
-    let options = Options { scenario: Scenario::ShareGroups, trace: TraceMode::Hash, defect: None };
-    assert_eq!(run(0, options).hash, run(0, options).hash);
+    let options = Options { scenario: Scenario::ShareGroups, trace: TraceMode::Hash, ..Options::default() };
+    assert_eq!(run(0, options.clone()).hash, run(0, options.clone()).hash);
 }
 
 /// Runs seeds until workers have crashed and closed, the three roles of brokers and an acknowledgement have failed, and a record was exhausted.
@@ -95,7 +95,7 @@ fn every_scenario_passes() {
 fn recreated_topics_pass_with_seeds_that_once_failed() {
     for seed in [69, 123, 283, 291, 695, 976, 995] {
         let options = Options { scenario: Scenario::TopicRecreated, ..Options::default() };
-        assert_eq!(run(seed, options).violations, Vec::<String>::new(), "seed {seed}");
+        assert_eq!(run(seed, options.clone()).violations, Vec::<String>::new(), "seed {seed}");
     }
 }
 
@@ -118,6 +118,6 @@ fn all_scenarios_pass_with_seeds_that_once_failed() {
 fn groups_pass_with_seeds_that_once_failed() {
     for seed in [322, 3629, 4239] {
         let options = Options { scenario: Scenario::Groups, ..Options::default() };
-        assert_eq!(run(seed, options).violations, Vec::<String>::new(), "seed {seed}");
+        assert_eq!(run(seed, options.clone()).violations, Vec::<String>::new(), "seed {seed}");
     }
 }

@@ -28,7 +28,7 @@ use produced::Carried;
 const MAX_INFLATED: usize = 1 << 24;
 
 /// Reads the frames of a client and adds the results to the history.
-pub(super) struct Witness {
+pub(crate) struct Witness {
     sim: Arc<Sim>,
     client: u32,
     /// The broker of each connection.
@@ -46,18 +46,18 @@ enum Asked {
 }
 
 impl Witness {
-    pub(super) fn new(sim: Arc<Sim>, client: u32) -> Self {
+    pub(crate) fn new(sim: Arc<Sim>, client: u32) -> Self {
         let fetches = FetchWitness::default();
         Self { sim, client, brokers: BTreeMap::new(), asked: BTreeMap::new(), fetches }
     }
 
     /// Adds a connection.
-    pub(super) fn connect(&mut self, connection: ConnectionId, broker: i32) {
+    pub(crate) fn connect(&mut self, connection: ConnectionId, broker: i32) {
         self.brokers.insert(connection, broker);
     }
 
     /// Handles a frame that the client sends, with its length prefix.
-    pub(super) fn send(&mut self, connection: ConnectionId, frame: &Bytes) {
+    pub(crate) fn send(&mut self, connection: ConnectionId, frame: &Bytes) {
         let mut decoder = Decoder::new(frame.slice(4..));
         let Ok(head) = decode_request_head(&mut decoder) else { return };
         let version = head.api_version;
@@ -91,8 +91,14 @@ impl Witness {
     }
 
     /// Handles an event before the engine does.
-    pub(super) fn handle_event(&mut self, event: &Event) {
-        let Event::Received { connection, frame } = event else { return };
+    pub(crate) fn handle_event(&mut self, event: &Event) {
+        if let Event::Received { connection, frame } = event {
+            self.receive(connection, frame);
+        }
+    }
+
+    /// Handles a frame that the client has read, without its length prefix.
+    pub(crate) fn receive(&mut self, connection: &ConnectionId, frame: &Bytes) {
         let Some(correlation_id) = frame.first_chunk().map(|id| i32::from_be_bytes(*id)) else { return };
         let Some((version, asked)) = self.asked.remove(&(*connection, correlation_id)) else { return };
         let mut history = self.sim.history();

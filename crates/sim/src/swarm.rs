@@ -1,0 +1,322 @@
+//! [`Swarm`]: the features and settings that a seed turns on.
+//!
+//! Each seed has only some of the features (swarm testing, Groce et al. 2012), because one feature often hides the errors of another one.
+//! A choice depends only on the seed and on its name. So a new choice does not change the others, and each one can be turned off alone.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::chance::Chance;
+use crate::memory::Charged;
+
+/// The value of a feature that is on.
+const ON: &str = "on";
+
+/// Choices that do not depend on the seed.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Forced {
+    /// `None` turns a choice off. An empty value turns it on, and leaves the value to the seed.
+    values: BTreeMap<String, Option<String>>,
+    off_prefixes: Vec<String>,
+}
+
+impl Forced {
+    /// Turns these choices on. Each one is `NAME` or `NAME=VALUE`.
+    #[must_use]
+    pub fn with(choices: &[&str]) -> Self {
+        let mut forced = Self::default();
+        choices.iter().for_each(|choice| forced.turn_on(choice));
+        forced
+    }
+
+    /// Turns on `NAME` or `NAME=VALUE`.
+    pub fn turn_on(&mut self, choice: &str) {
+        let (name, value) = choice.split_once('=').unwrap_or((choice, ""));
+        self.values.insert(name.to_owned(), Some(value.to_owned()));
+    }
+
+    /// Turns off a choice. `PREFIX*` turns off all choices with this prefix, except for those that are turned on by name.
+    pub fn turn_off(&mut self, name: &str) {
+        match name.strip_suffix('*') {
+            Some(prefix) => self.off_prefixes.push(prefix.to_owned()),
+            None => drop(self.values.insert(name.to_owned(), None)),
+        }
+    }
+
+    fn is_on(&self, name: &str) -> Option<bool> {
+        let by_prefix = || self.off_prefixes.iter().any(|prefix| name.starts_with(prefix)).then_some(false);
+        self.values.get(name).map(Option::is_some).or_else(by_prefix)
+    }
+
+    fn value(&self, name: &str) -> Option<&str> {
+        self.values.get(name)?.as_deref().filter(|value| !value.is_empty())
+    }
+}
+
+/// The choices of a seed. Clones share the list of the choices that were made.
+#[derive(Clone)]
+pub struct Swarm {
+    seed: u64,
+    forced: Arc<Forced>,
+    choices: Arc<Mutex<BTreeMap<String, String>>>,
+}
+
+impl Swarm {
+    /// Creates the choices of a seed.
+    #[must_use]
+    pub fn new(seed: u64, forced: Forced) -> Self {
+        Self { seed, forced: Arc::new(forced), choices: Arc::default() }
+    }
+
+    /// Returns a generator that depends only on the seed and on `name`.
+    #[must_use]
+    pub fn chance(&self, name: &str) -> Chance {
+        let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+        Chance::new(name.bytes().fold(Chance::new(self.seed).number(), hash))
+    }
+
+    /// Whether a feature is on, as it is in `percent` % of the seeds.
+    #[must_use]
+    pub fn has(&self, name: &str, percent: u64) -> bool {
+        let is_on = self.forced.is_on(name).unwrap_or_else(|| self.chance(name).percent(percent));
+        if is_on {
+            self.note(name, ON);
+        }
+        is_on
+    }
+
+    /// Selects one of `items`. The first one should be the plainest: it is the result if the choice is turned off. The name of an item is
+    /// its `Debug` text, in any case and with or without hyphens.
+    ///
+    /// # Panics
+    /// `items` is empty, or the forced value is none of them.
+    pub fn pick<T: Copy + Debug>(&self, name: &str, items: &[T]) -> T {
+        let label = |item: &T| letters(&format!("{item:?}"));
+        let item = match (self.forced.is_on(name), self.forced.value(name)) {
+            (Some(false), _) => items[0],
+            (_, Some(value)) => match items.iter().find(|item| label(item) == letters(value)) {
+                Some(item) => *item,
+                None => panic!("{name} is one of {items:?}, not {value}"),
+            },
+            (_, None) => self.chance(name).pick(items),
+        };
+        if label(&item) != label(&items[0]) {
+            self.note(name, &label(&item));
+        }
+        item
+    }
+
+    /// Draws some settings of a table. The name of each choice is `OWNER/SETTING`.
+    #[must_use]
+    pub fn settings(&self, owner: &str, table: &[Setting]) -> Drawn {
+        // Some seeds keep nearly all defaults, as most users do.
+        let share = self.chance(owner).pick(&[25, 100, 100, 200]);
+        let mut drawn = Drawn::default();
+        for setting in table {
+            let name = format!("{owner}/{}", setting.name);
+            let mut chance = self.chance(&name);
+            let is_drawn = chance.below(10_000) < setting.percent * share || setting.percent >= 100;
+            if !self.forced.is_on(&name).unwrap_or(is_drawn) {
+                continue;
+            }
+            if let Some(value) =
+                self.forced.value(&name).map(str::to_owned).or_else(|| setting.draw(&mut chance))
+            {
+                self.note(&name, &value);
+                drawn.set(setting.name, value);
+            }
+        }
+        drawn
+    }
+
+    /// The choices that are on, with their values.
+    #[must_use]
+    pub fn choices(&self) -> BTreeMap<String, String> {
+        self.choices.lock().clone()
+    }
+
+    fn note(&self, name: &str, value: &str) {
+        let _uncharged = Charged::to_nobody();
+        self.choices.lock().insert(name.to_owned(), value.to_owned());
+    }
+}
+
+impl Debug for Swarm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.choices.lock().fmt(f)
+    }
+}
+
+fn letters(text: &str) -> String {
+    text.chars()
+        .filter(|letter| letter.is_alphanumeric() || *letter == '.')
+        .flat_map(char::to_lowercase)
+        .collect()
+}
+
+/// How a setting is drawn.
+#[derive(Debug, Clone, Copy)]
+pub struct Setting {
+    name: &'static str,
+    values: Values,
+    percent: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Values {
+    OneOf(&'static [&'static str]),
+    Range(i64, i64),
+    NotDrawn(&'static str),
+}
+
+impl Setting {
+    const PERCENT: u64 = 20;
+
+    /// A setting with one of these values.
+    #[must_use]
+    pub const fn one_of(name: &'static str, values: &'static [&'static str]) -> Self {
+        Self { name, values: Values::OneOf(values), percent: Self::PERCENT }
+    }
+
+    /// A number from `low` to `high`. Each end has a share of 10 %, and the other values are spread evenly over the magnitudes.
+    #[must_use]
+    pub const fn range(name: &'static str, low: i64, high: i64) -> Self {
+        Self { name, values: Values::Range(low, high), percent: Self::PERCENT }
+    }
+
+    /// A setting that is never drawn.
+    #[must_use]
+    pub const fn not_drawn(name: &'static str, reason: &'static str) -> Self {
+        Self { name, values: Values::NotDrawn(reason), percent: 0 }
+    }
+
+    /// Sets the usual share of the seeds in which the setting is drawn. The default is 20 %.
+    #[must_use]
+    pub const fn percent(self, percent: u64) -> Self {
+        Self { percent, ..self }
+    }
+
+    /// Kafka's name of the setting.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn draw(&self, chance: &mut Chance) -> Option<String> {
+        match self.values {
+            Values::OneOf(values) => Some(chance.pick(values).to_owned()),
+            Values::Range(low, high) => Some(spread(chance, low, high).to_string()),
+            Values::NotDrawn(_) => None,
+        }
+    }
+}
+
+/// Draws a number as [`Setting::range`] describes it.
+pub fn spread(chance: &mut Chance, low: i64, high: i64) -> i64 {
+    let bits = |number: i64| u64::from(i64::BITS - number.max(0).leading_zeros());
+    match chance.below(10) {
+        0 => low,
+        1 => high,
+        _ => {
+            let largest = (1_u64 << chance.range(bits(low), bits(high))) - 1;
+            let number = chance.range(largest.div_ceil(2), largest);
+            i64::try_from(number).unwrap_or(high).clamp(low, high)
+        }
+    }
+}
+
+/// The drawn settings of a client, a broker or a topic.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Drawn(BTreeMap<&'static str, String>);
+
+impl Drawn {
+    /// The value of a setting, if it is set.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// The value of a setting, if it is set to a number.
+    #[must_use]
+    pub fn number(&self, name: &str) -> Option<i64> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// Sets a value.
+    pub fn set(&mut self, name: &'static str, value: impl fmt::Display) {
+        self.0.insert(name, value.to_string());
+    }
+
+    /// Returns a setting to its default.
+    pub fn remove(&mut self, name: &str) {
+        self.0.remove(name);
+    }
+
+    /// Adds the settings of another table.
+    pub fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
+    /// The names and values.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.0.iter().map(|(name, value)| (*name, value.as_str()))
+    }
+}
+
+/// Checks that each of a product's settings is drawn or has a reason why not, and that `tables` name no other setting.
+///
+/// # Panics
+/// That is not the case.
+pub fn assert_complete<'a>(names: impl IntoIterator<Item = &'a str>, tables: &[&[Setting]]) {
+    let names: Vec<&str> = names.into_iter().collect();
+    let listed =
+        || tables.iter().copied().flatten().filter(|setting| !matches!(setting.values, Values::NotDrawn("")));
+    let missing: Vec<_> =
+        names.iter().filter(|name| listed().all(|setting| setting.name != **name)).collect();
+    assert!(missing.is_empty(), "the simulation must draw these settings, or say why not: {missing:?}");
+    let unknown: Vec<_> = listed().map(Setting::name).filter(|name| !names.contains(name)).collect();
+    assert!(unknown.is_empty(), "these settings do not exist: {unknown:?}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TABLE: &[Setting] =
+        &[Setting::range("linger.ms", 0, 5_000).percent(100), Setting::one_of("acks", &["0", "1"])];
+
+    #[test]
+    fn range_has_its_ends_and_all_magnitudes() {
+        let draw = |seed| {
+            Swarm::new(seed, Forced::default()).settings("producer", TABLE).number("linger.ms").unwrap()
+        };
+        let values: Vec<i64> = (0..300).map(draw).collect();
+        for range in [0..1, 1..10, 10..100, 100..1_000, 1_000..5_000, 5_000..5_001] {
+            assert!(values.iter().any(|value| range.contains(value)), "{range:?}");
+        }
+        assert!(values.iter().all(|value| (0..=5_000).contains(value)));
+    }
+
+    #[test]
+    fn listed_choices_give_the_same_world() {
+        let play = |swarm: &Swarm| {
+            (swarm.settings("producer", TABLE), swarm.has("a", 50), swarm.pick("b", &[1, 2, 3]))
+        };
+        for seed in 0..50 {
+            let (swarm, mut forced) = (Swarm::new(seed, Forced::default()), Forced::default());
+            let world = play(&swarm);
+            forced.turn_off("*");
+            swarm.choices().iter().for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
+            assert_eq!(play(&Swarm::new(seed + 1, forced)), world);
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "retries")]
+    fn setting_without_a_row_is_reported() {
+        assert_complete(["acks", "linger.ms", "retries"], &[TABLE]);
+    }
+}
