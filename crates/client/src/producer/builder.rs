@@ -111,6 +111,14 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
+    /// Turns off what Kafka's producer does not do, for tests that compare both. Call it after all settings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_inventions(mut self) -> Self {
+        self.settings.config.turn_off_inventions();
+        self
+    }
+
     /// Starts the producer. It connects later, so an unreachable cluster delays the first `send`, but not this call.
     ///
     /// # Errors

@@ -42,6 +42,7 @@ enum Route {
 #[derive(Debug)]
 pub(super) struct UnsentRequests {
     request_timeout: Duration,
+    hedges_requests: bool,
     pub(super) backoff: RetryBackoff,
     /// In the order of submission. The managers limit their number.
     requests: SortedMap<RequestToken, SubmittedRequest>,
@@ -58,6 +59,7 @@ impl UnsentRequests {
     pub(super) fn new(config: &ClientConfig, seed: u64) -> Self {
         Self {
             request_timeout: config.request_timeout,
+            hedges_requests: config.hedges_requests,
             backoff: RetryBackoff::new(config.retry_backoff, config.retry_backoff_max, seed),
             requests: SortedMap::new(),
             attempts: SortedMap::new(),
@@ -71,9 +73,10 @@ impl UnsentRequests {
         &mut self,
         token: RequestToken,
         target: Target,
-        request: UnsentRequest,
+        mut request: UnsentRequest,
         now: Instant,
     ) {
+        request.hedge_after = request.hedge_after.filter(|_| self.hedges_requests);
         let submitted = SubmittedRequest {
             token,
             target,

@@ -15,6 +15,11 @@ settings! {
     /// Settings that every client has: metadata, connections, timeouts.
     #[derive(PartialEq)]
     pub struct ClientConfig: Default;
+    fields {
+        /// Whether a request for any broker also goes to a second one if the first is slow. Only tests turn it off.
+        #[doc(hidden)]
+        pub hedges_requests: bool = true,
+    }
 
     /// The first brokers to connect to, as `host:port`.
     "bootstrap.servers" bootstrap: Vec<(String, u16)> = Vec::new(), BOOTSTRAP;

@@ -109,6 +109,11 @@ settings! {
         /// The settings that all clients have.
         pub client: ClientConfig,
     }
+    fields {
+        /// Whether batches leave a former leader, and records a partition without a usable one. Only tests turn it off.
+        #[doc(hidden)]
+        pub moves_records: bool = true,
+    }
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.
     "acks" acks: Acks = Acks::All, ACKS;
@@ -225,6 +230,16 @@ impl ProducerConfig {
             let needed = self.linger.saturating_add(self.client.request_timeout);
             self.delivery_timeout = self.delivery_timeout.max(needed);
         }
+    }
+
+    /// Turns off what Kafka's producer does not do: growing batches, suspicion, the second connection, hedging, and moved records.
+    #[doc(hidden)]
+    pub fn turn_off_inventions(&mut self) {
+        self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));
+        self.suspect_memory_percent = 100;
+        self.moves_records = false;
+        self.client.suspicion_floor = Duration::ZERO;
+        self.client.hedges_requests = false;
     }
 
     /// Checks settings that depend on each other, like Kafka's `ProducerConfig`.

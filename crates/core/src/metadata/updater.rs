@@ -38,6 +38,7 @@ struct UnderWay {
 #[derive(Debug)]
 pub struct MetadataUpdater {
     request_timeout: Duration,
+    hedge_after: Duration,
     rebootstrap: bool,
     rebootstrap_trigger: Duration,
     /// At most one request for all topics and one for some topics.
@@ -64,6 +65,7 @@ impl MetadataUpdater {
     pub fn new(config: &ClientConfig) -> Self {
         Self {
             request_timeout: config.request_timeout,
+            hedge_after: if config.hedges_requests { HEDGE_AFTER } else { Duration::MAX },
             rebootstrap: config.rebootstrap,
             rebootstrap_trigger: config.rebootstrap_trigger,
             under_way: Vec::new(),
@@ -110,7 +112,7 @@ impl MetadataUpdater {
         let trigger =
             self.due_since.filter(|_| self.rebootstrap).map(|since| since + self.rebootstrap_trigger);
         // A hedge that is due but found no broker waits for the next event.
-        let hedges = self.under_way.iter().map(|under_way| under_way.attempts.hedge_at(HEDGE_AFTER));
+        let hedges = self.under_way.iter().map(|under_way| under_way.attempts.hedge_at(self.hedge_after));
         let hedges = hedges.filter(|at| *at > self.polled_at);
         let hedge = hedges.min().unwrap_or(Instant::FAR_FUTURE);
         let at = due.min(trigger.unwrap_or(Instant::FAR_FUTURE)).min(self.ask_leaders_at).min(hedge);
@@ -177,9 +179,9 @@ impl MetadataUpdater {
 
     /// Sends a request to another broker too if the first one has not responded for [`HEDGE_AFTER`].
     fn hedge(&mut self, network: &mut NetworkClient, now: Instant) {
-        let Self { under_way, failed, request_timeout, .. } = self;
+        let Self { under_way, failed, request_timeout, hedge_after, .. } = self;
         for UnderWay { planned, attempts } in under_way {
-            if now < attempts.hedge_at(HEDGE_AFTER) {
+            if now < attempts.hedge_at(*hedge_after) {
                 continue;
             }
             // If no broker is available now, the next event triggers another attempt.

@@ -63,6 +63,8 @@ struct Settings {
     adaptive: bool,
     /// Whether batches in flight to a former leader may be sent to the new one.
     resends_to_new_leader: bool,
+    /// Whether records without a key leave a partition whose leader is missing or suspected.
+    moves_records: bool,
     availability_timeout: Duration,
 }
 
@@ -154,7 +156,8 @@ impl Sender {
                 compression_level: config.compression_level(),
                 in_order: client.max_in_flight == 1,
                 adaptive: config.partitioner_adaptive,
-                resends_to_new_leader: config.idempotence || config.take_back_duplicates,
+                resends_to_new_leader: config.moves_records && (config.idempotence || config.take_back_duplicates),
+                moves_records: config.moves_records,
                 availability_timeout: config.partitioner_availability_timeout,
             },
             accumulator,
