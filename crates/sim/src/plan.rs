@@ -1,5 +1,6 @@
 //! [`Plan`]: the cluster, the clients and the times of a run, determined by the seed.
 
+pub(crate) mod clients;
 mod groups;
 mod share_groups;
 mod transactions;

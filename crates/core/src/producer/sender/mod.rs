@@ -156,7 +156,8 @@ impl Sender {
                 compression_level: config.compression_level(),
                 in_order: client.max_in_flight == 1,
                 adaptive: config.partitioner_adaptive,
-                resends_to_new_leader: config.moves_records && (config.idempotence || config.take_back_duplicates),
+                resends_to_new_leader: config.moves_records
+                    && (config.idempotence || config.take_back_duplicates),
                 moves_records: config.moves_records,
                 availability_timeout: config.partitioner_availability_timeout,
             },

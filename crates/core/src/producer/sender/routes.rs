@@ -260,7 +260,9 @@ impl Sender {
             self.suspected_memory = SuspectedMemory { partitions: self.find_suspected(network), as_of };
             self.accumulator.pool().set_suspected(&self.suspected_memory.partitions);
         }
-        let Some(cluster) = self.routes.cluster.clone().filter(|_| self.settings.moves_records) else { return false };
+        let Some(cluster) = self.routes.cluster.clone().filter(|_| self.settings.moves_records) else {
+            return false;
+        };
         let mut rescued = false;
         for id in self.suspected_memory.partitions.keys() {
             let Some(partition) = self.partitions.expected(*id) else { continue };
