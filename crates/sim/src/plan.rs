@@ -1,6 +1,8 @@
 //! [`Plan`]: the cluster, the clients and the times of a run, determined by the seed.
 
 pub(crate) mod clients;
+pub(crate) mod consumer_settings;
+pub(crate) mod coordinator;
 mod groups;
 mod share_groups;
 mod transactions;
@@ -18,6 +20,7 @@ use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
 use crate::swarm::Swarm;
 
+pub use coordinator::{CoordinatorPlan, Protocols};
 pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
 pub use share_groups::{DELIVERY_LIMIT, SharePlan};
 pub use transactions::{OUTPUT, TransactionPlan};
