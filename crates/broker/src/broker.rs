@@ -259,6 +259,13 @@ impl Broker {
         self.listeners.iter().find(|listener| listener.name == name).map(|listener| listener.address)
     }
 
+    /// Connects to the first listener without a socket, for tests in virtual time. A writer waits while `buffer_bytes` are unread.
+    #[cfg(feature = "simulation")]
+    #[doc(hidden)]
+    pub fn connect_in_memory(&self, buffer_bytes: usize) -> tokio::io::DuplexStream {
+        self.sockets.connect_in_memory(0, buffer_bytes)
+    }
+
     /// The bootstrap server for clients: the advertised `host:port` of the first listener.
     pub fn bootstrap(&self) -> String {
         let endpoint = self.listeners.first().map(|listener| &listener.advertised);

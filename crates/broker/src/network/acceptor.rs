@@ -1,5 +1,6 @@
 //! [`SocketServer`]: the listeners of a broker. They decide whether and when it serves a new connection (KIP-402, KIP-612).
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +11,17 @@ use tokio::time::{Instant, sleep};
 
 use super::connection::serve;
 use super::connection_quotas::ConnectionQuotas;
+#[cfg(feature = "simulation")]
+use super::in_memory::{InMemoryConnector, InMemoryListener};
 use super::login::PendingLogins;
+use super::transport::Socket;
 use super::{
     ConnectionSession, ListenerContext, ListenerSecurity, PeerLog, RequestHandler, SharedListenerSecurity,
     stopped,
 };
 use crate::BrokerError;
 use crate::configs::{ListenerConfig, QuotaType, SharedConfigs, SocketConfig};
-use crate::faults::{FaultyListener, FaultyStream, Host};
+use crate::faults::{FaultyListener, Host};
 use crate::metrics::MetricsWriter;
 use crate::tasks::open_files::max_connections_of;
 use crate::tasks::{ClientMemory, Clock, TaskGate};
@@ -32,6 +36,8 @@ pub(crate) struct BoundListener {
     pub(crate) address: SocketAddr,
     is_for_clients: bool,
     socket: FaultyListener,
+    #[cfg(feature = "simulation")]
+    in_memory: InMemoryListener,
     pub(crate) security: SharedListenerSecurity,
 }
 
@@ -39,6 +45,21 @@ impl BoundListener {
     pub(crate) fn secured_by(self, security: ListenerSecurity) -> Self {
         self.security.store(Arc::new(security));
         self
+    }
+
+    /// Waits for a connection. Cancel safe.
+    async fn accept(&mut self) -> io::Result<(Box<dyn Socket>, SocketAddr)> {
+        let accepted = async {
+            let (stream, address) = self.socket.accept().await?;
+            // Send small responses at once, without Nagle's algorithm.
+            if let Err(error) = stream.set_nodelay(true) {
+                tracing::debug!(peer = %address, %error, "cannot set TCP_NODELAY");
+            }
+            Ok((Box::new(stream) as Box<dyn Socket>, address))
+        };
+        #[cfg(feature = "simulation")]
+        let accepted = self.in_memory.accept_or(accepted);
+        accepted.await
     }
 }
 
@@ -49,6 +70,9 @@ pub(crate) struct SocketServer {
     acceptors: Vec<AbortOnDrop>,
     /// By the name of the listener.
     connections: Vec<(String, Arc<ConnectionQuotas>)>,
+    /// In the order of the listeners.
+    #[cfg(feature = "simulation")]
+    in_memory: Vec<InMemoryConnector>,
 }
 
 impl SocketServer {
@@ -67,6 +91,8 @@ impl SocketServer {
             address,
             is_for_clients,
             socket,
+            #[cfg(feature = "simulation")]
+            in_memory: InMemoryListener::new(),
             security: Arc::default(),
         })
     }
@@ -110,7 +136,19 @@ impl SocketServer {
             connections.push((listener.config.name.clone(), Arc::clone(&shared.quotas)));
             AbortOnDrop(gate.spawn(accept(shared, listener)))
         };
-        Self { acceptors: listeners.into_iter().map(start).collect(), stop, connections }
+        Self {
+            #[cfg(feature = "simulation")]
+            in_memory: listeners.iter().map(|listener| listener.in_memory.connector.clone()).collect(),
+            acceptors: listeners.into_iter().map(start).collect(),
+            stop,
+            connections,
+        }
+    }
+
+    /// Connects to the listener with this index, without a socket. A writer waits while `buffer_bytes` are unread.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn connect_in_memory(&self, listener: usize, buffer_bytes: usize) -> tokio::io::DuplexStream {
+        self.in_memory[listener].connect(buffer_bytes)
     }
 
     pub(crate) fn write_metrics(&self, out: &mut MetricsWriter<'_>) {
@@ -153,7 +191,7 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
     let mut warned_at: Option<Instant> = None;
     loop {
         tokio::select! {
-            accepted = listener.socket.accept() => match accepted {
+            accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
                     let admitted = tokio::select! {
                         admitted = shared.admit(&name, address, listener.is_for_clients) => admitted,
@@ -189,14 +227,10 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
 fn spawn_connection(
     shared: &Arc<ListenerContext>,
     connections: &mut JoinSet<()>,
-    stream: FaultyStream,
+    stream: Box<dyn Socket>,
     session: ConnectionSession,
     pending_login: Option<OwnedSemaphorePermit>,
 ) {
-    // Send small responses at once, without Nagle's algorithm.
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(peer = %session.address, %error, "cannot set TCP_NODELAY");
-    }
     let shared = shared.clone();
     let gate = shared.gate.clone();
     shared.quotas.clone().add(session.address, |place| {

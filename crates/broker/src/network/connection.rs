@@ -15,9 +15,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::connection_quotas::ConnectionSlot;
 use super::login::{Login, response_and_failure, take_secret_frame};
-use super::transport::{ConnectionEnd, ReadHalf, Transport, WriteBatch, WriteHalf, read_until_closed};
+use super::transport::{
+    ConnectionEnd, ReadHalf, Socket, Transport, WriteBatch, WriteHalf, read_until_closed,
+};
 use super::{CloseReason, ConnectionSession, ListenerContext, Reply, ResponseFrame, stopped};
-use crate::faults::FaultyStream;
 use crate::principal::Principal;
 use crate::tasks::{BoxFuture, MemoryReservation};
 
@@ -33,7 +34,7 @@ const WRITE_BUFFERS: usize = 64;
 /// Handles a connection until the client closes it, an error occurs, or the broker stops.
 pub(super) async fn serve(
     shared: &Arc<ListenerContext>,
-    mut stream: FaultyStream,
+    mut stream: Box<dyn Socket>,
     stranger: ConnectionSession,
     slot: ConnectionSlot,
     pending_login: Option<OwnedSemaphorePermit>,
@@ -43,7 +44,7 @@ pub(super) async fn serve(
     let mut connection = Connection { shared, session: Arc::new(stranger), slot, memory };
     let must_linger = match tokio::select! {
         biased;
-        opened = Box::pin(connection.open(&mut stream)) => opened,
+        opened = Box::pin(connection.open(&mut *stream)) => opened,
         reason = shared.pending_logins.overdue() => Err(ConnectionEnd::Overdue(reason)),
         () = stopped(&mut stopping) => Err(ConnectionEnd::Gone),
     } {
@@ -58,7 +59,7 @@ pub(super) async fn serve(
         }
     };
     if must_linger {
-        read_until_closed(shared, &mut stream).await;
+        read_until_closed(shared, &mut *stream).await;
     }
 }
 
@@ -94,7 +95,7 @@ impl<'a> Connection<'a> {
     /// Runs the TLS handshake and the login, as far as the listener has them, and sets the principal.
     async fn open<'s>(
         &mut self,
-        stream: &'s mut FaultyStream,
+        stream: &'s mut dyn Socket,
     ) -> Result<OpenedConnection<'a, 's>, ConnectionEnd> {
         self.wait_while_muted().await?;
         let mut transport = Transport::accept(self.shared, stream).await?;

@@ -14,6 +14,8 @@ mod acceptor;
 mod client_quotas;
 mod connection;
 mod connection_quotas;
+#[cfg(feature = "simulation")]
+mod in_memory;
 mod inter_broker;
 mod listener_security;
 mod login;

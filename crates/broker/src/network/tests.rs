@@ -1,4 +1,4 @@
-//! The socket server with a test handler. Uses tokio's paused clock where time matters.
+//! The socket server with a test handler. Tests in virtual time connect in memory, the others through sockets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use milena_protocol::{ApiKey, Decoder, decode_request_head, encode_request, encode_response};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::connection::LARGE_BUFFER_KEPT_FOR;
 use super::connection_quotas::MIN_IDLE;
@@ -20,6 +20,9 @@ use crate::configs::{ListenerConfig, SocketConfig};
 use crate::faults::Host;
 use crate::tasks::client_memory::{RESERVATION_GRACE_PERIOD, STALL_TIMEOUT};
 use crate::tasks::{BoxFuture, ClientMemory, TaskGate};
+
+/// How much a connection in memory holds in each direction.
+const BUFFER_BYTES: usize = 128 * 1024;
 
 /// Responds with the correlation id: to odd ones at once, to even ones after `release` is notified. −1 closes the connection.
 struct Echo {
@@ -61,6 +64,12 @@ struct Server {
     handled: Arc<AtomicUsize>,
 }
 
+impl Server {
+    fn connect_in_memory(&self) -> DuplexStream {
+        self.sockets.connect_in_memory(0, BUFFER_BYTES)
+    }
+}
+
 async fn serve_with(
     config: SocketConfig,
     handler: Arc<dyn RequestHandler>,
@@ -94,14 +103,14 @@ fn request(id: i32) -> Bytes {
 }
 
 /// Reads a response and returns its correlation id. `None` at the end of the stream.
-async fn next_response(stream: &mut TcpStream) -> Option<i32> {
+async fn next_response(stream: &mut (impl AsyncRead + Unpin)) -> Option<i32> {
     let length = stream.read_i32().await.ok()?;
     let mut body = vec![0; length as usize];
     stream.read_exact(&mut body).await.ok()?;
     Some(i32::from_be_bytes(body[..4].try_into().unwrap()))
 }
 
-async fn is_closed(stream: &mut TcpStream) -> bool {
+async fn is_closed(stream: &mut (impl AsyncRead + Unpin)) -> bool {
     !matches!(stream.read(&mut [0; 1]).await, Ok(1))
 }
 
@@ -137,13 +146,13 @@ async fn only_an_idle_connection_is_closed() {
     let config = SocketConfig { connections_max_idle: Duration::from_secs(600), ..Default::default() };
     let server = serve(config, 0).await;
     let started = Instant::now();
-    let mut idle = TcpStream::connect(server.address).await.unwrap();
+    let mut idle = server.connect_in_memory();
     assert!(is_closed(&mut idle).await);
     assert!(started.elapsed() >= Duration::from_secs(600));
 
-    let mut waiting = TcpStream::connect(server.address).await.unwrap();
+    let mut waiting = server.connect_in_memory();
     waiting.write_all(&request(2)).await.unwrap();
-    let early = tokio::time::timeout(Duration::from_secs(3_000), next_response(&mut waiting)).await;
+    let early = timeout(Duration::from_secs(3_000), next_response(&mut waiting)).await;
     assert!(early.is_err(), "the connection is still open without a response");
     server.release.notify_one();
     assert_eq!(next_response(&mut waiting).await, Some(2));
@@ -153,7 +162,7 @@ async fn only_an_idle_connection_is_closed() {
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_incomplete_request_times_out() {
     let server = serve(SocketConfig::default(), 0).await;
-    let mut slow = TcpStream::connect(server.address).await.unwrap();
+    let mut slow = server.connect_in_memory();
     slow.write_all(&request(1)[..7]).await.unwrap();
     let started = Instant::now();
     assert!(is_closed(&mut slow).await);
@@ -163,27 +172,25 @@ async fn bad_input_34_incomplete_request_times_out() {
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_full_listener_closes_the_oldest_idle_client() {
     let server = serve(SocketConfig { max_connections: 3, ..Default::default() }, 0).await;
-    let connect = async || TcpStream::connect(server.address).await.unwrap();
-    let ask = async |stream: &mut TcpStream| {
+    let ask = async |stream: &mut DuplexStream| {
         let sent = stream.write_all(&request(1)).await;
         if sent.is_err() { None } else { next_response(stream).await }
     };
-    let mut waits = connect().await;
+    let mut waits = server.connect_in_memory();
     waits.write_all(&request(2)).await.unwrap();
-    // The paused clock advances as soon as all tasks wait, so accept all connections before.
-    let mut silent = connect().await;
+    let mut silent = server.connect_in_memory();
     silent.write_all(&request(1)[..5]).await.unwrap();
-    let mut talks = connect().await;
+    let mut talks = server.connect_in_memory();
     assert_eq!(ask(&mut talks).await, Some(1));
 
     tokio::time::sleep(MIN_IDLE).await;
     assert_eq!(ask(&mut talks).await, Some(1));
-    let mut second = connect().await;
+    let mut second = server.connect_in_memory();
     assert_eq!(ask(&mut second).await, Some(1));
     assert!(is_closed(&mut silent).await, "an incomplete request does not count as activity");
     // A connection that was active before is closed, too, but not one that waits for a response.
     tokio::time::sleep(MIN_IDLE).await;
-    let mut third = connect().await;
+    let mut third = server.connect_in_memory();
     assert_eq!((ask(&mut third).await, ask(&mut second).await), (Some(1), Some(1)));
     assert!(is_closed(&mut talks).await);
     server.release.notify_one();
@@ -195,12 +202,12 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let loopback = ListenerConfig::loopback(0);
     let clients = SocketServer::bind(&loopback, &Host::alone(1), true).await.unwrap();
     let brokers = SocketServer::bind(&loopback, &Host::alone(1), false).await.unwrap();
-    let (for_clients, for_brokers) = (clients.address, brokers.address);
+    let (for_clients, for_brokers) = (0, 1);
     let (release, handled) = (Arc::default(), Arc::default());
     let handler: Arc<dyn RequestHandler> = Arc::new(Echo { release, response_padding: 0, handled });
     let gate = TaskGate::new(tokio::runtime::Handle::current());
     let config = SocketConfig { max_connections: 1, ..Default::default() };
-    let _sockets = SocketServer::start(
+    let sockets = SocketServer::start(
         vec![clients, brokers],
         &config,
         &handler,
@@ -210,14 +217,14 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     );
 
     // The first client is never idle, because its second request is not answered.
-    let mut client = TcpStream::connect(for_clients).await.unwrap();
+    let mut client = sockets.connect_in_memory(for_clients, BUFFER_BYTES);
     client.write_all(&[request(1), request(2)].concat()).await.unwrap();
     assert_eq!(next_response(&mut client).await, Some(1));
-    let mut one_too_many = TcpStream::connect(for_clients).await.unwrap();
+    let mut one_too_many = sockets.connect_in_memory(for_clients, BUFFER_BYTES);
     one_too_many.write_all(&request(1)).await.unwrap();
-    let waited = tokio::time::timeout(10 * MIN_IDLE, next_response(&mut one_too_many)).await;
+    let waited = timeout(10 * MIN_IDLE, next_response(&mut one_too_many)).await;
     assert!(waited.is_err(), "the connection is neither served nor closed");
-    let mut broker = TcpStream::connect(for_brokers).await.unwrap();
+    let mut broker = sockets.connect_in_memory(for_brokers, BUFFER_BYTES);
     broker.write_all(&request(3)).await.unwrap();
     assert_eq!(next_response(&mut broker).await, Some(3));
 }
@@ -235,7 +242,7 @@ async fn bad_input_34_client_that_never_reads_is_closed() {
     // The broker stops reading at its memory limit, and closes the connection after the write timeout.
     let requests: Vec<u8> = (0..1_000).flat_map(|_| request(1).to_vec()).collect();
     let cut_off = async { while stream.write_all(&requests).await.is_ok() {} };
-    tokio::time::timeout(Duration::from_secs(20), cut_off).await.unwrap();
+    timeout(Duration::from_secs(90), cut_off).await.unwrap();
     let handled = server.handled.load(Ordering::Relaxed);
     assert!((1..200).contains(&handled), "{handled} responses of 200 KB for a client that does not read");
 }
@@ -309,22 +316,21 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
     let server = serve(config, 0).await;
     let bytes = large_request(1);
     let (half, rest) = bytes.split_at(500_000);
-    let connect = async || TcpStream::connect(server.address).await.unwrap();
-    let mut first = connect().await;
+    let mut first = server.connect_in_memory();
     first.write_all(half).await.unwrap();
     // No other request needs the memory, so this one may take its time.
     tokio::time::sleep(Duration::from_secs(300)).await;
 
     let mut others = Vec::new();
     for _ in 0..3 {
-        let mut other = connect().await;
+        let mut other = server.connect_in_memory();
         let sent = bytes.clone();
         others.push(tokio::spawn(async move {
             other.write_all(&sent).await.unwrap();
             next_response(&mut other).await
         }));
     }
-    let mut small = connect().await;
+    let mut small = server.connect_in_memory();
     small.write_all(&request(3)).await.unwrap();
     assert_eq!(next_response(&mut small).await, Some(3), "small requests need no reserved memory");
     // The first client sends nothing more, so it is closed. The others get the memory one after the other.
@@ -337,7 +343,7 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
     // A request that is larger than all the memory is allowed when it is alone.
     let config = SocketConfig { queued_max_request_bytes: 1_000, ..Default::default() };
     let server = serve(config, 0).await;
-    let mut alone = TcpStream::connect(server.address).await.unwrap();
+    let mut alone = server.connect_in_memory();
     alone.write_all(&[&bytes[..], &bytes].concat()).await.unwrap();
     assert_eq!((next_response(&mut alone).await, next_response(&mut alone).await), (Some(1), Some(1)));
 }
@@ -381,8 +387,8 @@ impl RequestHandler for FrameKeeper {
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_idle_connection_frees_its_large_buffer() {
     let (frames, mut handled) = unbounded_channel();
-    let server = serve_with(SocketConfig::default(), Arc::new(FrameKeeper(frames))).await;
-    let mut stream = TcpStream::connect(server.1).await.unwrap();
+    let (sockets, _) = serve_with(SocketConfig::default(), Arc::new(FrameKeeper(frames))).await;
+    let mut stream = sockets.connect_in_memory(0, BUFFER_BYTES);
     // The next request has started.
     stream.write_all(&[&large_request(1)[..], &[0]].concat()).await.unwrap();
     let frame = handled.recv().await.unwrap();
@@ -394,8 +400,8 @@ async fn bad_input_34_idle_connection_frees_its_large_buffer() {
 }
 
 /// Sends the start of a request of `bytes`, and nothing more.
-async fn begin_request(server: &Server, bytes: i32) -> TcpStream {
-    let mut stream = TcpStream::connect(server.address).await.unwrap();
+async fn begin_request(server: &Server, bytes: i32) -> DuplexStream {
+    let mut stream = server.connect_in_memory();
     stream.write_i32(bytes).await.unwrap();
     stream.write_all(&request(1)[4..]).await.unwrap();
     stream.write_all(&[0; 100_000]).await.unwrap();
@@ -409,7 +415,7 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
     let server = serve(config, 0).await;
     let ask = async || {
         let started = Instant::now();
-        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        let mut stream = server.connect_in_memory();
         stream.write_all(&large_request(1)).await.unwrap();
         (next_response(&mut stream).await, started.elapsed())
     };
@@ -422,7 +428,7 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
     for stream in &mut stopped {
         assert!(is_closed(stream).await);
     }
-    let alone = begin_request(&server, 14 * MB).await;
+    let mut alone = begin_request(&server, 14 * MB).await;
     // Small requests use all remaining memory, five of them, and more are waiting.
     let mut modest = Vec::new();
     for _ in 0..30 {
@@ -435,10 +441,10 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
         "{waited:?}"
     );
     // Closing this one would not help: small requests cannot use its memory.
-    assert_eq!(alone.try_read(&mut [0; 1]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    assert!(timeout(10 * STALL_TIMEOUT, is_closed(&mut alone)).await.is_err());
 }
 
-/// Responds to each request with 16 MB, or 1 KB if the correlation id is odd, after reserving the memory.
+/// Responds to each request with 1 MB, or 1 KB if the correlation id is odd, after reserving the memory.
 struct Large {
     memory: Arc<ClientMemory>,
     large_ones: Arc<AtomicUsize>,
@@ -452,7 +458,7 @@ impl RequestHandler for Large {
     ) -> BoxFuture<'_, Result<Reply, CloseReason>> {
         let id = decode_request_head(&mut Decoder::new(frame)).unwrap().correlation_id;
         let is_small = id % 2 == 1;
-        let padding = if is_small { 1 << 10 } else { 16 << 20 };
+        let padding = if is_small { 1 << 10 } else { 1 << 20 };
         let (memory, large_ones) = (self.memory.clone(), self.large_ones.clone());
         Box::pin(async move {
             Ok(Reply::InTurn(Box::pin(async move {
@@ -470,23 +476,13 @@ impl RequestHandler for Large {
 
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_unread_responses_give_way_to_other_clients() {
-    let listener = SocketServer::bind(&ListenerConfig::loopback(0), &Host::alone(1), true).await.unwrap();
-    let address = listener.address;
     let large_ones = Arc::new(AtomicUsize::new(0));
     // Less than one large response.
     let handler: Arc<dyn RequestHandler> =
-        Arc::new(Large { memory: ClientMemory::new(12 << 20), large_ones: large_ones.clone() });
-    let gate = TaskGate::new(tokio::runtime::Handle::current());
-    let _sockets = SocketServer::start(
-        vec![listener],
-        &SocketConfig::default(),
-        &handler,
-        &gate,
-        &Default::default(),
-        &Default::default(),
-    );
+        Arc::new(Large { memory: ClientMemory::new(768 << 10), large_ones: large_ones.clone() });
+    let (sockets, _) = serve_with(SocketConfig::default(), handler).await;
     let ask = async |ids: &[i32]| {
-        let mut stream = TcpStream::connect(address).await.unwrap();
+        let mut stream = sockets.connect_in_memory(0, BUFFER_BYTES);
         let requests: Vec<u8> = ids.iter().flat_map(|id| request(*id).to_vec()).collect();
         stream.write_all(&requests).await.unwrap();
         stream

@@ -19,6 +19,21 @@ const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) type ReadHalf<'a> = &'a mut (dyn AsyncRead + Send + Unpin);
 pub(super) type WriteHalf<'a> = &'a mut (dyn AsyncWrite + Send + Unpin);
+pub(super) type Halves<'a> =
+    (Box<dyn AsyncRead + Send + Unpin + 'a>, Box<dyn AsyncWrite + Send + Unpin + 'a>);
+
+/// The stream of an accepted connection, below TLS.
+pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {
+    /// Splits the stream for reading and writing. `None` only while it is being dropped.
+    fn halves(&mut self) -> Option<Halves<'_>>;
+}
+
+impl Socket for FaultyStream {
+    fn halves(&mut self) -> Option<Halves<'_>> {
+        let (read, write) = self.split()?;
+        Some((Box::new(read), Box::new(write)))
+    }
+}
 
 /// Why a connection ends early.
 pub(super) enum ConnectionEnd {
@@ -59,12 +74,12 @@ impl<'a> Transport<'a> {
     /// Runs the TLS handshake, if the listener has TLS.
     pub(super) async fn accept(
         shared: &ListenerContext,
-        stream: &'a mut FaultyStream,
+        stream: &'a mut dyn Socket,
     ) -> Result<Self, ConnectionEnd> {
         let security = shared.security.load_full();
         let Some(tls) = &security.tls else {
-            let (read, write) = stream.split().ok_or(ConnectionEnd::Gone)?;
-            return Ok(Self { read: Box::new(read), write: Box::new(write), user: None });
+            let (read, write) = stream.halves().ok_or(ConnectionEnd::Gone)?;
+            return Ok(Self { read, write, user: None });
         };
         let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
         let user = match security.sasl {
@@ -88,7 +103,7 @@ impl<'a> Transport<'a> {
 /// Closes a connection after an error, when the client may have sent more requests. The operating system resets a socket that is closed
 /// with unread data, and the client could lose responses. So the broker reads on until the client closes its side, for at most
 /// [`LINGER`].
-pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut FaultyStream) {
+pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut dyn Socket) {
     let mut stopping = shared.stopping.clone();
     let mut discarded = vec![0; 16 * 1024];
     let closed = async {

@@ -11,7 +11,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, ErrorCode, encode_request};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{Client, batch, config_on, fetch_request, start};
+use crate::support::{Client, batch, config_on, fetch_request, start, without_threads};
 
 async fn broker() -> (tempfile::TempDir, Broker) {
     let dir = tempfile::tempdir().unwrap();
@@ -147,11 +147,12 @@ async fn bad_input_33_request_max_bytes_limits_the_frame_size() {
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
     const BATCH: usize = 100_000;
+    let _one_thread = without_threads();
     let dir = tempfile::tempdir().unwrap();
     let mut config = config_on(dir.path(), 0);
     config.fetch_memory = 4 * BATCH;
     let broker = Broker::start(config).await.unwrap();
-    let mut client = Client::to(&broker).await;
+    let mut client = Client::in_memory(&broker);
     client.create_topic("t", 1, &[]).await;
     let value = "x".repeat(BATCH);
     for _ in 0..20 {
@@ -166,13 +167,14 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
     let topics = ["t", "t", "large", "t", "large"];
     let mut silent = Vec::new();
     for topic in topics {
-        let mut one = Client::to(&broker).await;
-        // More responses than the socket buffers can hold.
-        for _ in 0..100 {
+        let mut one = Client::in_memory(&broker);
+        for _ in 0..3 {
             one.send(12, &fetch_request(topic, 0, 0, 0)).await;
         }
         silent.push(one);
     }
+    // No response fits into its connection. So each of these clients now has fetch memory, or waits for it.
+    sleep(Duration::from_millis(100)).await;
     // Small fetches and all produce requests are not affected.
     let started = Instant::now();
     client.create_topic("small", 1, &[]).await;
@@ -183,11 +185,7 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
     assert_eq!(client.read_all("t", 0, 0).await.len(), 20);
     assert_eq!(client.fetch("large", 0, 0).await.records.unwrap().len(), large.len());
     for mut one in silent {
-        let mut responses = 0;
-        while one.receive_frame().await.is_some() {
-            responses += 1;
-        }
-        assert!(responses < 100, "the connection was not closed");
+        one.expect_closed().await;
     }
     assert_eq!(client.fetch("t", 0, 0).await.records.unwrap().len(), healthy);
 }
@@ -195,13 +193,14 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_incomplete_requests_share_request_memory() {
     const MB: usize = 1 << 20;
+    let _one_thread = without_threads();
     let dir = tempfile::tempdir().unwrap();
     let mut config = BrokerConfig::new(dir.path());
     config.socket.queued_max_request_bytes = 4 * MB;
     let broker = Broker::start(config).await.unwrap();
-    let mut client = Client::to(&broker).await;
+    let mut client = Client::in_memory(&broker);
     client.create_topic("t", 1, &[]).await;
-    let mut half = Client::to(&broker).await;
+    let mut half = Client::in_memory(&broker);
     half.send_raw(&framed(&vec![0; 3 * MB])[..100_000]).await;
     sleep(Duration::from_secs(10)).await;
     let started = Instant::now();
@@ -213,11 +212,12 @@ async fn bad_input_34_incomplete_requests_share_request_memory() {
 #[tokio::test(start_paused = true)]
 async fn bad_input_34_waiting_fetch_holds_no_fetch_memory() {
     const BATCH: usize = 100_000;
+    let _one_thread = without_threads();
     let dir = tempfile::tempdir().unwrap();
     let mut config = config_on(dir.path(), 0);
     config.fetch_memory = 4 * BATCH;
     let broker = Broker::start(config).await.unwrap();
-    let mut client = Client::to(&broker).await;
+    let mut client = Client::in_memory(&broker);
     client.create_topic("t", 1, &[]).await;
     let value = "x".repeat(BATCH);
     for _ in 0..2 {
@@ -226,7 +226,7 @@ async fn bad_input_34_waiting_fetch_holds_no_fetch_memory() {
     let whole = client.fetch("t", 0, 0).await.records.unwrap().len();
     let mut waiting = Vec::new();
     for _ in 0..10 {
-        let mut one = Client::to(&broker).await;
+        let mut one = Client::in_memory(&broker);
         let mut request = fetch_request("t", 0, 0, 60_000);
         request.min_bytes = 10_000_000;
         one.send(12, &request).await;

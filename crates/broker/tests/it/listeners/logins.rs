@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 use milena_broker::Broker;
 use milena_protocol::messages::*;
 use milena_protocol::{ApiKey, ErrorCode};
+use tokio::time::sleep;
 
 use super::{ADA, FAILED, config, handshake, start, token};
-use crate::support::Client;
+use crate::support::{Client, without_threads};
 
 #[tokio::test]
 async fn security_34_each_listener_has_its_settings_and_endpoints() {
@@ -165,24 +166,20 @@ async fn security_37_full_listener_closes_pending_logins_first() {
     assert_eq!(user.metadata(&[]).await.brokers.len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn security_40_connection_logs_in_again_or_is_closed() {
+    let _one_thread = without_threads();
     let broker = start(&[ADA, ("connections.max.reauth.ms", "3600000")]).await.unwrap();
-    let mut client = Client::to(&broker).await;
-    let pass_minutes = async |minutes| {
-        tokio::time::pause();
-        tokio::time::advance(Duration::from_mins(minutes)).await;
-        tokio::time::resume();
-    };
+    let mut client = Client::in_memory(&broker);
     for _ in 0..2 {
         assert_eq!(client.begin_login("PLAIN", "\0ada\0right").await.session_lifetime_ms, 3_600_000);
         // Advance the time in steps that are shorter than connections.max.idle.ms.
         for _ in 0..7 {
-            pass_minutes(8).await;
+            sleep(Duration::from_mins(8)).await;
             client.metadata(&[]).await;
         }
     }
-    pass_minutes(4).await;
+    sleep(Duration::from_mins(4) + Duration::from_secs(1)).await;
     client.send(12, &MetadataRequest::default()).await;
     client.expect_closed().await;
 }

@@ -1,11 +1,14 @@
 //! A small client that sends exactly the requests of a test, and helpers to start a broker.
 #![allow(dead_code, unreachable_pub, missing_docs, clippy::unwrap_used)]
 
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
+use milena_broker::simulation::{BoxFuture, Entered, Stream, World, enter};
 use milena_broker::{Broker, BrokerConfig, ListenerConfig};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
@@ -19,7 +22,7 @@ use milena_protocol::records::{BatchBuilder, RecordBatches, Seal};
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, FrameReader, Message, Request, decode_response_header, encode_request,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 
 /// A timeout for operations that complete quickly, so that a failed test does not hang.
@@ -48,9 +51,33 @@ pub fn config_on(dir: &Path, port: u16) -> BrokerConfig {
     config
 }
 
+/// Runs the brokers' blocking work on this thread, until the result is dropped. For tests in virtual time.
+pub fn without_threads() -> Entered {
+    struct OneThread;
+
+    impl World for OneThread {
+        fn connect(&self, _: i32, _: &str, _: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+            Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
+        }
+
+        fn wall_clock_ms(&self, _: i32) -> i64 {
+            now_ms()
+        }
+
+        fn blocking_delay(&self, _: i32) -> Duration {
+            Duration::ZERO
+        }
+
+        fn random(&self, _: i32) -> u64 {
+            rand::random()
+        }
+    }
+    enter(Rc::new(OneThread))
+}
+
 /// A connection.
-pub struct Client {
-    pub stream: TcpStream,
+pub struct Client<S = TcpStream> {
+    pub stream: S,
     received: BytesMut,
     next_correlation_id: i32,
 }
@@ -65,7 +92,20 @@ impl Client {
     pub async fn to(broker: &Broker) -> Self {
         Self::connect(broker.address()).await
     }
+}
 
+impl Client<DuplexStream> {
+    /// Connects without a socket, for tests in virtual time. A writer waits while 64 KiB are unread.
+    pub fn in_memory(broker: &Broker) -> Self {
+        Self {
+            stream: broker.connect_in_memory(64 * 1024),
+            received: BytesMut::new(),
+            next_correlation_id: 0,
+        }
+    }
+}
+
+impl<S: Stream> Client<S> {
     /// Sends a request. Returns its correlation id without waiting for the response.
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> i32 {
         let id = self.next_correlation_id;
@@ -81,16 +121,14 @@ impl Client {
 
     /// Receives a frame. Returns `None` if the broker has closed the connection.
     pub async fn receive_frame(&mut self) -> Option<Bytes> {
-        let (frames, started_at) = (FrameReader::new(100 * 1024 * 1024), Instant::now());
+        let frames = FrameReader::new(100 * 1024 * 1024);
         loop {
             if let Some(frame) = frames.next_frame(&mut self.received).unwrap() {
                 return Some(frame);
             }
-            match tokio::time::timeout(SOON, self.stream.read_buf(&mut self.received)).await {
-                Ok(Ok(0) | Err(_)) => return None,
-                Ok(Ok(_)) => {}
-                // In virtual time, the timeout ends at once while the kernel waits in real time, as after a full receive window.
-                Err(_) => assert!(started_at.elapsed() < SOON, "no response"),
+            let read = tokio::time::timeout(SOON, self.stream.read_buf(&mut self.received)).await;
+            if matches!(read.expect("no response"), Ok(0) | Err(_)) {
+                return None;
             }
         }
     }
