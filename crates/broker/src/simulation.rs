@@ -22,6 +22,7 @@ pub use crate::control_plane::controller::{ControllerError, CreateTopic};
 use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistryStore, RegistryView};
 use crate::faults::BrokerFaults;
 use crate::kafka_apis::KafkaApis;
+pub use crate::kafka_apis::error_response;
 // For the benchmark of the cache.
 pub use crate::metadata_cache::{
     BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,

@@ -205,6 +205,19 @@ fn row_of(api: ApiKey) -> Option<&'static ApiRow> {
     APIS.iter().find(|row| row.api == api)
 }
 
+/// The response with this error to a request without its length prefix. `None` if the request is invalid, or expects no response.
+#[cfg(feature = "simulation")]
+pub fn error_response(
+    request: bytes::Bytes,
+    code: milena_protocol::ErrorCode,
+) -> Option<milena_protocol::Frame> {
+    let mut body = milena_protocol::Decoder::new(request);
+    let head = milena_protocol::decode_request_head(&mut body).ok()?;
+    let call =
+        crate::faults::InterceptedCall { version: head.api_version, correlation_id: head.correlation_id };
+    (row_of(head.api()?)?.error_response)(&mut body, call, code).ok()?
+}
+
 /// Whether this broker supports an API, in any version.
 pub(crate) fn is_served(api: ApiKey) -> bool {
     row_of(api).is_some()
