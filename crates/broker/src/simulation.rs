@@ -1,22 +1,25 @@
-//! [`SimulatedBroker`]: a broker without sockets. The simulation passes requests to it and controls its membership; everything else is the
+//! [`SimulatedBroker`]: a broker without sockets. The simulation passes connections to it and controls its membership; everything else is the
 //! production code. Not part of the stable API.
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use milena_protocol::{Frame, Uuid};
+use milena_settings::Settings as _;
+use milena_storage::LogConfig;
 use milena_storage::fs::SharedFileSystem;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
 
-use crate::cluster_state::ClusterState;
-pub use crate::cluster_state::TopicState;
+pub use crate::cluster_state::{ClusterState, TopicState};
 use crate::control_plane::controller::TopicSelector;
 pub use crate::control_plane::controller::{ControllerError, CreateTopic};
 use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistryStore, RegistryView};
@@ -27,21 +30,36 @@ pub use crate::kafka_apis::error_response;
 pub use crate::metadata_cache::{
     BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,
 };
-use crate::network::{BrokerConnector, ConnectionSession, Reply, RequestHandler};
+use crate::network::{BrokerConnector, CloseReason, ClientQuotaManager, ConnectionSession, Reply, RequestHandler, SimulatedListener};
 use crate::node::{
     Background, BrokerContext, DataDir, HeartbeatOutcome, RegistryOwner, RegistrySession, create_context,
     start_controlled_shutdown,
 };
-use crate::replica_manager::replica::Role;
+use crate::replica_manager::ReplicaManager;
 use crate::tasks::TaskGate;
 use crate::tasks::world::CurrentBroker;
-pub use crate::tasks::world::{Entered, World, enter};
+pub use crate::tasks::world::{Entered, ReplicaView, World, enter};
 pub use crate::tasks::{BoxFuture, Stream};
 use crate::{BrokerConfig, BrokerError};
 
+/// How long a controlled shutdown waits for the responses to requests that were already read.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The names of a broker's own settings. Then those of a log, each with the name of its default in the broker.
+#[must_use]
+pub fn setting_names() -> (Vec<&'static str>, Vec<(&'static str, &'static str)>) {
+    let of_logs = LogConfig::rows().into_iter().map(|row| (row.name, row.broker_name));
+    (BrokerConfig::rows().into_iter().map(|row| row.name).collect(), of_logs.collect())
+}
+
 /// The registry that all brokers of a simulation share.
-#[derive(Debug, Clone)]
-pub struct SimulatedRegistry(Arc<ClusterRegistry>);
+#[derive(Debug)]
+pub struct SimulatedRegistry {
+    current: ArcSwap<ClusterRegistry>,
+    fs: SharedFileSystem,
+    dir: PathBuf,
+    session_timeout: Duration,
+}
 
 impl SimulatedRegistry {
     /// Creates the registry of a new cluster, with its file in `dir`.
@@ -49,66 +67,53 @@ impl SimulatedRegistry {
     /// # Errors
     /// An error of the disk.
     pub fn open(fs: &SharedFileSystem, dir: &Path, session_timeout: Duration) -> Result<Self, BrokerError> {
-        let store = RegistryStore::new(fs.clone(), dir, "cluster.json");
-        ClusterRegistry::open(store, RegistryConfig { session_timeout })
-            .map(|registry| Self(Arc::new(registry)))
+        let store = RegistryStore::new(Arc::clone(fs), dir, "cluster.json");
+        let registry = ClusterRegistry::open(store, RegistryConfig { session_timeout })?;
+        Ok(Self { current: ArcSwap::from_pointee(registry), fs: Arc::clone(fs), dir: dir.to_owned(), session_timeout })
+    }
+
+    /// Starts again from the files, or with `is_wiped` as a new cluster. No broker may be running. Ends the channels of [`watch`](Self::watch).
+    ///
+    /// # Errors
+    /// An error of the disk.
+    pub fn restart(&self, is_wiped: bool) -> Result<(), BrokerError> {
+        if is_wiped {
+            self.fs.remove_dir_all(&self.dir).map_err(|error| BrokerError::Log(error.to_string()))?;
+        }
+        self.current.store(Self::open(&self.fs, &self.dir, self.session_timeout)?.current.into_inner());
+        Ok(())
     }
 
     /// The live brokers and the controller.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<RegistryView> {
-        self.0.watch()
+        self.current.load().watch()
     }
 
     /// The cluster state as last saved by a controller.
     #[must_use]
     pub fn cluster_state(&self) -> Arc<ClusterState> {
-        self.0.cluster_state()
+        self.current.load().cluster_state()
+    }
+
+    /// The settings that a topic has now on a broker.
+    #[must_use]
+    pub fn log_config(&self, broker: &BrokerConfig, topic: &str) -> LogConfig {
+        self.current.load().configs().load().log_config(&broker.log, broker.node_id, topic)
     }
 
     /// The interval of heartbeats.
     #[must_use]
     pub fn heartbeat_interval(&self) -> Duration {
-        self.0.heartbeat_interval()
+        self.current.load().heartbeat_interval()
     }
-}
-
-/// The state of a replica, for the checks of the simulation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicaView {
-    /// The topic's name.
-    pub topic: String,
-    /// The topic's id.
-    pub topic_id: Uuid,
-    /// The partition's number.
-    pub partition: i32,
-    /// Whether this broker is the leader.
-    pub leads: bool,
-    /// The leader that this broker knows.
-    pub leader: i32,
-    /// The leader epoch that this broker knows.
-    pub leader_epoch: i32,
-    /// The high watermark.
-    pub high_watermark: i64,
-    /// The log start offset.
-    pub log_start_offset: i64,
-    /// The log end offset.
-    pub log_end_offset: i64,
-}
-
-/// A response, or a future for it. The futures of one connection must be awaited in order.
-pub enum SimulatedReply {
-    /// The response; `None` if the client expects none.
-    Now(Option<Frame>),
-    /// The response comes later. An error closes the connection.
-    Later(BoxFuture<'static, Result<Option<Frame>, String>>),
 }
 
 /// A broker. Dropping it kills it, as soon as all tasks that were spawned on it have ended.
 pub struct SimulatedBroker {
     background: Background,
     session: RegistrySession,
-    apis: Arc<KafkaApis>,
+    entry: RequestEntry,
 }
 
 impl std::fmt::Debug for SimulatedBroker {
@@ -127,6 +132,7 @@ impl SimulatedBroker {
     /// [`BrokerError::DataDirInUse`] while a task of the killed broker is still running, or an error of the disk.
     pub fn start(config: BrokerConfig, registry: &SimulatedRegistry) -> Result<Self, BrokerError> {
         let _running = CurrentBroker::new(config.node_id);
+        config.validate()?;
         let gate = TaskGate::new(Handle::current()).for_simulated_broker(config.node_id);
         let faults = BrokerFaults::none(config.node_id);
         let data_dir = DataDir::lock(&config.files(), &config.data_dir)?;
@@ -140,15 +146,20 @@ impl SimulatedBroker {
             config,
             data_dir,
             info.clone(),
-            &RegistryOwner::Shared(registry.0.clone()),
+            &RegistryOwner::Shared(registry.current.load_full()),
             gate,
             faults,
             connector,
         )?;
         let broker = Arc::new(broker);
         let apis = Arc::new(KafkaApis::new(broker.clone()));
+        let listen = |listener: &crate::ListenerConfig| {
+            let purpose = (&*listener.name, broker.config.is_for_clients(&listener.name));
+            SimulatedListener::new(purpose, &broker.config.socket, &broker.configs, &broker.gate)
+        };
+        let entry = RequestEntry { apis, listeners: broker.config.listeners.iter().map(listen).collect() };
         let background = Background::start(&broker);
-        Ok(Self { background, session: RegistrySession { broker, info }, apis })
+        Ok(Self { background, session: RegistrySession { broker, info }, entry })
     }
 
     /// Spawns a task that stops while the broker is paused.
@@ -175,7 +186,13 @@ impl SimulatedBroker {
     /// Returns the handler for this broker's requests. Poll it from a task of the broker.
     #[must_use]
     pub fn handler(&self) -> RequestEntry {
-        RequestEntry { apis: self.apis.clone() }
+        self.entry.clone()
+    }
+
+    /// Returns a handle that runs retention and compaction. It does not keep the broker alive.
+    #[must_use]
+    pub fn maintenance(&self) -> LogMaintenance {
+        LogMaintenance(Arc::downgrade(&self.session.broker.replica_manager))
     }
 
     /// Returns the membership of this broker. Use it from a task of the broker.
@@ -228,10 +245,19 @@ impl SimulatedBroker {
 
     /// Moves the leaderships to other brokers and leaves the cluster. Drop the broker afterwards.
     pub fn leave(&self) -> impl Future<Output = ()> + Send + use<> {
-        let broker = self.session.broker.clone();
+        let (broker, listeners) = (Arc::clone(&self.session.broker), Arc::clone(&self.entry.listeners));
         async move {
             start_controlled_shutdown(&broker).await;
             broker.replica_manager.complete_waiting_requests();
+            broker.groups.runtime().stop();
+            broker.transactions.runtime().stop();
+            let drained = async {
+                while listeners.iter().filter(|listener| !listener.stop()).count() > 0 {
+                    sleep(Duration::from_millis(10)).await;
+                }
+            };
+            let _in_time = timeout(DRAIN_TIMEOUT, drained).await;
+            broker.share_coordinator.stop();
             // Ignore the error: the session may have timed out.
             let _left =
                 broker.registry.unregister(broker.config.node_id, broker.control_requests.broker_epoch());
@@ -245,21 +271,7 @@ impl SimulatedBroker {
     #[must_use]
     pub fn replicas(&self) -> Vec<ReplicaView> {
         let partitions = self.session.broker.replica_manager.partitions();
-        let view = |partition: &Arc<crate::replica_manager::Partition>| {
-            let (leader, leader_epoch) = partition.leader();
-            ReplicaView {
-                topic: partition.name().topic.clone(),
-                topic_id: partition.topic_id(),
-                partition: partition.name().partition,
-                leads: matches!(partition.check_replica(-1), Ok(Role::Leader)),
-                leader,
-                leader_epoch,
-                high_watermark: partition.high_watermark(),
-                log_start_offset: partition.reader().log_start_offset(),
-                log_end_offset: partition.reader().log_end_offset(),
-            }
-        };
-        let mut views: Vec<_> = partitions.iter().map(view).collect();
+        let mut views: Vec<_> = partitions.iter().map(|partition| partition.replica_view()).collect();
         views.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         views
     }
@@ -307,17 +319,12 @@ impl SimulatedBroker {
         poisoned.collect()
     }
 
-    /// Wraps a task that other code spawns, so that it stops while the broker is paused.
-    pub fn guard(&self, task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
-        Box::pin(self.session.broker.gate.guard(Box::pin(task)))
-    }
-
     /// Ends the broker's own tasks. The caller must abort the tasks that it has spawned.
     #[must_use]
     pub fn kill(self) -> KilledBroker {
-        let Self { background, session, apis } = self;
+        let Self { background, session, entry } = self;
         let remains = KilledBroker(Arc::downgrade(&session.broker));
-        drop((background, session, apis));
+        drop((background, session, entry));
         remains
     }
 }
@@ -334,40 +341,87 @@ impl KilledBroker {
     }
 }
 
-/// Handles the requests of a broker.
+/// Runs the periodic work of a broker on its logs, without waiting for the interval.
+#[derive(Debug, Clone)]
+pub struct LogMaintenance(Weak<ReplicaManager>);
+
+impl LogMaintenance {
+    /// Applies retention and compaction to all logs.
+    pub fn run(&self) {
+        if let Some(replicas) = self.0.upgrade() {
+            replicas.delete_old_segments();
+            replicas.clean_logs();
+        }
+    }
+}
+
+/// Gets the response to one request before it is written.
+pub type ResponseTap = Box<dyn FnOnce(&Frame) + Send>;
+
+/// Sees the requests of a connection before the broker handles them.
+pub trait RequestTap: Send + Sync + 'static {
+    /// Returns the request that the broker gets. The connection waits meanwhile.
+    fn pass(&self, request: Bytes) -> BoxFuture<'_, (Bytes, Option<ResponseTap>)>;
+}
+
+/// Handles the connections and requests of a broker.
 #[derive(Clone)]
 pub struct RequestEntry {
     apis: Arc<KafkaApis>,
+    listeners: Arc<[SimulatedListener]>,
 }
 
 impl RequestEntry {
-    /// Handles one request that arrived on `listener`. An error closes the connection. `reading` must have a receiver until the
-    /// connection ends.
-    pub async fn handle(
+    /// Waits until the limits of `listener` admit a connection, and adds its task to `connections`.
+    pub async fn accept(
         &self,
-        client: SocketAddr,
-        listener: &Arc<str>,
-        reading: &watch::Sender<()>,
-        frame: Bytes,
-    ) -> Result<SimulatedReply, String> {
-        // The streams of the simulation count as logged in.
-        let is_broker = !self.apis.broker.config.is_for_clients(listener);
-        let session = Arc::new(ConnectionSession {
-            is_broker,
-            reading: reading.clone(),
-            ..ConnectionSession::anonymous(client, listener.clone())
-        });
-        match self.apis.handle(session, frame).await {
-            Ok(Reply::Now(frame)) => Ok(SimulatedReply::Now(frame)),
-            Ok(Reply::Later(later)) => Ok(SimulatedReply::Later(Box::pin(async move {
-                later.await.map_err(|reason| reason.to_string())
-            }))),
-            Ok(Reply::InTurn(later)) => Ok(SimulatedReply::Later(Box::pin(async move {
-                let (frame, _room) = later.await.map_err(|reason| reason.to_string())?;
-                Ok(Some(frame))
-            }))),
-            Err(reason) => Err(reason.to_string()),
+        listener: &str,
+        connection: (Box<dyn Stream>, SocketAddr),
+        tap: Box<dyn RequestTap>,
+        connections: &mut JoinSet<()>,
+    ) {
+        if let Some(listener) = self.listeners.iter().find(|known| known.name() == listener) {
+            let handler = Arc::new(TappedApis { apis: Arc::clone(&self.apis), tap });
+            listener.accept(connection, handler, connections).await;
         }
+    }
+
+    /// Handles a request of an operator, without a connection. Both frames are without their length.
+    pub async fn call(&self, request: Bytes) -> Option<Bytes> {
+        let listener = self.listeners.first()?.name().into();
+        let session = ConnectionSession::anonymous(SocketAddr::from(([127, 0, 0, 1], 1)), listener);
+        let response = match self.apis.handle(Arc::new(session), request).await.ok()? {
+            Reply::Now(frame) => frame?,
+            Reply::Later(later) => later.await.ok()??,
+            Reply::InTurn(later) => later.await.ok()?.0,
+        };
+        Some(response.to_bytes().slice(4..))
+    }
+}
+
+struct TappedApis {
+    apis: Arc<KafkaApis>,
+    tap: Box<dyn RequestTap>,
+}
+
+impl RequestHandler for TappedApis {
+    fn handle(&self, session: Arc<ConnectionSession>, frame: Bytes) -> BoxFuture<'_, Result<Reply, CloseReason>> {
+        Box::pin(async move {
+            let (frame, tap) = self.tap.pass(frame).await;
+            let reply = self.apis.handle(session, frame).await?;
+            let Some(tap) = tap else { return Ok(reply) };
+            Ok(match reply {
+                Reply::Now(frame) => Reply::Now(frame.inspect(tap)),
+                Reply::Later(later) => Reply::Later(Box::pin(async { Ok(later.await?.inspect(tap)) })),
+                Reply::InTurn(later) => {
+                    Reply::InTurn(Box::pin(async { later.await.inspect(|(frame, _)| tap(frame)) }))
+                }
+            })
+        })
+    }
+
+    fn client_quotas(&self) -> Option<&Arc<ClientQuotaManager>> {
+        self.apis.client_quotas()
     }
 }
 

@@ -124,6 +124,7 @@ impl<'a> Connection<'a> {
         let (end, written) = {
             let mut writer = pin!(self.write_responses(&mut *transport.write, queue));
             let end = tokio::select! {
+                biased;
                 end = self.read_requests(&mut *transport.read, buffer, login, replies) => end,
                 written = &mut writer => {
                     self.log_end(&written);
@@ -199,6 +200,7 @@ impl<'a> Connection<'a> {
             {
                 // Read nothing until there is memory.
                 tokio::select! {
+                    biased;
                     memory = self.reserve_for_large_request(bytes) => request_memory = memory,
                     () = stopped(&mut stopping) => return Ok(()),
                 }

@@ -21,6 +21,8 @@ mod listener_security;
 mod login;
 mod peer_log;
 mod session;
+#[cfg(feature = "simulation")]
+mod simulated;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -44,6 +46,8 @@ pub(crate) use listener_security::{ListenerSecurity, SharedListenerSecurity};
 use login::PendingLogins;
 pub(crate) use peer_log::PeerLog;
 pub(crate) use session::ConnectionSession;
+#[cfg(feature = "simulation")]
+pub(crate) use simulated::SimulatedListener;
 
 /// The response to a request. `None` for a produce request with acks=0.
 pub(crate) type ResponseFrame = Result<Option<Frame>, CloseReason>;

@@ -112,6 +112,7 @@ pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut dyn
         while matches!(stream.read(&mut discarded).await, Ok(1..)) {}
     };
     tokio::select! {
+        biased;
         _in_time = timeout(LINGER, closed) => {}
         () = stopped(&mut stopping) => {}
     }

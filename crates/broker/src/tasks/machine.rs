@@ -59,6 +59,14 @@ pub(crate) fn random_uuid() -> Uuid {
     }
 }
 
+/// Marks a place at which other threads may change the logs. A simulation has only one thread, so it runs their work here.
+pub(crate) fn preemption_point() {
+    #[cfg(feature = "simulation")]
+    if let Some((world, broker)) = super::world::current() {
+        world.preempt(broker);
+    }
+}
+
 /// Runs `work` on a blocking thread, where it does not delay other tasks. It is completed even if this future is dropped.
 ///
 /// Use it for everything that waits for a disk: in the simulation, it has simulated delays.

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use client_memory::{ClientMemory, MemoryReservation};
 pub(crate) use disk_reserve::{DiskReserve, is_disk_full};
-pub(crate) use machine::{Clock, MAX_TIMEOUT, blocking, random_uuid};
+pub(crate) use machine::{Clock, MAX_TIMEOUT, blocking, preemption_point, random_uuid};
 pub(crate) use task_gate::{TaskGate, TaskSet};
 
 /// A boxed future that can move between threads.

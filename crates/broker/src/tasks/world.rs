@@ -10,7 +10,33 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use milena_protocol::Uuid;
+use milena_storage::LogReader;
+
 use super::{BoxFuture, Stream};
+
+/// The state of a replica, for the checks of the simulation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplicaView {
+    /// The topic's name.
+    pub topic: String,
+    /// The topic's id.
+    pub topic_id: Uuid,
+    /// The partition's number.
+    pub partition: i32,
+    /// Whether this broker is the leader.
+    pub leads: bool,
+    /// The leader that this broker knows.
+    pub leader: i32,
+    /// The leader epoch that this broker knows.
+    pub leader_epoch: i32,
+    /// The high watermark.
+    pub high_watermark: i64,
+    /// The log start offset.
+    pub log_start_offset: i64,
+    /// The log end offset.
+    pub log_end_offset: i64,
+}
 
 /// The environment of the brokers. Each method gets the id of the calling broker, −1 for none.
 pub trait World {
@@ -25,6 +51,12 @@ pub trait World {
 
     /// A random number.
     fn random(&self, broker: i32) -> u64;
+
+    /// A replica may have changed. The broker holds its locks, and no client can have seen a new high watermark yet.
+    fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader);
+
+    /// The broker is in the middle of a read and holds no lock of a log. On a real machine, its other threads could run now.
+    fn preempt(&self, broker: i32);
 }
 
 thread_local! {

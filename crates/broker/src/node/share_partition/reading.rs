@@ -142,6 +142,7 @@ async fn read_log(
 ) -> Result<(FetchData, Vec<AbortedTxn>), ErrorCode> {
     let (readable_end, is_read_committed) = (share.readable_end(settings), settings.is_read_committed);
     let log = share.log.reader().view();
+    crate::tasks::preemption_point();
     let is_small =
         share.log.reader().recent_bytes_from(wanted.start).is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
     let read = move || -> milena_storage::Result<_> {

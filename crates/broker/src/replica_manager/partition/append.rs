@@ -185,6 +185,8 @@ impl Partition {
                 // No follower had to acknowledge: exactly these bytes became readable for consumers.
                 self.high_watermark.store(state.high_watermark(), Ordering::SeqCst);
                 self.progress.add_visible(bytes);
+                #[cfg(feature = "simulation")]
+                self.report_to_world(&state);
             } else {
                 self.publish(&state, &changes);
             }

@@ -376,6 +376,10 @@ impl Partition {
 
     /// Wakes all waiters for an event other than an append. Call it after every change that affects what a fetch returns.
     pub(crate) fn wake_for_event(&self) {
+        #[cfg(feature = "simulation")]
+        if let Some(state) = self.state.try_lock() {
+            self.report_to_world(&state);
+        }
         self.progress.add_event();
         self.waiting.wake();
     }
@@ -567,6 +571,8 @@ impl Partition {
             self.reader().remove_replicated_transactions(state.high_watermark());
             self.progress.add_unknown_bytes();
         }
+        #[cfg(feature = "simulation")]
+        self.report_to_world(state);
     }
 }
 

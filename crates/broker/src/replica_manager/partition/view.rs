@@ -6,6 +6,11 @@ use milena_protocol::ErrorCode;
 use milena_storage::LogView;
 
 use super::Partition;
+#[cfg(feature = "simulation")]
+use crate::replica_manager::replica::{ReplicationState, Role};
+use crate::tasks::preemption_point;
+#[cfg(feature = "simulation")]
+use crate::tasks::world::{self, ReplicaView};
 
 /// The log of a partition with its offsets, at one moment. Call [`check`](Self::check) after the last read.
 #[derive(Debug)]
@@ -24,12 +29,42 @@ impl Partition {
         let last_stable_offset = self.reader().last_stable_offset(high_watermark);
         // After the offsets, so that the log has the markers of all transactions below them.
         let log = self.reader().view();
+        preemption_point();
         PartitionView {
             high_watermark: high_watermark.max(log.log_start_offset()),
             last_stable_offset: last_stable_offset.max(log.log_start_offset()),
             log,
             partition: self,
             truncation_steps,
+        }
+    }
+}
+
+#[cfg(feature = "simulation")]
+impl Partition {
+    /// The state for the checks of the simulation.
+    pub(crate) fn replica_view(&self) -> ReplicaView {
+        self.replica_view_of(&self.state.lock())
+    }
+
+    /// Reports a change to the simulation, if one is running.
+    pub(super) fn report_to_world(&self, state: &ReplicationState) {
+        if let Some((world, _)) = world::current().filter(|_| self.gone.get().is_none()) {
+            world.observe_replica(state.node_id(), &self.replica_view_of(state), self.reader());
+        }
+    }
+
+    fn replica_view_of(&self, state: &ReplicationState) -> ReplicaView {
+        ReplicaView {
+            topic: self.name().topic.clone(),
+            topic_id: self.topic_id,
+            partition: self.name().partition,
+            leads: state.role() == Role::Leader && self.gone.get().is_none(),
+            leader: state.roles().leader,
+            leader_epoch: state.roles().leader_epoch,
+            high_watermark: self.high_watermark(),
+            log_start_offset: self.reader().log_start_offset(),
+            log_end_offset: self.reader().log_end_offset(),
         }
     }
 }

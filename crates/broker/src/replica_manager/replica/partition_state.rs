@@ -440,6 +440,12 @@ impl ReplicationState {
         &self.roles
     }
 
+    /// The broker that has this replica.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn node_id(&self) -> i32 {
+        self.node_id
+    }
+
     /// The offset after the last record that all in-sync replicas have.
     pub(crate) fn high_watermark(&self) -> i64 {
         self.high_watermark
