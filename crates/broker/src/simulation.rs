@@ -30,7 +30,10 @@ pub use crate::kafka_apis::error_response;
 pub use crate::metadata_cache::{
     BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,
 };
-use crate::network::{BrokerConnector, CloseReason, ClientQuotaManager, ConnectionSession, Reply, RequestHandler, SimulatedListener};
+use crate::network::{
+    BrokerConnector, ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler,
+    SimulatedListener,
+};
 use crate::node::{
     Background, BrokerContext, DataDir, HeartbeatOutcome, RegistryOwner, RegistrySession, create_context,
     start_controlled_shutdown,
@@ -69,7 +72,12 @@ impl SimulatedRegistry {
     pub fn open(fs: &SharedFileSystem, dir: &Path, session_timeout: Duration) -> Result<Self, BrokerError> {
         let store = RegistryStore::new(Arc::clone(fs), dir, "cluster.json");
         let registry = ClusterRegistry::open(store, RegistryConfig { session_timeout })?;
-        Ok(Self { current: ArcSwap::from_pointee(registry), fs: Arc::clone(fs), dir: dir.to_owned(), session_timeout })
+        Ok(Self {
+            current: ArcSwap::from_pointee(registry),
+            fs: Arc::clone(fs),
+            dir: dir.to_owned(),
+            session_timeout,
+        })
     }
 
     /// Starts again from the files, or with `is_wiped` as a new cluster. No broker may be running. Ends the channels of [`watch`](Self::watch).
@@ -405,7 +413,11 @@ struct TappedApis {
 }
 
 impl RequestHandler for TappedApis {
-    fn handle(&self, session: Arc<ConnectionSession>, frame: Bytes) -> BoxFuture<'_, Result<Reply, CloseReason>> {
+    fn handle(
+        &self,
+        session: Arc<ConnectionSession>,
+        frame: Bytes,
+    ) -> BoxFuture<'_, Result<Reply, CloseReason>> {
         Box::pin(async move {
             let (frame, tap) = self.tap.pass(frame).await;
             let reply = self.apis.handle(session, frame).await?;

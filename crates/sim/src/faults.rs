@@ -1,13 +1,14 @@
 //! [`Fault`]: temporary faults, determined by the seed.
 
+mod disks;
+mod outage;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_storage::FsyncPolicy;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
-use crate::chance::Chance;
+pub use self::disks::Damage;
 use crate::history::Disturbance;
 use crate::network::MachineId;
 use crate::note;
@@ -15,6 +16,17 @@ use crate::sim::{Ending, Host, Sim};
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
+}
+
+/// How a broker is stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    /// With a controlled shutdown.
+    Clean,
+    /// Its process is killed.
+    Kill,
+    /// Its machine loses power.
+    PowerCut,
 }
 
 /// A temporary fault.
@@ -108,6 +120,32 @@ pub enum Fault {
         /// Which.
         broker: i32,
     },
+    /// Only clients reach a broker, and its session is not renewed.
+    Isolate {
+        /// Which.
+        broker: i32,
+    },
+    /// A broker gets no new metadata.
+    Stale {
+        /// Which.
+        broker: i32,
+    },
+    /// A broker's disk loses data while the broker is down.
+    Damaged {
+        /// Which.
+        broker: i32,
+        /// How it stops.
+        how: Stop,
+        /// What the disk loses.
+        damage: Damage,
+    },
+    /// All brokers are down.
+    Outage {
+        /// How they stop.
+        how: Stop,
+        /// Whether they return as a new cluster.
+        is_wiped: bool,
+    },
     /// A broker's clock is wrong.
     Skew {
         /// Which.
@@ -118,47 +156,15 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// A random fault that this cluster must tolerate.
-    fn random(sim: &Sim, chance: &mut Chance) -> Self {
-        let brokers = &sim.plan.brokers;
-        let broker = chance.pick(brokers);
-        let keeps_what_it_synced = sim.plan.fsync == FsyncPolicy::EveryBatch;
-        match chance.below(20) {
-            0..=2 => Self::Kill { broker, is_abrupt: chance.percent(50) },
-            3 | 4 if keeps_what_it_synced => Self::PowerCut { broker },
-            5 if keeps_what_it_synced => Self::TornWrite { broker, operations: chance.below(40) },
-            3..=5 => Self::Kill { broker, is_abrupt: true },
-            6 => Self::Leave { broker },
-            7 | 8 => Self::Pause { broker },
-            9 => {
-                let (from, to) = (random_machine(sim, chance), random_machine(sim, chance));
-                Self::OneWay { from, to }
-            }
-            10 if chance.percent(50) => Self::Unplug { broker },
-            10 => Self::Silence { broker },
-            11 => Self::Island { broker },
-            12 => Self::ClientsCut { broker },
-            13 => Self::Breaks { count: chance.range(1, 10) },
-            14 => Self::Slow { broker, factor: chance.pick(&[10, 100]) },
-            15 => Self::SlowDisk { broker },
-            16 if keeps_what_it_synced => Self::FsyncFails { broker },
-            16 | 17 => Self::DiskFull { broker },
-            18 => Self::CutOff { broker },
-            _ => {
-                let ahead = i64::try_from(chance.below(120_000)).unwrap_or(0);
-                Self::Skew { broker, ms: ahead - 60_000 }
-            }
-        }
-    }
-
     /// The brokers that respond late or not at all during the fault.
-    fn disturbs(self) -> Vec<i32> {
+    fn disturbs(self, sim: &Sim) -> Vec<i32> {
         match self {
             Self::OneWay { from, to } => {
                 let broker = |machine| if let MachineId::Broker(id) = machine { Some(id) } else { None };
                 [from, to].into_iter().filter_map(broker).collect()
             }
             Self::Breaks { .. } => Vec::new(),
+            Self::Outage { .. } => sim.hosts.iter().map(|host| host.id).collect(),
             Self::Kill { broker, .. }
             | Self::Unplug { broker }
             | Self::PowerCut { broker }
@@ -173,6 +179,9 @@ impl Fault {
             | Self::FsyncFails { broker }
             | Self::DiskFull { broker }
             | Self::CutOff { broker }
+            | Self::Isolate { broker }
+            | Self::Stale { broker }
+            | Self::Damaged { broker, .. }
             | Self::Skew { broker, .. } => vec![broker],
         }
     }
@@ -182,7 +191,7 @@ impl Fault {
         let from = sim.now();
         self.apply(&sim, lasts).await;
         let until = sim.now();
-        let disturbed = self.disturbs().into_iter().map(|broker| Disturbance { broker, from, until });
+        let disturbed = self.disturbs(&sim).into_iter().map(|broker| Disturbance { broker, from, until });
         sim.history().disturbances.extend(disturbed);
     }
 
@@ -243,7 +252,22 @@ impl Fault {
                 sleep(lasts).await;
                 with(sim, broker, |host| host.cut_off(false));
             }
+            Self::Isolate { broker } => {
+                with(sim, broker, |host| host.cut_off(true));
+                blocked(sim, around(broker, brokers(sim)), lasts).await;
+                with(sim, broker, |host| host.cut_off(false));
+            }
+            Self::Stale { broker } => {
+                with(sim, broker, |host| host.set_stale(true));
+                sleep(lasts).await;
+                with(sim, broker, |host| host.set_stale(false));
+            }
+            Self::Damaged { broker, how, damage } => damage.apply(sim, broker, how, lasts).await,
+            Self::Outage { how, is_wiped } => outage::apply(sim, how, is_wiped, lasts).await,
             Self::Skew { broker, ms } => {
+                let largest =
+                    sim.history().cluster.clock_skew_max.max(Duration::from_millis(ms.unsigned_abs()));
+                sim.history().cluster.clock_skew_max = largest;
                 with(sim, broker, |host| host.skew_clock(ms));
                 sleep(lasts).await;
                 with(sim, broker, |host| host.skew_clock(0));
@@ -253,17 +277,12 @@ impl Fault {
     }
 }
 
-fn random_machine(sim: &Sim, chance: &mut Chance) -> MachineId {
-    let machines: Vec<MachineId> = brokers(sim).chain(clients(sim)).collect();
-    chance.pick(&machines)
-}
-
 fn brokers(sim: &Sim) -> impl Iterator<Item = MachineId> + '_ {
-    sim.plan.brokers.iter().map(|id| MachineId::Broker(*id))
+    sim.hosts.iter().map(|host| host.machine())
 }
 
 fn clients(sim: &Sim) -> impl Iterator<Item = MachineId> + use<> {
-    (0..sim.plan.member_ids().end).map(MachineId::Client)
+    sim.client_machines().into_iter()
 }
 
 /// The links between a broker and other machines in both directions.
@@ -302,46 +321,37 @@ async fn disk_is_sound(sim: &Arc<Sim>, broker: i32, after: Duration) {
     }
 }
 
-async fn leave(sim: &Arc<Sim>, broker: i32, lasts: Duration) {
-    let Some(host) = sim.host(broker) else { return };
-    let (left, has_left) = tokio::sync::oneshot::channel();
-    let leaving = host.spawn(|broker| {
-        let leave = broker.leave();
-        broker.spawn(async move {
-            leave.await;
-            let _nobody_waits = left.send(());
-        })
-    });
-    let Some(leaving) = leaving else { return };
-    let in_time = timeout(Duration::from_secs(10), has_left).await;
-    note!(sim.trace, "b{broker} has {}", if in_time.is_ok() { "left" } else { "not left in time" });
-    leaving.abort();
-    down(sim, broker, Ending::Killed { is_abrupt: false }, lasts).await;
+/// Stops a broker, if it is running.
+pub(crate) async fn stop(sim: &Arc<Sim>, host: &Host, how: Stop) {
+    if how == Stop::Clean {
+        let (left, has_left) = tokio::sync::oneshot::channel();
+        let leaving = host.spawn(|broker| {
+            let leave = broker.leave();
+            broker.spawn(async move {
+                leave.await;
+                let _nobody_waits = left.send(());
+            })
+        });
+        let Some(leaving) = leaving else { return };
+        let in_time = timeout(Duration::from_secs(10), has_left).await;
+        note!(sim.trace, "b{} has {}", host.id, if in_time.is_ok() { "left" } else { "not left in time" });
+        leaving.abort();
+    }
+    host.end(sim, if how == Stop::PowerCut { Ending::PowerCut } else { Ending::Killed { is_abrupt: false } })
+        .await;
 }
 
-/// Applies random faults until `until`, then heals all of them.
-pub async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
-    let mut under_way = JoinSet::new();
-    let pace = chance.pick(&[ms(300), ms(1_000), ms(3_000)]);
-    loop {
-        let pause = chance.time(ms(1), pace);
-        if Instant::now() + pause >= until {
-            sleep_until(until).await;
-            break;
-        }
-        sleep(pause).await;
-        let fault = Fault::random(sim, &mut chance);
-        let longest = chance.pick(&[ms(200), ms(3_000), ms(12_000)]);
-        let lasts = chance.time(ms(1), longest).min(until - Instant::now());
-        under_way.spawn(fault.inject(sim.clone(), lasts));
-    }
-    while under_way.join_next().await.is_some() {}
-    heal(sim).await;
+async fn leave(sim: &Arc<Sim>, broker: i32, lasts: Duration) {
+    let Some(host) = sim.host(broker) else { return };
+    stop(sim, host, Stop::Clean).await;
+    sleep(lasts).await;
+    host.start(sim).await;
 }
 
 /// Heals the remaining faults.
 pub async fn heal(sim: &Arc<Sim>) {
     for host in &sim.hosts {
+        host.disk.cancel_power_cut();
         host.disk.set_free_space(None);
         host.disk.fail_syncs(false);
         host.cut_off(false);
@@ -354,10 +364,6 @@ pub async fn heal(sim: &Arc<Sim>) {
             host.end(sim, Ending::Killed { is_abrupt: false }).await;
         }
         host.start(sim).await;
-        if host.disk.is_powered_off() {
-            // The pending power cut may have hit a write during the start.
-            host.start(sim).await;
-        }
     }
     note!(sim.trace, "all is healed");
 }

@@ -1,6 +1,8 @@
 //! [`History`]: the recorded events of a run. The checkers use nothing else.
 
+mod archive;
 mod groups;
+mod promises;
 mod share_groups;
 mod transactions;
 
@@ -10,7 +12,11 @@ use std::time::Duration;
 use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
+pub use archive::{
+    Archive, ArchivedLog, Compactable, Loss, Removal, ThinCommit, batch_at, is_same, records_of,
+};
 pub use groups::{CommitResponse, GroupHistory, SentCommit, Tenure};
+pub use promises::{ClusterHistory, StoredLog};
 pub use share_groups::{QueuedRecord, ShareHistory};
 pub use transactions::{OutputRecord, TransactionAttempt, TransactionHistory};
 
@@ -207,13 +213,17 @@ pub struct Logged {
 pub struct FinalLog {
     /// The replica's state according to the broker.
     pub view: ReplicaView,
-    /// All records.
+    /// All records that the partition has committed and not lost, also those that retention or compaction has removed.
     pub records: Vec<Logged>,
 }
 
 /// The recorded events of a run.
 #[derive(Debug, Clone, Default)]
 pub struct History {
+    /// All batches that were ever committed.
+    pub archive: Archive,
+    /// The settings and faults of the cluster that decide what it promises.
+    pub cluster: ClusterHistory,
     /// All sent records, in the order of sending.
     pub sent: Vec<Sent>,
     /// All records that consumers have received, in the order of reading.

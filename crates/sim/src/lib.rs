@@ -6,8 +6,8 @@
 //!
 //! Where to start:
 //!
-//! 1. [`run()`] runs a seed: it creates a [`plan`], applies [`faults`] according to the [`scenario`], heals all of them, and waits until
-//!    the cluster has recovered.
+//! 1. [`run()`] runs a seed: it creates a [`plan`], injects [`faults`] by their `schedule`, heals all of them, and waits until
+//!    the cluster has recovered. Meanwhile the `operator` changes topics, replicas and settings.
 //! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `client` has the producers and consumers.
 //!    `groups` has the members of a consumer group, and `transactions` those that copy the topic exactly once.
 //!    `share_worker` has the workers that read it as a queue.
@@ -15,7 +15,7 @@
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. [`trace`] is a readable log of the run.
 //!
-//! Not simulated: retention, compaction, and the code for real sockets.
+//! Not simulated: TLS, logins, ACLs, and the code for real sockets.
 
 pub mod chance;
 pub mod checkers;
@@ -27,11 +27,11 @@ pub mod history;
 mod memory;
 mod monitor;
 pub mod network;
+mod operator;
 pub mod plan;
 pub mod process;
-mod recreation;
 mod run;
-pub mod scenario;
+mod schedule;
 mod share_worker;
 pub mod sim;
 pub mod swarm;

@@ -5,17 +5,19 @@ use std::io::Write;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use clap::Parser;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
 use milena_sim::defect::Defect;
-use milena_sim::scenario::Scenario;
 use milena_sim::swarm::Forced;
 use milena_sim::trace::TraceMode;
-use milena_sim::{Options, Report, count_panics, run};
+use milena_sim::{Options, Report, count_panics};
 use parking_lot::Mutex;
+
+/// The seeds that are running, with their start in real time.
+static RUNNING: Mutex<BTreeMap<u64, Instant>> = Mutex::new(BTreeMap::new());
 
 /// Simulates a complete cluster with faults in virtual time. The seed determines everything
 #[derive(Debug, Parser)]
@@ -33,10 +35,6 @@ struct Arguments {
     /// Also print the log messages of the brokers
     #[arg(long, requires = "trace")]
     logs: bool,
-    /// The kind of faults: random, dead-host, zombie, partial-partition, asymmetric, slow-broker, flapping, leaders-flip, all-replaced,
-    /// topic-recreated, groups, transactions, share-groups
-    #[arg(long, value_name = "NAME", default_value_t)]
-    scenario: Scenario,
     /// Give the brokers an error that the checkers must find: early-acknowledgement, swapped-end, accepted-release, released-accept
     #[arg(long, value_name = "NAME", requires = "seed", value_parser = parse_defect)]
     defect: Option<Defect>,
@@ -49,6 +47,9 @@ struct Arguments {
     /// Turn off all features and settings that the seed's first error does not need, and list the others
     #[arg(long, requires = "seed")]
     shrink: bool,
+    /// End with an error when one seed runs for this many seconds of real time
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    hang_timeout: u64,
     /// The number of seeds to run in parallel
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -66,11 +67,11 @@ fn main() -> Result<ExitCode> {
             .init();
     }
     count_panics();
+    std::thread::spawn(move || end_at_hang(Duration::from_secs(arguments.hang_timeout)));
     let mut forced = Forced::default();
     arguments.without.iter().for_each(|name| forced.turn_off(name));
     arguments.with.iter().for_each(|choice| forced.turn_on(choice));
-    let options =
-        Options { forced, scenario: arguments.scenario, defect: arguments.defect, trace: TraceMode::Off };
+    let options = Options { forced, defect: arguments.defect, trace: TraceMode::Off };
     let failed = match arguments.seed {
         Some(seed) => {
             let trace = if arguments.trace { TraceMode::Print } else { TraceMode::Hash };
@@ -90,6 +91,28 @@ fn main() -> Result<ExitCode> {
         None => play_all(parse_range(&arguments.seeds)?, &options, arguments.jobs)?,
     };
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn run(seed: u64, options: Options) -> Report {
+    RUNNING.lock().insert(seed, Instant::now());
+    let report = milena_sim::run(seed, options);
+    RUNNING.lock().remove(&seed);
+    report
+}
+
+/// Ends the process when a seed hangs. Virtual time cannot end an endless loop or a deadlock, because it stands still then.
+fn end_at_hang(timeout: Duration) {
+    loop {
+        std::thread::sleep(Duration::from_secs(1));
+        if let Some((seed, _)) = RUNNING.lock().iter().find(|(_, started)| started.elapsed() > timeout) {
+            // Not to standard output: the hanging thread may have its lock.
+            let _unread = writeln!(
+                std::io::stderr(),
+                "seed {seed} hangs: it has not ended after {timeout:?} of real time"
+            );
+            std::process::exit(2);
+        }
+    }
 }
 
 /// Turns off as many choices as possible, as long as the run has the same kind of error. Tries large groups of choices first.

@@ -1,8 +1,10 @@
 //! [`Plan`]: the cluster, the clients and the times of a run, determined by the seed.
 
 pub(crate) mod clients;
+pub(crate) mod cluster;
 pub(crate) mod consumer_settings;
 pub(crate) mod coordinator;
+mod faults;
 mod groups;
 mod share_groups;
 mod transactions;
@@ -13,14 +15,16 @@ use std::time::Duration;
 use milena_core::config::{Acks, ClientConfig, ProducerConfig};
 use milena_core::consumer::{ConsumerConfig, OffsetReset};
 use milena_protocol::records::Compression;
-use milena_storage::{FsyncPolicy, LogConfig};
+use milena_storage::FsyncPolicy;
 
 use crate::chance::Chance;
 use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
 use crate::swarm::Swarm;
 
+pub use cluster::ClusterPlan;
 pub use coordinator::{CoordinatorPlan, Protocols};
+pub use faults::FaultKind;
 pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
 pub use share_groups::{DELIVERY_LIMIT, SharePlan};
 pub use transactions::{OUTPUT, TransactionPlan};
@@ -36,11 +40,37 @@ pub(crate) const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// The parameters of a run, except for its faults.
+/// The difference between the ids of a broker and its replacement.
+const SPARE_IDS: i32 = 10;
+/// How many partitions the topic may get in addition.
+const GROWS_BY: i32 = 2;
+
+/// The programs that read the topic. Each run has producers too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Workload {
+    /// Consumers without a group.
+    Consumers,
+    /// The members of a consumer group.
+    Group,
+    /// Processors that copy the topic in transactions.
+    Transactions,
+    /// The workers of a share group.
+    ShareGroup,
+}
+
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The features and settings that the seed turns on.
     pub swarm: Swarm,
+    /// The programs that read the topic.
+    pub workload: Workload,
+    /// Whether the run may have faults of any kind.
+    pub has_faults: bool,
+    /// The kinds of faults of the cluster.
+    pub faults: Vec<FaultKind>,
+    /// The settings of the brokers and of the topic.
+    pub cluster: ClusterPlan,
     /// The ids of the brokers.
     pub brokers: Vec<i32>,
     /// The difference between the ids of a broker and its replacement. 0 if there are no replacements.
@@ -49,7 +79,7 @@ pub struct Plan {
     pub partitions: i32,
     /// The maximum number of partitions.
     pub partitions_max: i32,
-    /// `min.insync.replicas`. There are three replicas.
+    /// The brokers' default of `min.insync.replicas`, unless `cluster` has another one.
     pub min_in_sync: usize,
     /// When brokers call fsync. Only with [`FsyncPolicy::EveryBatch`] do records survive a power failure.
     pub fsync: FsyncPolicy,
@@ -57,8 +87,6 @@ pub struct Plan {
     pub session_timeout: Duration,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
-    /// `log.segment.bytes`.
-    pub segment_bytes: i32,
     /// The minimum and maximum delay of a packet.
     pub latency: (Duration, Duration),
     /// The maximum delay of a disk operation.
@@ -108,24 +136,57 @@ pub struct ConsumerPlan {
 impl Plan {
     /// Creates a random cluster with clients.
     pub fn random(swarm: Swarm, chance: &mut Chance) -> Self {
-        let brokers = chance.pick(&[3, 3, 3, 4, 5]);
-        let is_durable = chance.percent(60);
-        let segment_bytes = chance.pick(&[3_000, 8_000, 1 << 20]);
-        // A batch must fit into a segment.
-        let largest = if segment_bytes < 1 << 20 { 2_048 } else { 1 << 20 };
+        use Workload::{Consumers, Group, ShareGroup, Transactions};
+        let workload = swarm.pick(
+            "workload",
+            &[Consumers, Consumers, Consumers, Group, Group, Transactions, Transactions, ShareGroup],
+        );
+        let mut plan = Self::with_consumers(swarm, workload, chance);
+        match workload {
+            Consumers => {}
+            Group => plan.add_group(chance),
+            Transactions => plan.add_transactions(chance),
+            ShareGroup => plan.add_share_group(chance),
+        }
+        if plan.faults.contains(&FaultKind::AllReplaced) {
+            plan.spare_ids = SPARE_IDS;
+        }
+        if plan
+            .faults
+            .iter()
+            .any(|kind| matches!(kind, FaultKind::TopicRecreated | FaultKind::AddedPartitions))
+        {
+            plan.partitions_max += GROWS_BY;
+        }
+        plan
+    }
+
+    fn with_consumers(swarm: Swarm, workload: Workload, chance: &mut Chance) -> Self {
+        let broker_count: i16 = swarm.pick("brokers", &[3, 3, 3, 3, 3, 1, 1, 2, 4, 5]);
+        let (brokers, largest) = (i32::from(broker_count), 1 << 20);
+        let has_faults = swarm.has("faults", 85);
         let producers = chance.range(1, 2);
-        let partitions = chance.pick(&[1, 2, 3]);
+        let partitions = swarm.pick("partitions", &[1, 2, 3]);
+        let fsync = match swarm
+            .pick("fsync", &["every-batch", "every-batch", "every-batch", "never", "never", "interval"])
+        {
+            "never" => FsyncPolicy::Os,
+            "interval" => FsyncPolicy::Interval(ms(500)),
+            _ => FsyncPolicy::EveryBatch,
+        };
         Self {
-            swarm,
+            workload,
+            has_faults,
+            faults: if has_faults { FaultKind::draw(&swarm) } else { Vec::new() },
+            cluster: ClusterPlan::draw(&swarm, broker_count),
             brokers: (1..=brokers).collect(),
             spare_ids: 0,
             partitions,
             partitions_max: partitions,
-            min_in_sync: 2,
-            fsync: if is_durable { FsyncPolicy::EveryBatch } else { FsyncPolicy::Os },
+            min_in_sync: swarm.pick("min-in-sync", &[2, 2, 2, 1, 3]).min(broker_count.unsigned_abs().into()),
+            fsync,
             session_timeout: ms(chance.pick(&[2_000, 3_000, 5_000])),
-            lag_time_max: ms(chance.pick(&[1_000, 2_000, 4_000])),
-            segment_bytes,
+            lag_time_max: ms(chance.pick(&[1_000, 2_000, 4_000, 30_000])),
             latency: chance.pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
             disk: ms(chance.pick(&[0, 0, 1, 10])),
             producers: (0..producers)
@@ -138,13 +199,27 @@ impl Plan {
             defect: None,
             faults_for: secs(chance.range(4, 20)),
             calm_for: secs(15),
+            swarm,
         }
     }
 
-    /// The value of `bootstrap.servers`.
+    /// Whether machines lose power. Without fsync, that loses records.
+    #[must_use]
+    pub fn may_cut_power(&self) -> bool {
+        self.fsync == FsyncPolicy::EveryBatch || self.cluster.loses_unsynced_data
+    }
+
+    /// The value of `bootstrap.servers`. If all brokers are replaced, it has one of the new ones.
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        self.brokers.iter().map(|id| format!("broker-{id}:{CLIENT_PORT}")).collect::<Vec<_>>().join(",")
+        let spare = self.brokers.first().filter(|_| self.spare_ids > 0).map(|id| id + self.spare_ids);
+        self.brokers
+            .iter()
+            .copied()
+            .chain(spare)
+            .map(|id| format!("broker-{id}:{CLIENT_PORT}"))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// The ids of the consumers. They follow the ids of the producers.
@@ -166,7 +241,6 @@ impl Plan {
 
     /// Replaces the consumers with a group. The rest of the run becomes small, so that most of its work is that of the group.
     pub fn add_group(&mut self, chance: &mut Chance) {
-        self.brokers.truncate(3);
         self.partitions = chance.pick(&[2, 3, 5]);
         self.partitions_max = self.partitions;
         self.producers = vec![ProducerPlan { pause: secs(1), ..ProducerPlan::random(0, 3, 2_048, chance) }];
@@ -181,16 +255,6 @@ impl Plan {
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
         (self.faults_for, self.calm_for) = (secs(chance.range(4, 8)), ms(100));
         self.producers.iter_mut().for_each(|producer| producer.burst = 4);
-    }
-
-    /// The default settings of a topic.
-    #[must_use]
-    pub fn log_config(&self) -> LogConfig {
-        let mut config = LogConfig::default();
-        config.segment_bytes = self.segment_bytes;
-        config.index_interval_bytes = 200;
-        config.min_insync_replicas = i32::try_from(self.min_in_sync).unwrap_or(1);
-        config
     }
 }
 
@@ -251,7 +315,10 @@ pub fn rack_of(broker: i32) -> String {
 /// The common settings of all clients.
 fn client(client_id: String, brokers: i32, chance: &mut Chance) -> ClientConfig {
     ClientConfig {
-        bootstrap: (1..=brokers).map(|id| (format!("broker-{id}"), CLIENT_PORT)).collect(),
+        bootstrap: (1..=brokers)
+            .chain([1 + SPARE_IDS])
+            .map(|id| (format!("broker-{id}"), CLIENT_PORT))
+            .collect(),
         client_id,
         request_timeout: ms(chance.pick(&[1_000, 3_000, 10_000])),
         connection_setup_timeout: ms(chance.pick(&[500, 2_000, 10_000])),

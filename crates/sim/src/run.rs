@@ -7,9 +7,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::simulation::{CreateTopic, SimulatedBroker, SimulatedRegistry, TopicState, enter};
-use milena_protocol::Uuid;
-use milena_protocol::records::RecordBatches;
+use milena_broker::simulation::{SimulatedBroker, SimulatedRegistry, TopicState, enter};
+use milena_protocol::records::{RecordBatch, RecordBatches};
 use milena_storage::fs::MemoryFileSystem;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -18,34 +17,27 @@ use crate::chance::Chance;
 use crate::client::{start_consumer, start_producer};
 use crate::defect::Defect;
 use crate::groups::member_machine;
-use crate::history::{FinalLog, Held, History, Logged, RecordId};
+use crate::history::{FinalLog, Held, History, Logged, RecordId, StoredLog};
 use crate::monitor::watch_brokers;
 use crate::network::Network;
+use crate::operator::topics;
 use crate::plan::{OUTPUT, Plan, TOPIC};
-use crate::scenario::Scenario;
 use crate::sim::{Host, Phase, Sim, Surroundings};
 use crate::swarm::{Forced, Swarm};
 use crate::trace::{Trace, TraceMode};
 use crate::transactions::{output, processor};
-use crate::{checkers, note, share_worker};
+use crate::{checkers, note, schedule, share_worker};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
 /// The maximum size of a batch.
 const MAX_INFLATED: usize = 1 << 24;
-const REPLICAS: usize = 3;
-/// The difference between the ids of a broker and its replacement.
-const SPARE_IDS: i32 = 10;
-/// How many partitions the topic may get in addition when it is created again.
-const GROWS_BY: i32 = 2;
 
 /// How to run a seed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Options {
     /// Choices that do not depend on the seed.
     pub forced: Forced,
-    /// The kind of faults.
-    pub scenario: Scenario,
     /// What to do with the trace.
     pub trace: TraceMode,
     /// An intentional error in the brokers.
@@ -102,14 +94,6 @@ pub fn run(seed: u64, options: Options) -> Report {
 async fn play(seed: u64, options: Options) -> Report {
     let mut chance = Chance::new(seed);
     let mut plan = Plan::random(Swarm::new(seed, options.forced), &mut chance);
-    match options.scenario {
-        Scenario::AllReplaced => plan.spare_ids = SPARE_IDS,
-        Scenario::TopicRecreated => plan.partitions_max += GROWS_BY,
-        Scenario::Transactions => plan.add_transactions(&mut chance),
-        Scenario::ShareGroups => plan.add_share_group(&mut chance),
-        Scenario::Groups => plan.add_group(&mut chance),
-        _ => {}
-    }
     plan.defect = options.defect;
     let trace = Trace::new(options.trace);
     note!(trace, "seed {seed}: {plan:?}");
@@ -122,12 +106,10 @@ async fn play(seed: u64, options: Options) -> Report {
     let Ok(registry) = registry else { panic!("an empty disk in memory takes a file") };
     let sim = Sim::new(plan, trace, network, registry, hosts, chance.fork());
     let entered = enter(Rc::new(Surroundings(sim.clone())));
-    let scenario = options.scenario;
-    let mut scenario_run =
-        ScenarioRun { sim: sim.clone(), scenario, chance, producers: JoinSet::new(), others: JoinSet::new() };
-    scenario_run.play().await;
+    let mut run = Run { sim: sim.clone(), chance, producers: JoinSet::new(), others: JoinSet::new() };
+    run.play().await;
     let mut history = std::mem::take(&mut *sim.history());
-    scenario_run.end().await;
+    run.end().await;
     drop(entered);
     let violations = checkers::check(&mut history);
     for violation in &violations {
@@ -137,15 +119,14 @@ async fn play(seed: u64, options: Options) -> Report {
     Report { seed, violations, hash: sim.trace.hash(), history, lasted: sim.now(), choices, visits }
 }
 
-struct ScenarioRun {
+struct Run {
     sim: Arc<Sim>,
-    scenario: Scenario,
     chance: Chance,
     producers: JoinSet<()>,
     others: JoinSet<()>,
 }
 
-impl ScenarioRun {
+impl Run {
     async fn play(&mut self) {
         let sim = self.sim.clone();
         self.others.spawn(tell_of_changes(sim.clone()));
@@ -154,6 +135,11 @@ impl ScenarioRun {
             sleep(pause).await;
             host.start(&sim).await;
         }
+        let config = sim.hosts[0].config();
+        sim.history().cluster.offsets_retention = Some(config.groups.offsets_retention);
+        sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
+        // The controller learns of the last broker.
+        sleep(Duration::from_millis(200)).await;
         if !self.create_topic(TOPIC).await
             || (sim.plan.transactions.is_some() && !self.create_topic(OUTPUT).await)
         {
@@ -203,9 +189,7 @@ impl ScenarioRun {
                 self.chance.number(),
             ));
         }
-        self.scenario.inject(&sim, self.chance.fork(), until).await;
-        // A pending power cut must not happen after all faults are healed.
-        sim.hosts.iter().for_each(|host| host.disk.cancel_power_cut());
+        schedule::inject(&sim, until).await;
         sim.history().healed_at = sim.now();
         sim.enter_phase(Phase::Healed);
         sleep(sim.plan.calm_for).await;
@@ -225,32 +209,13 @@ impl ScenarioRun {
         }
     }
 
-    async fn create_topic(&mut self, name: &str) -> bool {
-        let sim = &self.sim;
-        let topic = CreateTopic {
-            name: name.to_owned(),
-            id: Uuid((u128::from(self.chance.number()) | 1 << 100).to_be_bytes()),
-            num_partitions: sim.plan.partitions,
-            replication_factor: REPLICAS as i16,
-            assignments: Vec::new(),
-            configs: vec![("min.insync.replicas".to_owned(), Some(sim.plan.min_in_sync.to_string()))],
-        };
-        for _ in 0..100 {
-            sleep(Duration::from_millis(200)).await;
-            let view = sim.registry.watch().borrow().clone();
-            if view.brokers.len() < sim.plan.brokers.len() {
-                continue;
-            }
-            let host = view.controller.and_then(|controller| sim.host(controller.id));
-            let create =
-                |broker: &SimulatedBroker| broker.create_topic(topic.clone(), Duration::from_secs(10));
-            let Some(created) = host.and_then(|host| host.with_broker(create)) else { continue };
-            match created.await {
-                Ok(()) => return true,
-                Err(error) => note!(sim.trace, "the topic is not created: {error}"),
-            }
+    async fn create_topic(&self, name: &str) -> bool {
+        let (sim, until) = (&self.sim, Instant::now() + CALM_WITHIN);
+        let mut settings = sim.plan.cluster.topic_settings.clone();
+        if name != TOPIC {
+            settings.remove("cleanup.policy");
         }
-        false
+        topics::create(sim, name, sim.plan.partitions, &settings, until).await
     }
 
     fn start_clients(&mut self) {
@@ -295,7 +260,11 @@ impl ScenarioRun {
 /// Notifies the brokers about each change of the registry.
 async fn tell_of_changes(sim: Arc<Sim>) {
     let mut view = sim.registry.watch();
-    while view.changed().await.is_ok() {
+    loop {
+        if view.changed().await.is_err() {
+            // The registry has started again.
+            view = sim.registry.watch();
+        }
         let now = view.borrow_and_update().clone();
         let alive: Vec<_> = now.brokers.iter().map(|(id, broker)| (*id, broker.epoch)).collect();
         note!(sim.trace, "registry: alive {alive:?}, controller {:?}", now.controller);
@@ -326,6 +295,7 @@ fn is_calm(sim: &Sim) -> bool {
             .consumer_ids()
             .all(|consumer| read.get(&(consumer, number)).copied().unwrap_or(0) == end);
         partition.leader >= 0
+            && !partition.is_reassigning()
             && partition.isr.len() == partition.replicas.len()
             && views.iter().all(|view| (view.log_end_offset, view.high_watermark) == (end, end))
             && views.iter().all(|view| view.leader_epoch == partition.leader_epoch)
@@ -367,21 +337,24 @@ fn collect(sim: &Sim) {
         history.assignments.insert(number, partition.replicas.clone());
         history.in_sync.insert(number, (partition.leader, partition.isr.clone()));
     }
+    history.cluster.lasted = sim.now();
+    history.archive.logs.values_mut().for_each(|log| log.resolve_late_commits(sim.now()));
     for host in &sim.hosts {
-        let logs = host.with_broker(|broker| {
-            let views = broker.replicas().into_iter().filter(|view| view.topic == TOPIC);
-            views.map(|view| (broker.batches(&view.topic, view.partition), view)).collect::<Vec<_>>()
-        });
-        for (batches, view) in logs.unwrap_or_default() {
-            let records = batches.into_iter().flat_map(logged).collect();
-            history.logs.insert((host.id, view.partition), FinalLog { view, records });
+        for view in host.replicas() {
+            if view.topic == TOPIC {
+                let records = logged(history.archive.batches(view.topic_id, view.partition));
+                history.logs.insert((host.id, view.partition), FinalLog { view: view.clone(), records });
+            }
+            let bytes = host.with_broker(|broker| broker.batches(&view.topic, view.partition));
+            let batches = bytes.into_iter().flatten().flat_map(RecordBatches::new).flatten().collect();
+            history.cluster.stored.push(StoredLog { broker: host.id, view, batches });
         }
     }
 }
 
-fn logged(batches: bytes::Bytes) -> Vec<Logged> {
+fn logged<'a>(batches: impl Iterator<Item = &'a RecordBatch>) -> Vec<Logged> {
     let mut logged = Vec::new();
-    for batch in RecordBatches::new(batches).flatten() {
+    for batch in batches {
         let leader_epoch = batch.header().partition_leader_epoch;
         for record in batch.records(MAX_INFLATED).into_iter().flatten().flatten() {
             if let Some(id) = record.value.as_deref().and_then(RecordId::parse) {

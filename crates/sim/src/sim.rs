@@ -1,6 +1,7 @@
 //! [`Sim`]: the shared state of a run, with a [`Host`] for each broker.
 
 mod host;
+mod observer;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,22 +9,27 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::simulation::{BoxFuture, SimulatedRegistry, Stream, World};
+use milena_broker::simulation::{BoxFuture, ReplicaView, SimulatedBroker, SimulatedRegistry, Stream, World};
 use milena_protocol::ApiKey;
+use milena_storage::{LogConfig, LogReader};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::Instant;
 
 pub use self::host::{Ending, Host};
+use self::observer::Observer;
 use crate::chance::Chance;
 use crate::history::History;
 use crate::memory::Charged;
 use crate::network::{MachineId, Network};
-use crate::plan::Plan;
+use crate::plan::{Plan, TOPIC};
 use crate::trace::Trace;
 
 /// The wall-clock time at the start of each run: 2026-01-01.
 const EPOCH_MS: i64 = 1_767_225_600_000;
+
+/// One of this many reads of a log is interrupted by retention and compaction.
+const PREEMPTION_ODDS: u64 = 16;
 
 /// The phase of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +64,9 @@ pub struct Sim {
     pub requests: broadcast::Sender<(ApiKey, i32)>,
     started: Instant,
     history: Mutex<History>,
+    observer: Mutex<Observer>,
+    /// The clients that have connected to a broker.
+    clients: Mutex<BTreeSet<MachineId>>,
     chance: Mutex<Chance>,
     visits: Mutex<BTreeSet<String>>,
 }
@@ -84,6 +93,8 @@ impl Sim {
             requests: broadcast::Sender::new(16),
             started: Instant::now(),
             history: Mutex::default(),
+            observer: Mutex::default(),
+            clients: Mutex::default(),
             chance: Mutex::new(chance),
             visits: Mutex::default(),
         })
@@ -133,6 +144,48 @@ impl Sim {
     #[must_use]
     pub fn host(&self, id: i32) -> Option<&Arc<Host>> {
         self.hosts.iter().find(|host| host.id == id)
+    }
+
+    /// The machines of the clients: those of the plan, and all others that have connected so far.
+    #[must_use]
+    pub fn client_machines(&self) -> BTreeSet<MachineId> {
+        let mut machines = self.clients.lock().clone();
+        machines.extend((0..self.plan.member_ids().end).map(MachineId::Client));
+        machines
+    }
+
+    /// The settings that a topic has now, with the defaults.
+    #[must_use]
+    pub fn log_config(&self, topic: &str) -> LogConfig {
+        self.registry.log_config(self.hosts[0].config(), topic)
+    }
+
+    /// Adds the current settings of all topics to the history.
+    pub(crate) fn note_log_configs(&self) {
+        for topic in self.registry.cluster_state().topics.keys() {
+            self.note_log_config(topic, &mut self.history());
+        }
+    }
+
+    fn note_log_config(&self, topic: &str, history: &mut History) {
+        let (config, known) =
+            (self.log_config(topic), history.cluster.log_configs.entry(topic.to_owned()).or_default());
+        if !known.contains(&config) && self.registry.cluster_state().topics.contains_key(topic) {
+            known.push(config);
+        }
+    }
+
+    /// Notes that the topic is about to be deleted.
+    pub(crate) fn note_deleted_topic(&self) {
+        self.history().deleted.extend(self.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id));
+    }
+
+    /// Notes that a broker's disk may have lost records. With `leaves_gaps`, also others than the newest ones of a log.
+    pub(crate) fn note_disk_loss(&self, broker: i32, leaves_gaps: bool) {
+        self.observer.lock().forget_disk(broker);
+        let cluster = &mut self.history().cluster;
+        cluster.disk_losses.push((self.now(), broker));
+        cluster.damaged_brokers.extend(leaves_gaps.then_some(broker));
     }
 }
 
@@ -185,6 +238,22 @@ impl World for Surroundings {
 
     fn random(&self, _broker: i32) -> u64 {
         self.0.chance().number()
+    }
+
+    fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader) {
+        match self.0.host(broker) {
+            // The broker still runs until the monitor notices, but nothing that it does may be seen.
+            Some(host) if host.disk.is_powered_off() => self.0.network.host_dies(host.machine()),
+            _ => self.0.observer.lock().observe(&self.0, broker, replica, log),
+        }
+    }
+
+    fn preempt(&self, broker: i32) {
+        let is_due = self.0.plan.cluster.is_preempted && self.0.chance().one_in(PREEMPTION_ODDS);
+        let host = self.0.host(broker).filter(|_| is_due);
+        if let Some(maintenance) = host.and_then(|host| host.with_broker(SimulatedBroker::maintenance)) {
+            maintenance.run();
+        }
     }
 }
 

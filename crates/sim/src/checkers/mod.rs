@@ -3,6 +3,7 @@
 pub mod acknowledged;
 pub mod consumed;
 pub mod delayed;
+pub mod durability;
 pub mod exactly_once;
 pub mod group;
 pub mod high_watermark;
@@ -21,6 +22,7 @@ use crate::history::{FinalLog, History};
 #[must_use]
 pub fn check(history: &mut History) -> Vec<String> {
     let mut violations = std::mem::take(&mut history.broken);
+    violations.extend(durability::check(history));
     violations.extend(acknowledged::check(history));
     violations.extend(consumed::check(history));
     violations.extend(delayed::check(history));

@@ -16,7 +16,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
         history.sent.iter().filter(|sent| sent.is_placed).map(|sent| sent.producer).collect();
     let mut found = Topic::new(placed.clone());
     for (partition, log) in leader_logs(history) {
-        let mut expected = log.view.log_start_offset;
+        let mut expected = 0;
         for logged in &log.records {
             if logged.offset != expected {
                 found.violations.push(format!("a hole: partition {partition} has no offset {expected}"));

@@ -1,32 +1,71 @@
-//! Checks that replicas are equal up to the lower of their high watermarks, and completely equal at the end.
+//! Checks that each replica has exactly the committed batches from its start to its high watermark.
+//!
+//! Compaction must keep the last record of each key. If that is a tombstone, it may remove it only after all older records of the key.
 
-use super::{leader_logs, log_of};
-use crate::history::History;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milena_protocol::records::Record;
+
+use crate::history::{ArchivedLog, History, StoredLog, batch_at, is_same, records_of};
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = Vec::new();
-    for (partition, leader) in leader_logs(history) {
-        for id in history.assignments.get(&partition).into_iter().flatten() {
-            let Some(log) = log_of(history, *id, partition) else { continue };
-            let bound = if history.calm_at.is_some() {
-                leader.view.log_end_offset.max(log.view.log_end_offset)
-            } else {
-                leader.view.high_watermark.min(log.view.high_watermark)
-            };
-            let own = log.records.iter().filter(|logged| logged.offset < bound);
-            let theirs = leader.records.iter().filter(|logged| logged.offset < bound);
-            if let Some((own, theirs)) = own.clone().zip(theirs.clone()).find(|(own, theirs)| own != theirs) {
-                violations.push(format!(
-                    "replicas differ: in partition {partition} b{id} has {own:?} where its leader has {theirs:?}"
-                ));
-            } else if own.clone().count() != theirs.clone().count() {
-                violations.push(format!(
-                    "replicas differ: in partition {partition} b{id} has {} records below {bound}, its leader has {}",
-                    own.count(),
-                    theirs.count()
-                ));
-            }
+    let check_replica = |stored: &StoredLog| {
+        let StoredLog { broker, view, .. } = stored;
+        let archived = history.archive.logs.get(&(view.topic_id, view.partition))?;
+        let (kind, details) =
+            compare_batches(stored, archived).or_else(|| compare_records(stored, archived))?;
+        Some(format!("{kind}: {}-{} of b{broker} {details}", view.topic, view.partition))
+    };
+    history.cluster.stored.iter().filter_map(check_replica).collect()
+}
+
+type Difference = Option<(&'static str, String)>;
+
+fn compare_batches(StoredLog { view, batches, .. }: &StoredLog, archived: &ArchivedLog) -> Difference {
+    let end = view.high_watermark.min(archived.end_offset);
+    let is_compacted = archived.compactable.is_some();
+    for batch in batches.iter().filter(|batch| batch.header().base_offset < end) {
+        let committed = archived.batch_at(batch.header().base_offset);
+        if !committed.is_some_and(
+            |committed| if is_compacted { is_same(committed, batch) } else { committed == batch },
+        ) {
+            let committed = committed.map(|committed| committed.header());
+            return Some((
+                "replicas differ",
+                format!("has {:?}, but {committed:?} was committed", batch.header()),
+            ));
         }
     }
-    violations
+    let mut offsets = archived.batches.iter().map(|batch| batch.header().last_offset());
+    let is_missing =
+        |offset: &i64| (view.log_start_offset..end).contains(offset) && batch_at(batches, *offset).is_none();
+    let missing = offsets.find(is_missing).filter(|_| !is_compacted)?;
+    Some(("replicas differ", format!("lacks offset {missing}")))
+}
+
+fn compare_records(StoredLog { view, batches, .. }: &StoredLog, archived: &ArchivedLog) -> Difference {
+    let compactable = archived.compactable.as_ref()?;
+    let range = view.log_start_offset..view.high_watermark;
+    let kept: BTreeMap<i64, Record> =
+        batches.iter().flat_map(records_of).map(|one| (one.offset, one)).collect();
+    for record in archived.batches.iter().flat_map(records_of).filter(|record| range.contains(&record.offset))
+    {
+        let offset = record.offset;
+        let Some(found) = kept.get(&offset) else {
+            if archived.may_be_compacted(offset, Duration::MAX) {
+                continue;
+            }
+            return Some(("compacted too much", format!("lacks the last record of its key: {record:?}")));
+        };
+        if (&found.key, &found.value, found.timestamp) != (&record.key, &record.value, record.timestamp) {
+            return Some(("replicas differ", format!("has {found:?}, but {record:?} was committed")));
+        }
+        let last = record.key.as_ref().and_then(|key| compactable.last_offsets.get(key));
+        let is_revived = |last: &&i64| **last > offset && range.contains(last) && !kept.contains_key(last);
+        if let Some(last) = last.filter(is_revived).filter(|_| archived.losses.is_empty()) {
+            return Some(("deleted key is back", format!("has {record:?} without its tombstone at {last}")));
+        }
+    }
+    None
 }

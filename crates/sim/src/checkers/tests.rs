@@ -331,20 +331,6 @@ fn checker_finds_two_leaders_in_one_epoch() {
 }
 
 #[test]
-fn checker_finds_differing_replicas() {
-    finds("replicas differ", |history| {
-        if let Some(log) = history.logs.get_mut(&(2, 0)) {
-            log.records[2].leader_epoch = 1;
-        }
-    });
-    finds("replicas differ", |history| {
-        if let Some(log) = history.logs.get_mut(&(2, 0)) {
-            log.records.pop();
-        }
-    });
-}
-
-#[test]
 fn checker_finds_a_cluster_that_does_not_recover() {
     finds("no calm", |history| history.calm_at = None);
 }

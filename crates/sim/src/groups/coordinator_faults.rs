@@ -7,8 +7,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::chance::Chance;
-use crate::faults::{self, Fault};
-use crate::plan::{TOPIC, ms, secs};
+use crate::faults::Fault;
+use crate::plan::{TOPIC, Workload, ms, secs};
 use crate::sim::Sim;
 
 const REQUESTS: [ApiKey; 7] = [
@@ -21,22 +21,23 @@ const REQUESTS: [ApiKey; 7] = [
     ApiKey::OffsetFetch,
 ];
 
+const STANDALONE_REQUESTS: [ApiKey; 4] =
+    [ApiKey::Metadata, ApiKey::InitProducerId, ApiKey::ListOffsets, ApiKey::OffsetForLeaderEpoch];
+
 /// Half of the faults wait for an acknowledgement, which the leader passes to the share coordinator.
 const SHARE_REQUESTS: [ApiKey; 4] =
     [ApiKey::ShareGroupHeartbeat, ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::ShareAcknowledge];
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
-/// Runs until `until`, then heals the faults. Some runs have faults of all brokers instead.
+/// Runs until `until`.
 pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
-    if chance.one_in(5) {
-        return faults::inject(sim, chance, until).await;
-    }
     let mut under_way = JoinSet::new();
     let mut former = None;
-    let (requests, topic) = match sim.plan.share {
-        Some(_) => (&SHARE_REQUESTS[..], SHARE_STATE_TOPIC),
-        None => (&REQUESTS[..], OFFSETS_TOPIC),
+    let (requests, topic) = match sim.plan.workload {
+        Workload::Consumers => (&STANDALONE_REQUESTS[..], TOPIC),
+        Workload::ShareGroup => (&SHARE_REQUESTS[..], SHARE_STATE_TOPIC),
+        Workload::Group | Workload::Transactions => (&REQUESTS[..], OFFSETS_TOPIC),
     };
     while Instant::now() < until {
         let api = chance.pick(requests);
@@ -51,12 +52,18 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         };
         // Before the request arrives, before its records are replicated, or just after the response.
         sleep(chance.time(ms(0), (sim.plan.latency.1 + sim.plan.disk) * 3)).await;
-        let broker = if sim.plan.share.is_some() { share_victim(sim, broker, &mut chance) } else { broker };
+        let broker = if sim.plan.workload == Workload::ShareGroup {
+            share_victim(sim, broker, &mut chance)
+        } else {
+            broker
+        };
         let fault = random_failure(broker, &mut chance);
         let lasts = chance
             .time(ms(10), sim.plan.session_timeout * 2)
             .min(until.saturating_duration_since(Instant::now()));
-        sim.history().group.coordinator_faults.insert(state);
+        if sim.plan.workload == Workload::Group {
+            sim.visit(&format!("group: the coordinator failed at {state}"));
+        }
         under_way.spawn(fault.inject(Arc::clone(sim), lasts));
         former = chance.one_in(4).then_some(broker);
         if former.is_none() {
@@ -64,7 +71,6 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         }
     }
     while under_way.join_next().await.is_some() {}
-    faults::heal(sim).await;
 }
 
 /// Returns the broker that has the request, or the share coordinator. Notes its roles.
@@ -76,7 +82,7 @@ fn share_victim(sim: &Sim, asked: i32, chance: &mut Chance) -> i32 {
         (SHARE_STATE_TOPIC, "the share coordinator failed"),
     ] {
         if first_leader(sim, topic) == Some(broker) {
-            sim.history().share.coverage.insert(event);
+            sim.visit(&format!("share group: {event}"));
         }
     }
     broker

@@ -65,8 +65,6 @@ pub struct GroupHistory {
     pub losses: Vec<Duration>,
     /// What the applications got that they must never get.
     pub errors: Vec<String>,
-    /// What the coordinator was doing when a fault hit it.
-    pub coordinator_faults: BTreeSet<&'static str>,
 }
 
 impl GroupHistory {

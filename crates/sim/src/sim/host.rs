@@ -1,27 +1,32 @@
 //! [`Host`]: the machine of a broker, with its disk and its process.
 
+use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use milena_broker::simulation::{
-    KilledBroker, ReplicaView, RequestEntry, SimulatedBroker, SimulatedMembership, SimulatedReply,
+    BoxFuture, KilledBroker, ReplicaView, RequestEntry, RequestTap, ResponseTap, SimulatedBroker,
+    SimulatedMembership,
 };
-use milena_broker::{BrokerConfig, ListenerConfig, ReplicaSelector};
-use milena_protocol::Frame;
-use milena_storage::fs::{CrashPlan, FaultyFileSystem, MemoryFileSystem};
+use milena_broker::{BrokerConfig, ListenerConfig};
+use milena_protocol::{ApiKey, Frame};
+use milena_storage::FsyncPolicy;
+use milena_storage::fs::{CrashPlan, FaultyFileSystem, FileSystem, MemoryFileSystem};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::{AbortHandle, yield_now};
+use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::history::Disturbance;
-use crate::network::{Accepted, CLIENT_PORT, INTERNAL_PORT, MachineId, SimStream};
+use crate::network::{Accepted, CLIENT_PORT, INTERNAL_PORT, MachineId};
 use crate::note;
 use crate::plan::{Plan, rack_of};
 use crate::sim::Sim;
-use crate::tap::{self, Seen};
+use crate::tap;
 
 /// The listener for clients.
 const CLIENTS: &str = "PLAINTEXT";
@@ -61,6 +66,10 @@ pub struct Host {
     is_cut_off: AtomicBool,
     /// Whether the broker should run at all.
     is_in_use: AtomicBool,
+    /// The number of faults that keep the broker from starting.
+    kept_down: AtomicU32,
+    /// While set, the controller's UpdateMetadata requests wait.
+    is_stale: AtomicBool,
     clock_skew_ms: AtomicI64,
     disk_delay_ms: AtomicU64,
     start_count: AtomicU32,
@@ -98,11 +107,11 @@ impl Host {
         config.listeners = vec![listener(CLIENTS, CLIENT_PORT), listener(INTERNAL, INTERNAL_PORT)];
         config.inter_broker_listener_name = Some(INTERNAL.to_owned());
         config.auto_create_topics = false;
-        config.log = plan.log_config();
+        config.log.min_insync_replicas = i32::try_from(plan.min_in_sync).unwrap_or(1);
+        config.offsets_topic_num_partitions = 1;
         config.fsync = plan.fsync;
         config.replica_lag_time_max = plan.lag_time_max;
         config.rack = Some(rack_of(id));
-        config.replica_selector = ReplicaSelector::RackAware;
         if let Some(transactions) = &plan.transactions {
             transactions.configure(&mut config);
         }
@@ -112,6 +121,8 @@ impl Host {
         if let Some(group) = &plan.group {
             group.configure(&mut config);
         }
+        plan.cluster.configure(&mut config);
+        config.num_partitions = config.num_partitions.min(plan.partitions_max);
         Self {
             id,
             disk,
@@ -120,6 +131,8 @@ impl Host {
             turn: tokio::sync::Mutex::new(()),
             is_cut_off: AtomicBool::new(false),
             is_in_use: AtomicBool::new(plan.brokers.contains(&id)),
+            kept_down: AtomicU32::new(0),
+            is_stale: AtomicBool::new(false),
             clock_skew_ms: AtomicI64::new(0),
             disk_delay_ms: AtomicU64::new(u64::try_from(plan.disk.as_millis()).unwrap_or(0)),
             start_count: AtomicU32::new(0),
@@ -133,6 +146,46 @@ impl Host {
     /// Sets whether the broker should run.
     pub fn put_to_use(&self, is_in_use: bool) {
         self.is_in_use.store(is_in_use, Ordering::Relaxed);
+    }
+
+    /// Whether the broker should run.
+    #[must_use]
+    pub fn is_in_use(&self) -> bool {
+        self.is_in_use.load(Ordering::Relaxed)
+    }
+
+    /// Keeps the broker from starting. Each call with `true` needs one with `false`.
+    pub fn keep_down(&self, is_kept_down: bool) {
+        match is_kept_down {
+            true => self.kept_down.fetch_add(1, Ordering::Relaxed),
+            false => self.kept_down.fetch_sub(1, Ordering::Relaxed),
+        };
+    }
+
+    /// Holds back the controller's metadata, or lets it pass again.
+    pub fn set_stale(&self, is_stale: bool) {
+        self.is_stale.store(is_stale, Ordering::Relaxed);
+    }
+
+    /// The broker's settings at its start.
+    #[must_use]
+    pub fn config(&self) -> &BrokerConfig {
+        &self.config
+    }
+
+    /// Replaces the disk of a broker that is down by an empty one.
+    ///
+    /// # Errors
+    /// An error of the file system in memory.
+    pub fn erase_disk(&self) -> io::Result<()> {
+        let dir = &self.config.data_dir;
+        self.disk.restart(CrashPlan::DropUnsynced)?;
+        self.disk.create_dir_all(dir)?;
+        for entry in self.disk.list(dir)? {
+            let path = dir.join(&entry.name);
+            if entry.is_dir { self.disk.remove_dir_all(&path)? } else { self.disk.remove_file(&path)? }
+        }
+        self.disk.sync_dir(dir)
     }
 
     /// The machine's id in the network.
@@ -196,7 +249,7 @@ impl Host {
     pub async fn start(&self, sim: &Arc<Sim>) {
         let _turn = self.turn.lock().await;
         let mut process = self.process();
-        if process.broker.is_some() || !self.is_in_use.load(Ordering::Relaxed) {
+        if process.broker.is_some() || !self.is_in_use() || self.kept_down.load(Ordering::Relaxed) > 0 {
             return;
         }
         // The power was cut during the start.
@@ -234,7 +287,8 @@ impl Host {
             let mut process = self.process();
             let Some(broker) = process.broker.take() else { return };
             process.news = None;
-            process.lost_power = matches!(ending, Ending::PowerCut | Ending::Unplugged);
+            process.lost_power =
+                matches!(ending, Ending::PowerCut | Ending::Unplugged) || self.disk.is_powered_off();
             (broker.kill(), std::mem::take(&mut process.tasks))
         };
         note!(sim.trace, "b{} ends: {ending:?}", self.id);
@@ -258,6 +312,9 @@ impl Host {
 
     /// Restores the power of the disk with the data that survived.
     fn restore_disk(&self, sim: &Sim) {
+        if sim.plan.fsync != FsyncPolicy::EveryBatch {
+            sim.note_disk_loss(self.id, false);
+        }
         let plan = {
             let mut chance = sim.chance();
             if chance.percent(30) { CrashPlan::DropUnsynced } else { CrashPlan::Torn(chance.number()) }
@@ -352,78 +409,51 @@ async fn take_part(sim: Arc<Sim>, id: i32, membership: SimulatedMembership, mut 
 }
 
 async fn accept(sim: Arc<Sim>, id: i32, entry: RequestEntry, mut arrivals: UnboundedReceiver<Accepted>) {
-    let mut connections = tokio::task::JoinSet::new();
-    while let Some(accepted) = arrivals.recv().await {
+    let mut connections = JoinSet::new();
+    while let Some(Accepted { stream, peer, port }) = arrivals.recv().await {
         while connections.try_join_next().is_some() {}
-        let Some(host) = sim.host(id) else { return };
-        let (sim, entry) = (sim.clone(), entry.clone());
-        let served = host.with_broker(|broker| broker.guard(serve(sim, id, entry, accepted)));
-        if let Some(served) = served {
-            connections.spawn(served);
-        }
-    }
-}
-
-/// Serves a connection: handles the requests one after the other and responds in order.
-async fn serve(sim: Arc<Sim>, id: i32, entry: RequestEntry, accepted: Accepted) {
-    let Accepted { mut stream, peer, port } = accepted;
-    let listener: Arc<str> = Arc::from(if port == INTERNAL_PORT { INTERNAL } else { CLIENTS });
-    let address = std::net::SocketAddr::from(([10, 0, 1, 1], 1));
-    let (responses, queue) = unbounded_channel();
-    let out = stream.clone();
-    let requests = async {
-        // Share sessions end with this receiver.
-        let (reading, _is_open) = tokio::sync::watch::channel(());
-        while let Ok(Some(frame)) = stream.frame().await {
-            let seen = if sim.trace.is_on() { tap::request(&frame) } else { None };
-            if let Some((_, summary)) = &seen {
-                note!(sim.trace, "{peer} -> b{id} {summary}");
+        let ip = match peer {
+            MachineId::Broker(id) => [10, 0, 0, id.to_le_bytes()[0]],
+            MachineId::Client(id) => {
+                sim.clients.lock().insert(peer);
+                [10, 1, id.to_le_bytes()[1], id.to_le_bytes()[0]]
             }
-            let frame = match sim.plan.defect {
-                Some(defect) => defect.spoil(frame),
-                None => frame,
-            };
-            match entry.handle(address, &listener, &reading, frame).await {
-                Ok(response) => {
-                    if responses.send((seen.map(|(seen, _)| seen), response)).is_err() {
-                        return;
-                    }
-                }
-                Err(reason) => {
-                    note!(sim.trace, "b{id} closes a connection of {peer}: {reason}");
-                    return;
-                }
-            }
-        }
-    };
-    let mut written = std::pin::pin!(write_responses(&sim, (id, peer), out, queue));
-    tokio::select! {
-        biased;
-        () = requests => {}
-        () = &mut written => return,
-    }
-    drop(responses);
-    written.await;
-}
-
-async fn write_responses(
-    sim: &Sim,
-    (id, peer): (i32, MachineId),
-    out: SimStream,
-    mut queue: UnboundedReceiver<(Option<Seen>, SimulatedReply)>,
-) {
-    while let Some((seen, response)) = queue.recv().await {
-        let response: Result<Option<Frame>, String> = match response {
-            SimulatedReply::Now(frame) => Ok(frame),
-            SimulatedReply::Later(later) => later.await,
         };
-        let Ok(response) = response else { return };
-        let Some(frame) = response.map(|frame| frame.to_bytes()) else { continue };
-        if let Some(summary) = seen.and_then(|seen| tap::respond(seen, &frame)) {
-            note!(sim.trace, "b{id} -> {peer} {summary}");
-        }
-        if out.send(frame).is_err() {
-            return;
-        }
+        let listener = if port == INTERNAL_PORT { INTERNAL } else { CLIENTS };
+        let tap = Box::new(ConnectionTap { sim: Arc::clone(&sim), id, peer });
+        entry.accept(listener, (Box::new(stream), SocketAddr::from((ip, 1))), tap, &mut connections).await;
+    }
+}
+
+/// Traces the requests of a connection, and applies the faults and defects that depend on them.
+struct ConnectionTap {
+    sim: Arc<Sim>,
+    id: i32,
+    peer: MachineId,
+}
+
+impl RequestTap for ConnectionTap {
+    fn pass(&self, request: Bytes) -> BoxFuture<'_, (Bytes, Option<ResponseTap>)> {
+        Box::pin(async move {
+            let (sim, id, peer) = (&self.sim, self.id, self.peer);
+            let is_metadata = request.starts_with(&(ApiKey::UpdateMetadata as i16).to_be_bytes());
+            while is_metadata && sim.host(id).is_some_and(|host| host.is_stale.load(Ordering::Relaxed)) {
+                sleep(WATCH_DELAY).await;
+            }
+            let seen = if sim.trace.is_on() { tap::request(&request) } else { None };
+            let response_tap = seen.map(|(seen, summary)| -> ResponseTap {
+                note!(sim.trace, "{peer} -> b{id} {summary}");
+                let sim = Arc::clone(sim);
+                Box::new(move |response: &Frame| {
+                    if let Some(summary) = tap::respond(seen, &response.to_bytes()) {
+                        note!(sim.trace, "b{id} -> {peer} {summary}");
+                    }
+                })
+            });
+            match sim.plan.defect {
+                Some(defect) => (defect.spoil(request), response_tap),
+                None => (request, response_tap),
+            }
+        })
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::output::batches_of;
 use crate::chance::Chance;
-use crate::faults::{self, Fault, blocked};
+use crate::faults::{Fault, blocked};
 use crate::groups::coordinator_faults::{next_coordinator, next_request, random_failure};
 use crate::network::MachineId;
 use crate::note;
@@ -33,11 +33,8 @@ const REQUESTS: [(ApiKey, u64); 6] = [
     (ApiKey::EndTxn, 100),
 ];
 
-/// Runs until `until`, then heals the faults. Some runs have random faults of all kinds instead.
+/// Runs until `until`.
 pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
-    if chance.one_in(6) {
-        return faults::inject(sim, chance, until).await;
-    }
     let mut under_way = JoinSet::new();
     loop {
         let apis: Vec<_> =
@@ -58,21 +55,20 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
             && let Ok(broker) =
                 timeout_at(Instant::now() + secs(2), next_coordinator(sim, STATE_TOPIC, broker)).await
         {
-            sim.history().transactions.coverage.insert("the coordinator failed while loading".to_owned());
+            sim.visit("transactions: the coordinator failed while loading");
             under_way.spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
         }
         sleep(lasts).await;
     }
     while under_way.join_next().await.is_some() {}
-    faults::heal(sim).await;
 }
 
 /// Lets the broker handle the request, and breaks the connections before a processor has the response.
 async fn lose_responses(sim: &Sim, api: ApiKey, broker: i32) {
     note!(sim.trace, "fault: the response of b{broker} to {api} is lost");
-    sim.history().transactions.coverage.insert(format!("a response to {} was lost", api.name()));
+    sim.visit(&format!("transactions: a response to {} was lost", api.name()));
     let links: Vec<_> =
-        sim.plan.member_ids().map(|id| (MachineId::Broker(broker), MachineId::Client(id))).collect();
+        sim.client_machines().into_iter().map(|client| (MachineId::Broker(broker), client)).collect();
     blocked(sim, links.clone(), ms(200)).await;
     for (broker, client) in links {
         sim.network.break_all(client, broker);
@@ -94,9 +90,6 @@ fn note_states(sim: &Sim, broker: i32) -> bool {
         })
         .collect();
     let role = if broker == coordinator { "the coordinator" } else { "another broker" };
-    sim.history()
-        .transactions
-        .coverage
-        .extend(states.values().map(|state| format!("{role} failed in {state}")));
+    states.values().for_each(|state| sim.visit(&format!("transactions: {role} failed in {state}")));
     broker == coordinator
 }

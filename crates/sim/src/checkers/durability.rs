@@ -1,0 +1,84 @@
+//! Checks that committed records only disappear as the settings and the faults allow. The other checkers rely on that.
+//!
+//! - The high watermark passes only records with min.insync.replicas copies.
+//! - Without unclean elections, no leader lacks a record that the disk of another replica has.
+//! - Retention removes only records that are due.
+
+use crate::history::{ArchivedLog, ClusterHistory, History, Removal, ThinCommit};
+use crate::sim::client_clock_ms;
+
+pub(super) fn check(history: &History) -> Vec<String> {
+    let mut violations = Vec::new();
+    for ((_, partition), log) in &history.archive.logs {
+        let thin = log.thin_commits.first().map(|ThinCommit { at, offset, copies, required }| {
+            (
+                "too few copies",
+                format!("has the high watermark {offset} at {at:?} with {copies} of {required} copies"),
+            )
+        });
+        let found = [thin, check_loss(log, &history.cluster), check_removals(log, &history.cluster)];
+        violations.extend(
+            found
+                .into_iter()
+                .flatten()
+                .map(|(kind, what)| format!("{kind}: {}-{partition} {what}", log.topic)),
+        );
+    }
+    violations
+}
+
+type Violation = Option<(&'static str, String)>;
+
+/// After the first loss, replicas have different records at the same offsets, so their offsets no longer show which one is complete.
+fn check_loss(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
+    let loss = log.losses.first()?;
+    if cluster.configs_of(&log.topic).any(|config| config.unclean_leader_election_enable) {
+        return None;
+    }
+    let (from, to) =
+        (loss.batches.first()?.header().base_offset, loss.batches.last()?.header().next_offset());
+    let what = format!("has lost {from}..{to} at {:?} with the leader b{}", loss.at, loss.leader);
+    if cluster.disk_losses.iter().all(|(at, _)| *at > loss.at) {
+        return Some(("lost committed records", format!("{what}, although no disk has lost data")));
+    }
+    // A log with a gap may still be the best one.
+    let needed =
+        if cluster.damaged_brokers.contains(&loss.leader) { log.end_offset.max(to) } else { from + 1 };
+    let (holder, end) = loss.holders.iter().find(|(_, end)| *end >= needed)?;
+    Some(("incomplete leader", format!("{what}, although b{holder} has all records below {end}")))
+}
+
+fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
+    let deleting = cluster.configs_of(&log.topic).filter(|config| config.cleanup_policy.delete);
+    let retention_ms = deleting.clone().map(|config| config.retention_ms).filter(|ms| *ms >= 0).min();
+    let retention_bytes = deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
+    let mut from = 0;
+    for Removal { at, broker, start_offset, remaining_bytes } in log.removals.iter().copied() {
+        let range = std::mem::replace(&mut from, start_offset).max(log.deletable_below)..start_offset;
+        if !log.losses.is_empty() || cluster.damaged_brokers.contains(&broker) {
+            continue;
+        }
+        if start_offset > log.end_offset {
+            return Some((
+                "removed too early",
+                format!("starts at {start_offset}, behind the committed records"),
+            ));
+        }
+        let (now_ms, mut newer_bytes) = (client_clock_ms(at + cluster.clock_skew_max), remaining_bytes);
+        for batch in log.batches.iter().rev().filter(|batch| range.contains(&batch.header().base_offset)) {
+            let (offset, age_ms) =
+                (batch.header().base_offset, now_ms.saturating_sub(batch.header().max_timestamp));
+            let is_due = retention_ms.is_some_and(|limit| age_ms > limit)
+                || retention_bytes.is_some_and(|limit| newer_bytes >= limit)
+                || (offset..batch.header().next_offset()).all(|offset| log.may_be_compacted(offset, at));
+            if !is_due {
+                let what = format!(
+                    "lacks {offset} on b{broker} at {at:?}: {age_ms} ms old, before {newer_bytes} bytes"
+                );
+                return Some(("removed too early", what));
+            }
+            newer_bytes += batch.bytes().len() as u64;
+        }
+    }
+    None
+}

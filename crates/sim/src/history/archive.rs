@@ -1,0 +1,251 @@
+//! [`Archive`]: all batches that were ever committed, also if retention, compaction, a deletion or a fault has removed them since.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use milena_protocol::Uuid;
+use milena_protocol::records::{Record, RecordBatch};
+
+/// The key of a commit marker: version 0, type 1.
+const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
+
+/// The committed batches of all topics. A batch is added when the high watermark of a leader passes it.
+#[derive(Debug, Clone, Default)]
+pub struct Archive {
+    /// By topic id and partition.
+    pub logs: BTreeMap<(Uuid, i32), ArchivedLog>,
+    /// The names and ids of all topics, oldest first.
+    pub topics: Vec<(String, Uuid)>,
+}
+
+impl Archive {
+    /// The committed batches of a partition in order, without those that were lost later.
+    pub fn batches(&self, topic_id: Uuid, partition: i32) -> impl Iterator<Item = &RecordBatch> {
+        self.logs.get(&(topic_id, partition)).into_iter().flat_map(|log| &log.batches)
+    }
+
+    /// The batches that were committed and then lost.
+    pub fn lost(&self, topic_id: Uuid, partition: i32) -> impl Iterator<Item = &RecordBatch> {
+        let losses = self.logs.get(&(topic_id, partition)).into_iter().flat_map(|log| &log.losses);
+        losses.flat_map(|loss| &loss.batches)
+    }
+
+    /// The offset after the last committed batch.
+    #[must_use]
+    pub fn end_offset(&self, topic_id: Uuid, partition: i32) -> i64 {
+        self.logs.get(&(topic_id, partition)).map_or(0, |log| log.end_offset)
+    }
+
+    /// The ids of the topics with this name, oldest first.
+    pub fn topic_ids<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = Uuid> + 'a {
+        self.topics.iter().filter(move |(name, _)| name == topic).map(|(_, id)| *id)
+    }
+
+    /// The log of a partition. Creates it if it is new.
+    pub fn log_mut(&mut self, topic: &str, topic_id: Uuid, partition: i32) -> &mut ArchivedLog {
+        if self.topics.iter().all(|(_, id)| *id != topic_id) {
+            self.topics.push((topic.to_owned(), topic_id));
+        }
+        let new = || ArchivedLog { topic: topic.to_owned(), ..ArchivedLog::default() };
+        self.logs.entry((topic_id, partition)).or_insert_with(new)
+    }
+}
+
+/// Committed batches that a later leader did not have.
+#[derive(Debug, Clone, Default)]
+pub struct Loss {
+    /// When that leader took over, since the start of the run.
+    pub at: Duration,
+    /// That leader.
+    pub leader: i32,
+    /// The batches, in order.
+    pub batches: Vec<RecordBatch>,
+    /// The other replicas, each with the offset up to which its disk had all committed records.
+    pub holders: Vec<(i32, i64)>,
+}
+
+/// A log start offset that no replica has had before.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Removal {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The replica.
+    pub broker: i32,
+    /// The new log start offset.
+    pub start_offset: i64,
+    /// The size of the rest of that replica's log.
+    pub remaining_bytes: u64,
+}
+
+/// A high watermark that has passed records with too few copies.
+#[derive(Debug, Clone, Copy)]
+pub struct ThinCommit {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The high watermark.
+    pub offset: i64,
+    /// The number of replicas that had the records.
+    pub copies: usize,
+    /// min.insync.replicas, but at most the number of replicas.
+    pub required: usize,
+}
+
+/// The history of one partition.
+#[derive(Debug, Clone, Default)]
+pub struct ArchivedLog {
+    /// The topic's name.
+    pub topic: String,
+    /// The committed batches in order, without the lost ones.
+    pub batches: Vec<RecordBatch>,
+    /// The offset after them.
+    pub end_offset: i64,
+    /// The newest epoch of a leader.
+    pub leader_epoch: i32,
+    /// The losses, oldest first.
+    pub losses: Vec<Loss>,
+    /// The advances of the log start offset, oldest first.
+    pub removals: Vec<Removal>,
+    /// The highest offset in a DeleteRecords request.
+    pub deletable_below: i64,
+    /// The high watermarks that came too early.
+    pub thin_commits: Vec<ThinCommit>,
+    /// What compaction may remove. `None` if the topic is not compacted.
+    pub compactable: Option<Compactable>,
+    /// What a leader has committed after the next one had taken over.
+    pub late_commits: Vec<RecordBatch>,
+}
+
+impl ArchivedLog {
+    /// Adds the next committed batch.
+    pub fn push(&mut self, batch: RecordBatch, at: Duration) {
+        if let Some(compactable) = &mut self.compactable {
+            compactable.add(&batch, at);
+        }
+        self.end_offset = batch.header().next_offset();
+        self.batches.push(batch);
+    }
+
+    /// The batch that has this offset.
+    #[must_use]
+    pub fn batch_at(&self, offset: i64) -> Option<&RecordBatch> {
+        batch_at(&self.batches, offset)
+    }
+
+    /// Whether compaction may have removed the record by this time.
+    #[must_use]
+    pub fn may_be_compacted(&self, offset: i64, at: Duration) -> bool {
+        self.compactable
+            .as_ref()
+            .and_then(|of| of.removable_at.get(&offset))
+            .is_some_and(|since| *since <= at)
+    }
+
+    /// Removes and returns the batches that a new leader lacks. `stored` is its log from `start_offset` to `end_offset`.
+    pub fn take_missing(
+        &mut self,
+        stored: &[RecordBatch],
+        start_offset: i64,
+        end_offset: i64,
+    ) -> Vec<RecordBatch> {
+        let (mut missing, mut has_diverged) = (Vec::new(), false);
+        for batch in std::mem::take(&mut self.batches) {
+            let header = *batch.header();
+            let found = batch_at(stored, header.base_offset);
+            let is_replaced =
+                header.base_offset >= end_offset || found.is_some_and(|found| !is_same(found, &batch));
+            if is_replaced && !has_diverged {
+                (has_diverged, self.end_offset) = (true, header.base_offset);
+            }
+            let is_removed = || {
+                let mut offsets = records_of(&batch).map(|record| record.offset);
+                offsets.all(|offset| offset < start_offset || self.may_be_compacted(offset, Duration::MAX))
+            };
+            if !has_diverged && (found.is_some() || header.next_offset() <= start_offset || is_removed()) {
+                self.batches.push(batch);
+            } else {
+                missing.push(batch);
+            }
+        }
+        missing
+    }
+
+    /// At the end of the run: adds the late commits that the next leader has not confirmed. They are lost if it has other batches.
+    pub fn resolve_late_commits(&mut self, at: Duration) {
+        let mut lost = Vec::new();
+        for batch in std::mem::take(&mut self.late_commits) {
+            match self.batch_at(batch.header().base_offset) {
+                Some(archived) if is_same(archived, &batch) => {}
+                None if batch.header().base_offset == self.end_offset => self.push(batch, at),
+                _ => lost.push(batch),
+            }
+        }
+        if !lost.is_empty() {
+            self.losses.push(Loss { at, leader: -1, batches: lost, holders: Vec::new() });
+        }
+    }
+}
+
+/// The records that compaction may remove: replaced ones, tombstones, aborted ones and markers.
+#[derive(Debug, Clone, Default)]
+pub struct Compactable {
+    /// By offset: since when.
+    removable_at: BTreeMap<i64, Duration>,
+    /// By key: the offset of the last record that is not aborted.
+    pub last_offsets: BTreeMap<Bytes, i64>,
+    /// The records of open transactions, by producer id.
+    open: BTreeMap<i64, Vec<Record>>,
+}
+
+impl Compactable {
+    fn add(&mut self, batch: &RecordBatch, at: Duration) {
+        let producer_id = batch.header().producer_id;
+        for record in records_of(batch) {
+            if batch.is_control() {
+                self.removable_at.insert(record.offset, at);
+                for ended in self.open.remove(&producer_id).unwrap_or_default() {
+                    let is_committed = record.key.as_deref() == Some(COMMIT_KEY);
+                    self.add_record(Record { key: ended.key.filter(|_| is_committed), ..ended }, at);
+                }
+            } else if batch.header().attributes.is_transactional() {
+                self.open.entry(producer_id).or_default().push(record);
+            } else {
+                self.add_record(record, at);
+            }
+        }
+    }
+
+    fn add_record(&mut self, Record { offset, key, value, .. }: Record, at: Duration) {
+        if key.is_none() || value.is_none() {
+            self.removable_at.insert(offset, at);
+        }
+        let Some(key) = key else { return };
+        let last = self.last_offsets.entry(key).or_insert(offset);
+        if *last != offset {
+            self.removable_at.entry(offset.min(*last)).or_insert(at);
+            *last = offset.max(*last);
+        }
+    }
+}
+
+/// The records of a batch.
+pub fn records_of(batch: &RecordBatch) -> impl Iterator<Item = Record> + use<> {
+    batch.records(usize::MAX).into_iter().flatten().flatten()
+}
+
+/// Whether both are the same batch, perhaps after a compaction.
+#[must_use]
+pub fn is_same(one: &RecordBatch, other: &RecordBatch) -> bool {
+    let identity = |batch: &RecordBatch| {
+        let header = batch.header();
+        (header.base_offset, header.last_offset_delta, header.partition_leader_epoch, header.producer_id)
+    };
+    identity(one) == identity(other)
+}
+
+/// The batch that has this offset, among sorted ones.
+#[must_use]
+pub fn batch_at(batches: &[RecordBatch], offset: i64) -> Option<&RecordBatch> {
+    let index = batches.partition_point(|batch| batch.header().next_offset() <= offset);
+    batches.get(index).filter(|batch| batch.header().base_offset <= offset)
+}

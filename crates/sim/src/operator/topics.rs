@@ -1,0 +1,102 @@
+//! Creates, deletes and changes topics.
+//!
+//! A broker that is dead, paused or disconnected during a deletion comes back with replicas of the deleted topic, and may serve them until
+//! it notices.
+
+use milena_broker::simulation::CreateTopic;
+use milena_protocol::Uuid;
+use milena_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use milena_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use milena_protocol::messages::{CreatePartitionsRequest, DeleteRecordsRequest};
+use tokio::time::{Instant, sleep};
+
+use super::{CALL_INTERVAL, CALL_TIMEOUT, ask, controller, live_brokers, send};
+use crate::chance::Chance;
+use crate::note;
+use crate::plan::{TOPIC, ms};
+use crate::sim::Sim;
+use crate::swarm::Drawn;
+
+/// Creates a topic with a new id, unless it exists. Gives up at `until`. Returns whether it exists.
+///
+/// If brokers are down, the topic may get fewer replicas than the plan has.
+pub(crate) async fn create(sim: &Sim, name: &str, partitions: i32, settings: &Drawn, until: Instant) -> bool {
+    let exists = || sim.registry.cluster_state().topics.contains_key(name);
+    while !exists() && Instant::now() < until {
+        let alive = i16::try_from(live_brokers(sim).len()).unwrap_or(i16::MAX);
+        let id = Uuid((u128::from(sim.chance().number()) | 1 << 100).to_be_bytes());
+        let topic = CreateTopic {
+            name: name.to_owned(),
+            id,
+            num_partitions: partitions,
+            replication_factor: sim.plan.cluster.replication_factor.min(alive.max(1)),
+            assignments: Vec::new(),
+            configs: settings.iter().map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).collect(),
+        };
+        if let Some(result) =
+            ask(sim, controller(sim), |broker| broker.create_topic(topic, CALL_TIMEOUT)).await
+        {
+            note!(sim.trace, "the topic {name} is created as {id} with {partitions} partitions: {result:?}");
+        }
+    }
+    exists()
+}
+
+/// Deletes the topic and creates it again. Gives up at `until`.
+pub(crate) async fn recreate(sim: &Sim, chance: &mut Chance, until: Instant) {
+    let current = || sim.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id);
+    if let Some(id) = current() {
+        while current() == Some(id) && Instant::now() < until {
+            // Before the call, because clients may notice the deletion before it returns.
+            sim.note_deleted_topic();
+            ask(sim, controller(sim), |broker| broker.delete_topic(id, CALL_TIMEOUT)).await;
+        }
+        if current() == Some(id) {
+            sim.history().deleted.remove(&id);
+            return;
+        }
+        note!(sim.trace, "the topic {id} is deleted");
+        sim.visit("cluster: the topic was deleted");
+    }
+    // With a long pause clients notice that the topic is missing, with a short one they hardly can.
+    let longest = chance.pick(&[0, 50, 2_000]);
+    sleep(chance.time(ms(0), ms(longest))).await;
+    let other_count = chance.range(1, sim.plan.partitions_max.unsigned_abs().into());
+    let partitions = chance.pick(&[sim.plan.partitions, i32::try_from(other_count).unwrap_or(1)]);
+    create(sim, TOPIC, partitions, &sim.plan.cluster.topic_settings, until).await;
+}
+
+/// Adds a partition to the topic, if the plan allows another one.
+pub(crate) async fn add_partition(sim: &Sim) {
+    let count = sim.registry.cluster_state().topics.get(TOPIC).map_or(0, |topic| topic.partitions.len());
+    let count = i32::try_from(count + 1).unwrap_or(i32::MAX);
+    if count > sim.plan.partitions_max {
+        return sleep(CALL_INTERVAL).await;
+    }
+    let topic =
+        CreatePartitionsTopic { name: TOPIC.to_owned(), count, assignments: None, ..Default::default() };
+    let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1_000, ..Default::default() };
+    let response = send(sim, controller(sim), 3, &request).await;
+    note!(sim.trace, "the topic gets {count} partitions: {response:?}");
+}
+
+/// Deletes the records of a partition up to a random offset, or all of them.
+pub(crate) async fn delete_records(sim: &Sim, chance: &mut Chance) {
+    let state = sim.registry.cluster_state();
+    let Some(topic) = state.topics.get(TOPIC) else { return };
+    let index = chance.index(topic.partitions.len());
+    let partition_index = i32::try_from(index).unwrap_or(0);
+    let end = sim.history().archive.end_offset(topic.id, partition_index);
+    let offset = end - i64::try_from(chance.pick(&[0, 1, 5, 50])).unwrap_or(0).min(end);
+    let partitions = vec![DeleteRecordsPartition { partition_index, offset, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: 1_000, ..Default::default() };
+    let response = send(sim, topic.partitions[index].leader, 2, &request).await;
+    note!(sim.trace, "the records of {partition_index} below {offset} are deleted: {response:?}");
+    // The request has only the name, so it may have hit another topic with this name.
+    for ((_, partition), log) in &mut sim.history().archive.logs {
+        if log.topic == TOPIC && *partition == partition_index {
+            log.deletable_below = log.deletable_below.max(offset);
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! Injects the faults of a run, and heals them.
+//!
+//! Each [`FaultKind`] has its own task and its own random numbers. So its faults come at the same times, whatever the clients do, and
+//! whichever other kinds are on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::chance::Chance;
+use crate::faults::{self, Damage, Fault, Stop};
+use crate::groups::coordinator_faults;
+use crate::history::Disturbance;
+use crate::network::MachineId;
+use crate::operator::{replicas, settings, topics};
+use crate::plan::cluster::{CONNECTION_LIMITS, REPLICATION_THROTTLES};
+use crate::plan::{FaultKind, TOPIC, Workload, ms, secs};
+use crate::sim::Sim;
+use crate::swarm::{Drawn, spread};
+use crate::transactions::broker_faults;
+
+/// The maximum time that a healthy cluster needs for one task of the operator.
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(60);
+const MONTH_MS: i64 = 30 * 24 * 3_600_000;
+
+/// Injects faults until `until`. Then heals them, and completes what the operator has begun.
+pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
+    let mut schedules = JoinSet::new();
+    for kind in sim.plan.faults.iter().copied() {
+        let chance = sim.plan.swarm.chance(&format!("{}/schedule", kind.name()));
+        schedules.spawn(Schedule { sim: Arc::clone(sim), kind, chance, until }.run());
+    }
+    sleep_until(until).await;
+    while schedules.join_next().await.is_some() {}
+    faults::heal(sim).await;
+    if let Err(task) = complete_operations(sim).await {
+        sim.history().broken.push(format!("operator stuck: the healed cluster cannot {task}"));
+    }
+}
+
+async fn complete_operations(sim: &Arc<Sim>) -> Result<(), &'static str> {
+    let (plan, until) = (&sim.plan, Instant::now() + OPERATOR_TIMEOUT);
+    if plan.faults.contains(&FaultKind::Quotas) || plan.faults.contains(&FaultKind::ConnectionLimits) {
+        let from = sim.now();
+        while !lift_limits(sim).await {
+            if Instant::now() > until {
+                return Err("lift its limits");
+            }
+        }
+        disturb_all(sim, from);
+    }
+    if !topics::create(sim, TOPIC, plan.partitions, &plan.cluster.topic_settings, until).await {
+        return Err("create the topic");
+    }
+    if plan.faults.contains(&FaultKind::AllReplaced) && !replicas::replace_all(sim, until).await {
+        return Err("move the replicas to the new brokers");
+    }
+    Ok(())
+}
+
+/// Removes all quotas and limits. Returns whether that has succeeded.
+async fn lift_limits(sim: &Sim) -> bool {
+    let none = Drawn::default();
+    let is_lifted = settings::set_quotas(sim, &none).await
+        && settings::set_on_brokers(sim, &[CONNECTION_LIMITS, REPLICATION_THROTTLES].concat(), &none).await;
+    // One large request can mute its connection for hours.
+    for client in sim.client_machines() {
+        sim.hosts.iter().for_each(|host| sim.network.break_all(client, host.machine()));
+    }
+    is_lifted
+}
+
+fn disturb_all(sim: &Sim, from: Duration) {
+    let disturbed = sim.hosts.iter().map(|host| Disturbance { broker: host.id, from, until: sim.now() });
+    sim.history().disturbances.extend(disturbed);
+}
+
+/// The faults of one kind.
+struct Schedule {
+    sim: Arc<Sim>,
+    kind: FaultKind,
+    chance: Chance,
+    until: Instant,
+}
+
+impl Schedule {
+    async fn run(mut self) {
+        let (sim, until) = (Arc::clone(&self.sim), self.until);
+        let pace = match self.kind {
+            FaultKind::AtRequests if sim.plan.workload == Workload::Transactions => {
+                return broker_faults::inject(&sim, self.chance, until).await;
+            }
+            FaultKind::AtRequests => return coordinator_faults::inject(&sim, self.chance, until).await,
+            FaultKind::Flapping | FaultKind::BrokenConnections => self.chance.pick(&[ms(300), secs(3)]),
+            FaultKind::Outage | FaultKind::WipedCluster | FaultKind::AllReplaced => sim.plan.faults_for,
+            _ => self.chance.pick(&[secs(1), secs(3), secs(3), sim.plan.faults_for, sim.plan.faults_for]),
+        };
+        let (are_concurrent, mut under_way) = (self.chance.one_in(3), JoinSet::new());
+        let mut next_at = Instant::now();
+        for round in 0.. {
+            next_at += self.chance.time(ms(1), pace);
+            if next_at >= until {
+                break;
+            }
+            sleep_until(next_at).await;
+            // The numbers that one round takes depend on the cluster. They must not shift the next round.
+            let mut chance = self.chance.fork();
+            let lasts = self.duration(&mut chance).min(until.saturating_duration_since(Instant::now()));
+            let broker = victim(&sim, &mut chance);
+            match self.fault(broker, &mut chance) {
+                Some(fault) => drop(under_way.spawn(fault.inject(Arc::clone(&sim), lasts))),
+                None => self.operate(round, broker, lasts, &mut chance).await,
+            }
+            next_at = Instant::now().max(next_at + if are_concurrent { Duration::ZERO } else { lasts });
+        }
+        while under_way.join_next().await.is_some() {}
+    }
+
+    fn duration(&self, chance: &mut Chance) -> Duration {
+        let longest = chance.pick(&[ms(200), secs(3), self.sim.plan.session_timeout * 4]);
+        match self.kind {
+            FaultKind::Flapping => chance.time(ms(10), ms(2_500)),
+            FaultKind::StaleMetadata | FaultKind::Quotas => {
+                chance.time(secs(1), self.sim.plan.faults_for * 2)
+            }
+            FaultKind::BrokenConnections | FaultKind::TornWrite => Duration::ZERO,
+            _ => chance.time(ms(1), longest),
+        }
+    }
+
+    /// `None` if the kind is a task of the operator.
+    fn fault(&self, broker: i32, chance: &mut Chance) -> Option<Fault> {
+        let sim = &self.sim;
+        let kill = Fault::Kill { broker, is_abrupt: chance.percent(50) };
+        let may_cut_power = sim.plan.may_cut_power();
+        let how =
+            chance.pick(&[Stop::Clean, Stop::Kill, if may_cut_power { Stop::PowerCut } else { Stop::Kill }]);
+        Some(match self.kind {
+            FaultKind::PowerCut if may_cut_power => Fault::PowerCut { broker },
+            FaultKind::TornWrite if may_cut_power => {
+                Fault::TornWrite { broker, operations: chance.below(40) }
+            }
+            FaultKind::Kill | FaultKind::PowerCut | FaultKind::TornWrite => kill,
+            FaultKind::Shutdown => Fault::Leave { broker },
+            FaultKind::DeadHost | FaultKind::Flapping => Fault::Unplug { broker },
+            FaultKind::Zombie => Fault::Pause { broker },
+            FaultKind::Asymmetric => {
+                let others: Vec<_> =
+                    sim.hosts.iter().map(|host| host.machine()).chain(sim.client_machines()).collect();
+                let (own, other) = (MachineId::Broker(broker), chance.pick(&others));
+                let (from, to) = if chance.percent(50) { (own, other) } else { (other, own) };
+                Fault::OneWay { from, to }
+            }
+            FaultKind::Silence => Fault::Silence { broker },
+            FaultKind::Island => Fault::Island { broker },
+            FaultKind::PartialPartition => Fault::ClientsCut { broker },
+            FaultKind::LostSession => Fault::CutOff { broker },
+            FaultKind::Isolation => Fault::Isolate { broker },
+            FaultKind::BrokenConnections => Fault::Breaks { count: chance.range(1, 10) },
+            FaultKind::SlowBroker => Fault::Slow { broker, factor: chance.pick(&[10, 100]) },
+            FaultKind::SlowDisk => Fault::SlowDisk { broker },
+            FaultKind::FailedFsync => Fault::FsyncFails { broker },
+            FaultKind::FullDisk => Fault::DiskFull { broker },
+            FaultKind::EmptyDisk => Fault::Damaged { broker, how, damage: Damage::Emptied },
+            FaultKind::DamagedDisk => Fault::Damaged { broker, how, damage: chance.pick(&Damage::PARTIAL) },
+            FaultKind::ClockSkew => {
+                Fault::Skew { broker, ms: chance.pick(&[-1, 1]) * spread(chance, 100, 60_000) }
+            }
+            FaultKind::ClockJump => Fault::Skew { broker, ms: spread(chance, 60_000, MONTH_MS) },
+            FaultKind::Outage => Fault::Outage { how, is_wiped: false },
+            _ => return None,
+        })
+    }
+
+    async fn operate(&self, round: u32, broker: i32, lasts: Duration, chance: &mut Chance) {
+        let (sim, until, from) = (&self.sim, self.until, self.sim.now());
+        let (plan, swarm) = (&sim.plan, &sim.plan.swarm);
+        match self.kind {
+            FaultKind::StaleMetadata => {
+                tokio::join!(biased; Fault::Stale { broker }.inject(Arc::clone(sim), lasts), replicas::demote(sim, broker));
+            }
+            FaultKind::WipedCluster => {
+                Fault::Outage { how: Stop::Kill, is_wiped: true }.inject(Arc::clone(sim), lasts).await;
+                topics::create(sim, TOPIC, plan.partitions, &plan.cluster.topic_settings, until).await;
+            }
+            FaultKind::Reassignment => replicas::shuffle(sim, chance).await,
+            FaultKind::AllReplaced => drop(replicas::replace_all(sim, until).await),
+            FaultKind::TopicRecreated => topics::recreate(sim, chance, until).await,
+            FaultKind::AddedPartitions => topics::add_partition(sim).await,
+            FaultKind::DeleteRecords => topics::delete_records(sim, chance).await,
+            FaultKind::ChangedSettings => {
+                settings::change_log_settings(sim, &format!("change-{}", round % 3), chance.one_in(3)).await;
+            }
+            FaultKind::Quotas | FaultKind::ConnectionLimits => {
+                if self.kind == FaultKind::ConnectionLimits {
+                    settings::set_on_brokers(
+                        sim,
+                        CONNECTION_LIMITS,
+                        &swarm.settings("limit", CONNECTION_LIMITS),
+                    )
+                    .await;
+                } else if settings::set_quotas(sim, &swarm.settings("quota", settings::QUOTAS)).await {
+                    settings::set_on_brokers(
+                        sim,
+                        REPLICATION_THROTTLES,
+                        &swarm.settings("quota", REPLICATION_THROTTLES),
+                    )
+                    .await;
+                    settings::throttle_replicas(sim).await;
+                }
+                sleep(lasts).await;
+                while !lift_limits(sim).await && Instant::now() < until {}
+                disturb_all(sim, from);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Selects a broker. Most faults hit a leader of the topic.
+fn victim(sim: &Sim, chance: &mut Chance) -> i32 {
+    let state = sim.registry.cluster_state();
+    let leaders =
+        state.topics.get(TOPIC).into_iter().flat_map(|topic| &topic.partitions).map(|one| one.leader);
+    let leaders: Vec<i32> = leaders.filter(|id| *id >= 0).collect();
+    let in_use: Vec<i32> = sim.hosts.iter().filter(|host| host.is_in_use()).map(|host| host.id).collect();
+    if chance.percent(40) || leaders.is_empty() { chance.pick(&in_use) } else { chance.pick(&leaders) }
+}

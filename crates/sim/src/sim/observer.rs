@@ -1,0 +1,203 @@
+//! [`Observer`]: gets each change of a replica at once, and fills the archive.
+
+use std::collections::BTreeMap;
+
+use milena_broker::simulation::ReplicaView;
+use milena_protocol::Uuid;
+use milena_protocol::records::{RecordBatch, RecordBatches};
+use milena_storage::LogReader;
+
+use super::Sim;
+use crate::history::{ArchivedLog, History, Leader, Loss, Removal, ThinCommit, Watermark};
+use crate::note;
+use crate::plan::TOPIC;
+
+/// The last known state of all replicas, by topic id and partition, then by broker.
+#[derive(Debug, Default)]
+pub(super) struct Observer(BTreeMap<(Uuid, i32), Replicas>);
+
+type Replicas = BTreeMap<i32, Replica>;
+
+#[derive(Debug, Clone)]
+struct Replica {
+    view: ReplicaView,
+    start_count: u32,
+    /// The highest log end offset that it has had.
+    longest: i64,
+    /// Its disk certainly has all committed records below this offset. `None` from a loss of the disk until the next change.
+    complete_below: Option<i64>,
+}
+
+/// One change of a replica.
+struct Change<'a> {
+    sim: &'a Sim,
+    broker: i32,
+    view: &'a ReplicaView,
+    log: &'a LogReader,
+}
+
+impl Observer {
+    pub(super) fn observe(&mut self, sim: &Sim, broker: i32, view: &ReplicaView, log: &LogReader) {
+        let start_count = sim.host(broker).map_or(0, |host| host.start_count());
+        let replicas = self.0.entry((view.topic_id, view.partition)).or_default();
+        let known = replicas.get(&broker);
+        let before = known.filter(|known| known.start_count == start_count).map(|known| known.view.clone());
+        if before.as_ref() == Some(view) {
+            return;
+        }
+        let history = &mut *sim.history();
+        // The high watermark of a damaged log may lie behind a gap.
+        let committed =
+            if history.cluster.damaged_brokers.contains(&broker) { 0 } else { view.high_watermark };
+        let complete_below = known.and_then(|known| known.complete_below).unwrap_or(0).max(committed);
+        let replica = Replica {
+            view: view.clone(),
+            start_count,
+            longest: known.map_or(0, |known| known.longest).max(view.log_end_offset),
+            complete_below: Some(complete_below.min(view.log_end_offset)),
+        };
+        replicas.insert(broker, replica);
+        let change = Change { sim, broker, view, log };
+        change.note_leader(before.as_ref(), start_count, history);
+        if before.is_none() || before.as_ref().is_some_and(|before| before.leads != view.leads) {
+            sim.note_log_config(&view.topic, history);
+        }
+        let is_compacted = (view.topic == TOPIC && sim.plan.cluster.needs_keys())
+            || history.cluster.configs_of(&view.topic).any(|config| config.cleanup_policy.compact);
+        let archived = history.archive.log_mut(&view.topic, view.topic_id, view.partition);
+        if is_compacted {
+            archived.compactable.get_or_insert_default();
+        }
+        change.note_removal(archived);
+        if view.leads {
+            change.note_commits(before.filter(|before| before.leads), replicas, archived);
+        }
+    }
+
+    /// The broker's disk may have lost records.
+    pub(super) fn forget_disk(&mut self, broker: i32) {
+        for replica in self.0.values_mut().filter_map(|replicas| replicas.get_mut(&broker)) {
+            replica.complete_below = None;
+        }
+    }
+}
+
+impl Change<'_> {
+    fn note_leader(&self, before: Option<&ReplicaView>, start_count: u32, history: &mut History) {
+        let ReplicaView { ref topic, topic_id, partition, leads, leader_epoch, high_watermark, .. } =
+            *self.view;
+        let (at, broker) = (self.sim.now(), self.broker);
+        let is_new_role =
+            before.is_none_or(|before| (before.leads, before.leader_epoch) != (leads, leader_epoch));
+        if is_new_role {
+            note!(
+                self.sim.trace,
+                "b{broker} {} {topic}-{partition} in epoch {leader_epoch}, log {}..{}, high watermark {high_watermark}",
+                if leads { "leads".to_owned() } else { format!("follows b{} in", self.view.leader) },
+                self.view.log_start_offset,
+                self.view.log_end_offset,
+            );
+        }
+        if leads && is_new_role {
+            history.leaders.push(Leader { at, topic_id, partition, leader_epoch, broker });
+        }
+        if leads && (is_new_role || before.is_some_and(|before| before.high_watermark != high_watermark)) {
+            let offset = high_watermark;
+            history.watermarks.push(Watermark {
+                at,
+                broker,
+                start_count,
+                topic_id,
+                partition,
+                leader_epoch,
+                offset,
+            });
+        }
+    }
+
+    fn note_removal(&self, archived: &mut ArchivedLog) {
+        let ReplicaView { ref topic, partition, log_start_offset: start_offset, .. } = *self.view;
+        let (at, broker) = (self.sim.now(), self.broker);
+        // After a loss, the log may start again below an earlier start.
+        let last =
+            archived.removals.last().filter(|last| archived.losses.iter().all(|loss| loss.at < last.at));
+        if start_offset > last.map_or(0, |last| last.start_offset) {
+            note!(self.sim.trace, "b{broker} starts {topic}-{partition} at {start_offset}");
+            archived.removals.push(Removal { at, broker, start_offset, remaining_bytes: self.log.size() });
+        }
+    }
+
+    /// Handles a change of a leader. `before` is `None` if it has just taken over.
+    fn note_commits(&self, before: Option<ReplicaView>, replicas: &mut Replicas, archived: &mut ArchivedLog) {
+        let high_watermark = self.view.high_watermark;
+        if self.view.leader_epoch < archived.leader_epoch {
+            let from = before.map_or(high_watermark, |before| before.high_watermark);
+            return archived.late_commits.extend(self.read(from, high_watermark));
+        }
+        // Another broker may have led in between, without this one noticing.
+        if before.as_ref().is_none_or(|before| before.leader_epoch != self.view.leader_epoch) {
+            self.note_losses(replicas, archived);
+        }
+        archived.leader_epoch = self.view.leader_epoch;
+        if high_watermark > archived.end_offset {
+            for batch in self.read(archived.end_offset, high_watermark) {
+                archived.push(batch, self.sim.now());
+            }
+            self.count_copies(replicas, archived);
+        }
+    }
+
+    fn note_losses(&self, replicas: &Replicas, archived: &mut ArchivedLog) {
+        let ReplicaView { ref topic, partition, log_start_offset, log_end_offset, .. } = *self.view;
+        let stored = self.read(log_start_offset, log_end_offset);
+        let batches = archived.take_missing(&stored, log_start_offset, log_end_offset);
+        let Some(first) = batches.first().map(|batch| batch.header().base_offset) else { return };
+        note!(
+            self.sim.trace,
+            "b{} lacks {} committed batches of {topic}-{partition} from {first}",
+            self.broker,
+            batches.len()
+        );
+        self.sim.visit("cluster: committed records were lost");
+        let state = self.sim.registry.cluster_state();
+        let others = state.partition(topic, partition).map(|of| of.original_replicas()).unwrap_or_default();
+        let holders = others.into_iter().filter(|id| *id != self.broker);
+        let holders = holders.filter_map(|id| Some((id, replicas.get(&id)?.complete_below?))).collect();
+        archived.losses.push(Loss { at: self.sim.now(), leader: self.broker, batches, holders });
+    }
+
+    fn count_copies(&self, replicas: &mut Replicas, archived: &mut ArchivedLog) {
+        let ReplicaView { ref topic, topic_id, partition, high_watermark: offset, .. } = *self.view;
+        let state = self.sim.registry.cluster_state();
+        let assigned = state.topics.get(topic).filter(|topic| topic.id == topic_id);
+        let Some(assigned) = assigned.and_then(|topic| topic.partition(partition)) else { return };
+        for (_, replica) in replicas.iter_mut().filter(|(id, _)| assigned.isr.contains(id)) {
+            if replica.view.leader_epoch == self.view.leader_epoch && replica.view.log_end_offset >= offset {
+                replica.complete_below = replica.complete_below.map(|_| offset);
+            }
+        }
+        // Otherwise the leader may count with other replicas than the controller.
+        if assigned.leader_epoch == self.view.leader_epoch {
+            let copies = replicas.values().filter(|replica| replica.longest >= offset).count();
+            let min_in_sync = usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
+            let required = min_in_sync.min(assigned.original_replicas().len());
+            if copies < required {
+                archived.thin_commits.push(ThinCommit { at: self.sim.now(), offset, copies, required });
+            }
+        }
+    }
+
+    /// The replica's batches that start in this range, as far as it has them.
+    fn read(&self, from: i64, to: i64) -> Vec<RecordBatch> {
+        let (mut offset, mut batches) = (from.max(self.view.log_start_offset), Vec::new());
+        while let Some(read) =
+            self.log.read(offset, usize::MAX, to, true).ok().filter(|read| read.next_offset > offset)
+        {
+            offset = read.next_offset;
+            batches.extend(RecordBatches::new(read.records).flatten());
+        }
+        // DeleteRecords may put the start into a batch.
+        batches.retain(|batch| batch.header().base_offset >= from || from <= self.view.log_start_offset);
+        batches
+    }
+}
