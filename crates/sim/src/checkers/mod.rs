@@ -1,6 +1,8 @@
 //! The checkers. Each one searches the [`History`] for a certain kind of error.
 
 pub mod acknowledged;
+#[cfg(test)]
+mod cluster_tests;
 pub mod consumed;
 pub mod delayed;
 pub mod durability;
