@@ -2,6 +2,7 @@
 
 mod archive;
 mod groups;
+mod producers;
 mod promises;
 mod share_groups;
 mod transactions;
@@ -16,37 +17,13 @@ pub use archive::{
     Archive, ArchivedLog, Compactable, Loss, Removal, ThinCommit, batch_at, is_same, records_of,
 };
 pub use groups::{CommitResponse, GroupHistory, SentCommit, Tenure};
+pub use producers::{
+    Content, Failure, HeldMemory, Outcome, Overrun, ProducerHistory, ProducerPromises, ProducerWorld, Queued,
+    Sent,
+};
 pub use promises::{ClusterHistory, StoredLog};
 pub use share_groups::{QueuedRecord, ShareHistory};
 pub use transactions::{OutputRecord, TransactionAttempt, TransactionHistory};
-
-/// A record that an application has sent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sent {
-    /// The producer.
-    pub producer: u32,
-    /// The number of the record. It increases within a producer.
-    pub number: u64,
-    /// When it was sent, since the start of the run.
-    pub at: Duration,
-    /// The record's partition. It may change if the application has not selected it.
-    pub partition: i32,
-    /// Whether the application has selected the partition.
-    pub is_placed: bool,
-    /// The result and its time. `None` if there is none yet.
-    pub outcome: Option<(Duration, Outcome)>,
-    /// The id of the topic in which it was acknowledged.
-    pub acknowledged_in: Option<Uuid>,
-}
-
-/// The result of a record.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// It was written at this offset, if the offset is known.
-    Acknowledged(Option<i64>),
-    /// It failed. It may still have been written.
-    Failed(String),
-}
 
 /// Identifies a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,10 +38,21 @@ impl RecordId {
     /// Parses a record's value. `None` if it is not from this simulation.
     #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
-        let text = std::str::from_utf8(value).ok()?;
-        let mut parts = text.split('/');
-        let (producer, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let mut parts = value.splitn(3, |byte| *byte == b'/').map(|part| str::from_utf8(part).ok());
+        let (producer, number) = (parts.next()??.parse().ok()?, parts.next()??.parse().ok()?);
         Some(Self { producer, number })
+    }
+
+    /// The id of a record. It is at the start of the value, or in the key if the value is empty or null.
+    #[must_use]
+    pub fn of(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Self> {
+        Self::parse(value.filter(|value| !value.is_empty()).or(key)?)
+    }
+}
+
+impl std::fmt::Display for RecordId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}/", self.producer, self.number)
     }
 }
 
@@ -224,8 +212,8 @@ pub struct History {
     pub archive: Archive,
     /// The settings and faults of the cluster that decide what it promises.
     pub cluster: ClusterHistory,
-    /// All sent records, in the order of sending.
-    pub sent: Vec<Sent>,
+    /// All records that programs have passed to their producers.
+    pub sent: BTreeMap<RecordId, Sent>,
     /// All records that consumers have received, in the order of reading.
     pub read: Vec<Read>,
     /// The assignments of all consumers.
@@ -246,14 +234,12 @@ pub struct History {
     pub consumer_watermarks: BTreeMap<u32, Vec<Watermark>>,
     /// The observed leaders.
     pub leaders: Vec<Leader>,
-    /// The number of producers that must send after the recovery.
-    pub producers: u32,
+    /// The machines with producers that fill the topic.
+    pub producers: BTreeMap<u32, ProducerHistory>,
     /// The records that were sent to brokers, with the topic id in the request.
     pub carried: BTreeSet<(RecordId, Uuid)>,
-    /// The id of the topic in which each record was acknowledged.
-    pub answered: BTreeMap<RecordId, Uuid>,
-    /// The id of the topic in the last acknowledgement, by producer and partition.
-    pub last_answered: BTreeMap<(u32, i32), Uuid>,
+    /// The records that a broker has acknowledged.
+    pub answered: BTreeSet<RecordId>,
     /// The ids of the deleted topics.
     pub deleted: BTreeSet<Uuid>,
     /// The id of the topic that exists at the end. Deleted topics with the same name have other ids.
@@ -279,6 +265,13 @@ pub struct History {
 }
 
 impl History {
+    /// The records of one machine.
+    pub fn sent_by(&self, producer: u32) -> impl Iterator<Item = &Sent> {
+        self.sent
+            .range(RecordId { producer, number: 0 }..=RecordId { producer, number: u64::MAX })
+            .map(|(_, sent)| sent)
+    }
+
     /// Ends the period of a broker that is running again.
     pub fn end_disturbance(&mut self, broker: i32, now: Duration) {
         let is_down = |known: &&mut Disturbance| (known.broker, known.until) == (broker, Duration::MAX);

@@ -27,9 +27,11 @@ pub mod history;
 mod memory;
 mod monitor;
 pub mod network;
+mod no_harm;
 mod operator;
 pub mod plan;
 pub mod process;
+mod producers;
 mod run;
 mod schedule;
 mod share_worker;
@@ -40,4 +42,5 @@ pub mod trace;
 mod transactions;
 mod witness;
 
-pub use run::{Options, Report, count_panics, run};
+pub use no_harm::run;
+pub use run::{Options, Report, count_panics};

@@ -47,6 +47,9 @@ struct Arguments {
     /// Turn off all features and settings that the seed's first error does not need, and list the others
     #[arg(long, requires = "seed")]
     shrink: bool,
+    /// Check in each seed that a producer which delivers everything without our inventions also does with them
+    #[arg(long)]
+    no_harm: bool,
     /// End with an error when one seed runs for this many seconds of real time
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     hang_timeout: u64,
@@ -71,7 +74,10 @@ fn main() -> Result<ExitCode> {
     let mut forced = Forced::default();
     arguments.without.iter().for_each(|name| forced.turn_off(name));
     arguments.with.iter().for_each(|choice| forced.turn_on(choice));
-    let options = Options { forced, defect: arguments.defect, trace: TraceMode::Off };
+    if arguments.no_harm {
+        forced.turn_on("no-harm");
+    }
+    let options = Options { forced, defect: arguments.defect, ..Options::default() };
     let failed = match arguments.seed {
         Some(seed) => {
             let trace = if arguments.trace { TraceMode::Print } else { TraceMode::Hash };

@@ -6,15 +6,15 @@ pub(crate) mod consumer_settings;
 pub(crate) mod coordinator;
 mod faults;
 mod groups;
+pub(crate) mod producers;
 mod share_groups;
 mod transactions;
 
 use std::ops::Range;
 use std::time::Duration;
 
-use milena_core::config::{Acks, ClientConfig, ProducerConfig};
+use milena_core::config::ClientConfig;
 use milena_core::consumer::{ConsumerConfig, OffsetReset};
-use milena_protocol::records::Compression;
 use milena_storage::FsyncPolicy;
 
 use crate::chance::Chance;
@@ -26,6 +26,7 @@ pub use cluster::ClusterPlan;
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
 pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
+pub use producers::{Habits, Placement, ProducerPlan, RecordKinds, SendStyle};
 pub use share_groups::{DELIVERY_LIMIT, SharePlan};
 pub use transactions::{OUTPUT, TransactionPlan};
 
@@ -109,19 +110,6 @@ pub struct Plan {
     pub calm_for: Duration,
 }
 
-/// The parameters of a producer.
-#[derive(Debug, Clone)]
-pub struct ProducerPlan {
-    /// The producer's configuration.
-    pub config: ProducerConfig,
-    /// The maximum pause between two bursts of records.
-    pub pause: Duration,
-    /// The maximum number of records in a burst.
-    pub burst: u64,
-    /// Whether the application selects the partition of each record.
-    pub names_partitions: bool,
-}
-
 /// The parameters of a consumer.
 #[derive(Debug, Clone)]
 pub struct ConsumerPlan {
@@ -163,9 +151,8 @@ impl Plan {
 
     fn with_consumers(swarm: Swarm, workload: Workload, chance: &mut Chance) -> Self {
         let broker_count: i16 = swarm.pick("brokers", &[3, 3, 3, 3, 3, 1, 1, 2, 4, 5]);
-        let (brokers, largest) = (i32::from(broker_count), 1 << 20);
+        let brokers = i32::from(broker_count);
         let has_faults = swarm.has("faults", 85);
-        let producers = chance.range(1, 2);
         let partitions = swarm.pick("partitions", &[1, 2, 3]);
         let fsync = match swarm
             .pick("fsync", &["every-batch", "every-batch", "every-batch", "never", "never", "interval"])
@@ -189,9 +176,7 @@ impl Plan {
             lag_time_max: ms(chance.pick(&[1_000, 2_000, 4_000, 30_000])),
             latency: chance.pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
             disk: ms(chance.pick(&[0, 0, 1, 10])),
-            producers: (0..producers)
-                .map(|index| ProducerPlan::random(index, brokers, largest, chance))
-                .collect(),
+            producers: ProducerPlan::draw_all(&swarm, workload == Workload::Consumers),
             consumers: vec![ConsumerPlan::random(brokers, chance)],
             group: None,
             transactions: None,
@@ -201,6 +186,16 @@ impl Plan {
             calm_for: secs(15),
             swarm,
         }
+    }
+
+    /// The limits of the topic and of the brokers for the size of a batch, at the start.
+    pub(crate) fn size_limits(&self) -> impl Iterator<Item = usize> {
+        let ClusterPlan { topic_settings, broker_settings, .. } = &self.cluster;
+        let limits = [
+            topic_settings.number("max.message.bytes").or(broker_settings.number("message.max.bytes")),
+            broker_settings.number("socket.request.max.bytes"),
+        ];
+        limits.into_iter().flatten().filter_map(|limit| usize::try_from(limit).ok())
     }
 
     /// Whether machines lose power. Without fsync, that loses records.
@@ -243,7 +238,6 @@ impl Plan {
     pub fn add_group(&mut self, chance: &mut Chance) {
         self.partitions = chance.pick(&[2, 3, 5]);
         self.partitions_max = self.partitions;
-        self.producers = vec![ProducerPlan { pause: secs(1), ..ProducerPlan::random(0, 3, 2_048, chance) }];
         self.consumers.clear();
         self.group = Some(GroupPlan::random(3, chance));
         self.faults_for += secs(10);
@@ -255,29 +249,6 @@ impl Plan {
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
         (self.faults_for, self.calm_for) = (secs(chance.range(4, 8)), ms(100));
         self.producers.iter_mut().for_each(|producer| producer.burst = 4);
-    }
-}
-
-impl ProducerPlan {
-    pub(crate) fn random(index: u64, brokers: i32, largest: usize, chance: &mut Chance) -> Self {
-        let mut config = ProducerConfig { acks: Acks::All, ..ProducerConfig::default() };
-        config.client = client(format!("producer-{index}"), brokers, chance);
-        config.client.max_in_flight = chance.index(5) + 1;
-        config.client.allow_auto_create_topics = Some(false);
-        config.linger = ms(chance.pick(&[0, 5, 50]));
-        config.batch_size = chance.pick(&[0, 200, 1_000, 16 << 10]);
-        config.max_request_size = largest.min(chance.pick(&[2_048, 1 << 20]));
-        config.buffer_memory = chance.pick(&[16 << 10, 32 << 20]);
-        config.delivery_timeout = secs(chance.pick(&[4, 10, 60]));
-        if chance.one_in(5) {
-            config.compression = Compression::Lz4;
-        }
-        Self {
-            config,
-            pause: ms(chance.pick(&[100, 300, 1_000])),
-            burst: chance.pick(&[1, 3, 8]),
-            names_partitions: chance.percent(70),
-        }
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::chance::Chance;
-use crate::client::{start_consumer, start_producer};
+use crate::client::start_consumer;
 use crate::defect::Defect;
 use crate::groups::member_machine;
 use crate::history::{FinalLog, Held, History, Logged, RecordId, StoredLog};
@@ -22,6 +22,7 @@ use crate::monitor::watch_brokers;
 use crate::network::Network;
 use crate::operator::topics;
 use crate::plan::{OUTPUT, Plan, TOPIC};
+use crate::producers::machine as producer_machine;
 use crate::sim::{Host, Phase, Sim, Surroundings};
 use crate::swarm::{Forced, Swarm};
 use crate::trace::{Trace, TraceMode};
@@ -42,6 +43,8 @@ pub struct Options {
     pub trace: TraceMode,
     /// An intentional error in the brokers.
     pub defect: Option<Defect>,
+    /// Another number gives other delays of packets and disks in the same world.
+    pub schedule: u64,
 }
 
 /// The result of a run.
@@ -76,12 +79,8 @@ pub fn count_panics() {
     }));
 }
 
-/// Runs a seed.
-///
-/// # Panics
-/// The system has not enough memory for a runtime.
-#[must_use]
-pub fn run(seed: u64, options: Options) -> Report {
+/// Runs one schedule of a seed.
+pub(crate) fn run_once(seed: u64, options: Options) -> Report {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let Ok(runtime) = runtime else { panic!("no runtime can be built") };
     PANICS.take();
@@ -97,14 +96,15 @@ async fn play(seed: u64, options: Options) -> Report {
     plan.defect = options.defect;
     let trace = Trace::new(options.trace);
     note!(trace, "seed {seed}: {plan:?}");
-    let network = Network::new(chance.fork(), plan.latency.0, plan.latency.1);
+    let mut delays = Chance::new(chance.number() ^ options.schedule);
+    let network = Network::new(delays.fork(), plan.latency.0, plan.latency.1);
     let spares = plan.brokers.iter().map(|id| id + plan.spare_ids).filter(|_| plan.spare_ids > 0);
     let hosts = plan.brokers.iter().copied().chain(spares);
     let hosts = hosts.map(|id| Arc::new(Host::new(id, &plan))).collect();
     let disk = MemoryFileSystem::shared();
     let registry = SimulatedRegistry::open(&disk, Path::new("registry"), plan.session_timeout);
     let Ok(registry) = registry else { panic!("an empty disk in memory takes a file") };
-    let sim = Sim::new(plan, trace, network, registry, hosts, chance.fork());
+    let sim = Sim::new(plan, trace, network, registry, hosts, delays);
     let entered = enter(Rc::new(Surroundings(sim.clone())));
     let mut run = Run { sim: sim.clone(), chance, producers: JoinSet::new(), others: JoinSet::new() };
     run.play().await;
@@ -194,13 +194,13 @@ impl Run {
         sim.enter_phase(Phase::Healed);
         sleep(sim.plan.calm_for).await;
         sim.enter_phase(Phase::Draining);
-        let longest = sim.plan.producers.iter().map(|plan| plan.config.delivery_timeout).max();
-        let end_timeout = longest.unwrap_or_default() + Duration::from_secs(20);
+        let end_timeout =
+            sim.plan.producers.iter().map(producer_machine::end_timeout).max().unwrap_or_default();
         let all_end = async { while self.producers.join_next().await.is_some() {} };
         if timeout(end_timeout, all_end).await.is_err() {
             sim.history()
                 .broken
-                .push(format!("a producer has not ended {end_timeout:?} after its last record"));
+                .push(format!("a producer has not ended: {end_timeout:?} after its last record"));
         }
         self.wait_for_calm().await;
         collect(&sim);
@@ -220,12 +220,8 @@ impl Run {
 
     fn start_clients(&mut self) {
         let mut id = 0;
-        // In short runs, the input ends soon after the faults. The complete output then shows the recovery.
-        if self.sim.plan.transactions.is_none() && self.sim.plan.share.is_none() {
-            self.sim.history().producers = u32::try_from(self.sim.plan.producers.len()).unwrap_or(0);
-        }
         for plan in &self.sim.plan.producers {
-            start_producer(&mut self.producers, &self.sim, id, plan.clone(), self.chance.fork());
+            self.producers.spawn(producer_machine::run(Arc::clone(&self.sim), id, plan.clone()));
             id += 1;
         }
         for plan in &self.sim.plan.consumers {
@@ -357,7 +353,7 @@ fn logged<'a>(batches: impl Iterator<Item = &'a RecordBatch>) -> Vec<Logged> {
     for batch in batches {
         let leader_epoch = batch.header().partition_leader_epoch;
         for record in batch.records(MAX_INFLATED).into_iter().flatten().flatten() {
-            if let Some(id) = record.value.as_deref().and_then(RecordId::parse) {
+            if let Some(id) = RecordId::of(record.key.as_deref(), record.value.as_deref()) {
                 logged.push(Logged { offset: record.offset, leader_epoch, record: id });
             }
         }

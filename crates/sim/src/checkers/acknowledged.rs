@@ -1,49 +1,56 @@
-//! Checks that acknowledged records exist at the reported offsets, and that records do not disappear after a consumer has read them.
-//!
-//! Records of deleted topics are not checked.
+//! Checks that the result of each record is true: an acknowledged one was committed at its offset, and a failed one that claims to be
+//! unwritten was never committed.
 
 use std::collections::BTreeMap;
 
-use super::{leader_log, leader_logs};
-use crate::history::{History, Outcome, RecordId};
+use super::producers::{Conditions, Place, places};
+use crate::history::{History, Outcome, RecordId, Sent};
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = Vec::new();
-    let mut places: BTreeMap<(i32, RecordId), i64> = BTreeMap::new();
-    let mut records: BTreeMap<(i32, i64), RecordId> = BTreeMap::new();
-    for (partition, log) in leader_logs(history) {
-        places.extend(log.records.iter().map(|logged| ((partition, logged.record), logged.offset)));
-        records.extend(log.records.iter().map(|logged| ((partition, logged.offset), logged.record)));
+    let mut found: BTreeMap<RecordId, Vec<Place>> = BTreeMap::new();
+    places(history).for_each(|place| found.entry(place.record).or_default().push(place));
+    let conditions = Conditions::of_all(history);
+    let judge = |(id, sent): (&RecordId, &Sent)| {
+        let places = found.get(id).map_or(&[][..], Vec::as_slice);
+        let kind = judge(*id, sent, places, conditions.get(&id.producer)?, history)?;
+        Some(format!("{kind}: {id:?} is at {places:?}: {sent:?}"))
+    };
+    history.sent.iter().filter_map(judge).collect()
+}
+
+/// The kind of the violation, if there is one.
+fn judge(
+    id: RecordId,
+    sent: &Sent,
+    places: &[Place],
+    conditions: &Conditions<'_>,
+    history: &History,
+) -> Option<&'static str> {
+    if places.iter().any(|place| sent.partition.is_some_and(|partition| partition != place.partition)) {
+        return Some("in another partition");
     }
-    for sent in &history.sent {
-        let Some((at, Outcome::Acknowledged(offset))) = &sent.outcome else { continue };
-        let id = RecordId { producer: sent.producer, number: sent.number };
-        if sent.acknowledged_in.is_none() {
-            violations
-                .push(format!("made up: the producer reports record {id:?} as acknowledged, but no broker has acknowledged it"));
+    let Some(queued) = sent.queued else { return (!places.is_empty()).then_some("written but not queued") };
+    let (partition, offset) = match &sent.outcome.as_ref()?.1 {
+        Outcome::Failed(failure) => {
+            return (!failure.maybe_written && !places.is_empty())
+                .then_some("written but reported as not written");
         }
-        let is_here = sent.acknowledged_in == Some(history.topic_id);
-        if !is_here || leader_log(history, sent.partition).is_none() {
-            continue;
-        }
-        let found = places.get(&(sent.partition, id));
-        match (found, offset) {
-            (None, offset) => violations.push(format!(
-                "lost: record {id:?} of partition {}, acknowledged at {at:?} with offset {offset:?}",
-                sent.partition
-            )),
-            (Some(found), Some(offset)) if found != offset => violations.push(format!(
-                "moved: record {id:?} of partition {} was acknowledged with offset {offset}, but is at offset {found}",
-                sent.partition
-            )),
-            _ => {}
-        }
+        Outcome::Acknowledged { partition, offset } => (*partition, *offset),
+    };
+    let machine = conditions.machine;
+    let acks = machine.promises.acks;
+    if acks != 0 && !history.answered.contains(&id) {
+        return Some("made up");
     }
-    for read in history.read.iter().filter(|read| read.topic_id == history.topic_id) {
-        let now = records.get(&(read.partition, read.offset));
-        if now != Some(&read.record) && leader_log(history, read.partition).is_some() {
-            violations.push(format!("read and gone: {read:?}; the record at this offset is now {now:?}"));
-        }
+    // With acks=0, a producer that ends abruptly may still have acknowledged records in its sockets.
+    let is_kept =
+        acks == -1 || (conditions.is_untroubled() && (acks == 1 || queued.client + 1 == machine.clients));
+    let is_reported = |place: &Place| {
+        partition.is_none_or(|partition| partition == place.partition)
+            && offset.is_none_or(|offset| offset == place.offset)
+    };
+    if !is_kept || places.iter().any(is_reported) {
+        return None;
     }
-    violations
+    Some(if places.is_empty() { "lost" } else { "moved" })
 }

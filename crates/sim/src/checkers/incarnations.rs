@@ -1,5 +1,7 @@
 //! Checks that a topic that was created again does not contain records of the deleted one, and that nothing of the deleted one is left.
 
+use milena_protocol::Uuid;
+
 use crate::history::{Held, History};
 
 pub(super) fn check(history: &History) -> Vec<String> {
@@ -15,7 +17,11 @@ pub(super) fn check(history: &History) -> Vec<String> {
     }
     for ((broker, partition), log) in &history.logs {
         for logged in &log.records {
-            if !history.carried.contains(&(logged.record, log.view.topic_id)) {
+            // Requests before version 13 have no topic id.
+            if [log.view.topic_id, Uuid::ZERO]
+                .iter()
+                .all(|id| !history.carried.contains(&(logged.record, *id)))
+            {
                 violations.push(format!(
                     "of another topic: b{broker} has {logged:?} in partition {partition} of {}, to which no producer has \
                      sent it",

@@ -13,11 +13,16 @@ pub mod incarnations;
 pub mod leaders;
 pub mod liveness;
 pub mod order;
+#[cfg(test)]
+mod producer_tests;
+pub mod producers;
 pub mod replicas;
 pub mod share_group;
+mod shortfall;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::shortfall::shortfalls;
 use crate::history::{FinalLog, History};
 
 /// All errors in a history.
@@ -36,6 +41,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(leaders::check(history));
     violations.extend(incarnations::check(history));
     violations.extend(replicas::check(history));
+    violations.extend(producers::check(history));
     violations.extend(liveness::check(history));
     violations
 }

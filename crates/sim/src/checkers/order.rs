@@ -1,75 +1,71 @@
-//! Checks that no record is duplicated, and that the records of a producer are in the order of sending within each partition. Records
-//! without a fixed partition have no order, because unsent ones may move to another partition.
+//! Checks that no record is in a topic twice, and that the records of a producer are in the order of sending within each partition, as
+//! far as its settings promise that. Records without a fixed partition have no order, because unsent ones may move to another partition.
 //!
-//! The same applies to records that were read from deleted topics. A producer does not send them again to the next topic with the same
-//! name.
+//! A topic that was created again counts as another topic. A producer may send a record with an unknown result to both.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use milena_protocol::Uuid;
 
-use super::leader_logs;
-use crate::history::{History, RecordId};
+use super::producers::{Conditions, Place, places};
+use crate::history::{History, Outcome, RecordId, Sent};
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    let placed: BTreeSet<u32> =
-        history.sent.iter().filter(|sent| sent.is_placed).map(|sent| sent.producer).collect();
-    let mut found = Topic::new(placed.clone());
-    for (partition, log) in leader_logs(history) {
-        let mut expected = 0;
-        for logged in &log.records {
-            if logged.offset != expected {
-                found.violations.push(format!("a hole: partition {partition} has no offset {expected}"));
-            }
-            expected = logged.offset + 1;
-            found.take(partition, logged.offset, logged.record);
-        }
-    }
-    let mut violations = found.violations;
-    // Consumers may read a record again after a new assignment.
-    let of_deleted = history.read.iter().filter(|read| read.topic_id != history.topic_id);
-    let logs: BTreeSet<_> =
-        of_deleted.map(|read| (read.topic_id, read.partition, read.offset, read.record)).collect();
-    let mut deleted: BTreeMap<Uuid, Topic> = BTreeMap::new();
-    for (id, partition, offset, record) in logs {
-        let topic = deleted.entry(id).or_insert_with(|| Topic::new(placed.clone()));
-        topic.take(partition, offset, record);
-    }
-    for (id, topic) in deleted {
-        let of_this = |violation| format!("{violation} (read from {id}, which was deleted)");
-        violations.extend(topic.violations.into_iter().map(of_this));
-    }
-    violations
+    let conditions = Conditions::of_all(history);
+    let is_once = |producer| conditions.get(&producer).is_some_and(is_written_once);
+    let has_order = |sent: &Sent, place: &Place| {
+        conditions
+            .get(&place.record.producer)
+            .is_some_and(|conditions| has_order(sent, place, conditions, history))
+    };
+    find(history, is_once, has_order).into_iter().map(|(_, violation)| violation).collect()
 }
 
-/// The records of one topic.
-struct Topic {
-    /// The producers that select the partition of each record.
-    placed: BTreeSet<u32>,
-    seen: BTreeMap<RecordId, (i32, i64)>,
-    last: BTreeMap<(i32, u32), u64>,
-    violations: Vec<String>,
+/// Finds the duplicates of the producers for which `is_once` is true, and the overtaken records among those that have an order.
+pub(super) fn find(
+    history: &History,
+    is_once: impl Fn(u32) -> bool,
+    has_order: impl Fn(&Sent, &Place) -> bool,
+) -> Vec<(u32, String)> {
+    let mut found = Vec::new();
+    let mut seen: BTreeMap<(Uuid, RecordId), Place> = BTreeMap::new();
+    // By topic, partition, machine and producer: the last record that has an order.
+    let mut last: BTreeMap<(Uuid, i32, u32, u32), (u64, Place)> = BTreeMap::new();
+    for place in places(history).filter(|place| !place.is_lost) {
+        let Place { topic_id, partition, record, .. } = place;
+        if let Some(before) = seen.insert((topic_id, record), place)
+            && is_once(record.producer)
+        {
+            found.push((record.producer, format!("twice: {before:?} and {place:?}")));
+            continue;
+        }
+        let sent = history.sent.get(&record).filter(|sent| sent.is_placed && has_order(sent, &place));
+        if let Some(queued) = sent.and_then(|sent| sent.queued)
+            && let Some((order, before)) =
+                last.insert((topic_id, partition, record.producer, queued.client), (queued.order, place))
+            && order > queued.order
+        {
+            found.push((record.producer, format!("out of order: {place:?} was queued before {before:?}")));
+        }
+    }
+    found
 }
 
-impl Topic {
-    fn new(placed: BTreeSet<u32>) -> Self {
-        Self { placed, seen: BTreeMap::new(), last: BTreeMap::new(), violations: Vec::new() }
-    }
+fn is_written_once(conditions: &Conditions<'_>) -> bool {
+    conditions.has_sequences() || conditions.machine.promises.retries == 0 || conditions.is_undisturbed
+}
 
-    fn take(&mut self, partition: i32, offset: i64, record: RecordId) {
-        let now = (partition, offset);
-        if let Some(before) = self.seen.insert(record, now) {
-            self.violations.push(format!("twice: {record:?} is at {before:?} and at {now:?}"));
-            return;
-        }
-        if !self.placed.contains(&record.producer) {
-            return;
-        }
-        let before = self.last.insert((partition, record.producer), record.number);
-        if let Some(before) = before.filter(|before| *before > record.number) {
-            self.violations.push(format!(
-                "out of order: in partition {partition}, {record:?} at {offset} is behind number {before}"
-            ));
-        }
-    }
+/// Whether this copy of the record must be behind those that were queued before it.
+fn has_order(sent: &Sent, place: &Place, conditions: &Conditions<'_>, history: &History) -> bool {
+    let promises = &conditions.machine.promises;
+    // With one request in flight, an attempt whose response was lost may still be written late.
+    let is_acknowledged_copy = || {
+        let outcome = Outcome::Acknowledged { partition: Some(place.partition), offset: Some(place.offset) };
+        sent.outcome.as_ref().is_some_and(|(_, known)| *known == outcome)
+            && !history.has_lost_any()
+            && history.deleted.is_empty()
+    };
+    conditions.has_sequences()
+        || conditions.is_untroubled()
+        || (promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy())
 }

@@ -7,8 +7,8 @@ use milena_protocol::Uuid;
 
 use super::check;
 use crate::history::{
-    Abandoned, Assignment, Disturbance, FinalLog, Held, History, Leader, Logged, Outcome, Read, RecordId,
-    Refused, Sent, Served, Watermark,
+    Abandoned, Assignment, Disturbance, FinalLog, Held, History, Leader, Logged, Read, RecordId, Refused,
+    Served, Watermark,
 };
 
 /// The topic that exists at the end.
@@ -22,19 +22,6 @@ const fn at(seconds: u64) -> Duration {
 
 fn record(number: u64) -> RecordId {
     RecordId { producer: 0, number }
-}
-
-fn sent(number: u64, outcome: Outcome) -> Sent {
-    Sent {
-        producer: 0,
-        number,
-        // The last of the three records is sent after all faults are healed.
-        at: if number == 2 { at(35) } else { at(number) },
-        partition: 0,
-        is_placed: true,
-        acknowledged_in: matches!(outcome, Outcome::Acknowledged(_)).then_some(TOPIC),
-        outcome: Some((at(26), outcome)),
-    }
 }
 
 fn log(broker: i32) -> FinalLog {
@@ -94,7 +81,6 @@ fn consume(history: &mut History, reads: impl IntoIterator<Item = Read>) {
 fn fine() -> History {
     let offset = |number: u64| i64::try_from(number).unwrap_or(0);
     let mut history = History {
-        sent: (0..3).map(|number| sent(number, Outcome::Acknowledged(Some(offset(number))))).collect(),
         consumer_assignments: vec![Assignment {
             at: at(0),
             consumer: 1,
@@ -104,7 +90,6 @@ fn fine() -> History {
         watermarks: vec![watermark(1, 1, 1), watermark(1, 2, 3)],
         consumer_watermarks: [(1, vec![watermark(1, 1, 1), watermark(1, 2, 3)])].into(),
         leaders: vec![leader(DELETED, 2), leader(TOPIC, 1)],
-        producers: 1,
         carried: (0..3).map(|number| (record(number), TOPIC)).collect(),
         topic_id: TOPIC,
         held: vec![held(1, TOPIC), held(2, TOPIC)],
@@ -127,70 +112,9 @@ fn finds(what: &str, spoil: impl FnOnce(&mut History)) {
     assert!(violations.iter().any(|violation| violation.contains(what)), "{what} is not in {violations:?}");
 }
 
-fn logs(history: &mut History) -> impl Iterator<Item = &mut Vec<Logged>> {
-    history.logs.values_mut().map(|log| &mut log.records)
-}
-
 #[test]
 fn checker_accepts_a_correct_history() {
     assert_eq!(check(&mut fine()), Vec::<String>::new());
-}
-
-#[test]
-fn checker_finds_a_lost_acknowledged_record() {
-    finds("lost", |history| {
-        logs(history).for_each(|log| {
-            log.pop();
-        });
-    });
-}
-
-#[test]
-fn checker_finds_a_record_at_the_wrong_offset() {
-    finds("moved", |history| {
-        history.sent[1].outcome = Some((at(2), Outcome::Acknowledged(Some(2))));
-    });
-}
-
-#[test]
-fn checker_finds_a_lost_record_that_was_read() {
-    finds("read and gone", |history| {
-        history.sent.pop();
-        logs(history).for_each(|log| {
-            log.pop();
-        });
-    });
-    finds("read and gone", |history| history.read[0].record = record(1));
-}
-
-#[test]
-fn checker_finds_a_duplicate_record() {
-    finds("twice", |history| {
-        logs(history).for_each(|log| log.push(Logged { offset: 3, leader_epoch: 0, record: record(2) }));
-    });
-}
-
-#[test]
-fn checker_finds_an_acknowledgement_without_a_response() {
-    finds("made up", |history| history.sent[1].acknowledged_in = None);
-}
-
-#[test]
-fn records_of_a_deleted_topic_may_be_missing() {
-    let mut history = fine();
-    history.sent.push(Sent { acknowledged_in: Some(DELETED), ..sent(9, Outcome::Acknowledged(Some(1))) });
-    history.read.clear();
-    consume(&mut history, [read(DELETED, 0, 0), read(DELETED, 1, 9), read(TOPIC, 0, 0), read(TOPIC, 1, 1)]);
-    assert_eq!(check(&mut history), Vec::<String>::new());
-    // In the topic that exists at the end, the record would be lost.
-    history.sent[3].acknowledged_in = Some(TOPIC);
-    assert!(check(&mut history).iter().any(|violation| violation.starts_with("lost")));
-}
-
-#[test]
-fn checker_finds_duplicates_in_a_deleted_topic() {
-    finds("twice", |history| consume(history, [read(DELETED, 0, 0), read(DELETED, 1, 0)]));
-    finds("out of order", |history| consume(history, [read(DELETED, 0, 1), read(DELETED, 1, 0)]));
 }
 
 #[test]
@@ -293,26 +217,6 @@ fn checker_finds_a_log_on_the_wrong_broker() {
 }
 
 #[test]
-fn checker_finds_records_out_of_order() {
-    finds("out of order", |history| {
-        logs(history).for_each(|log| {
-            let (first, second) = (log[0].record, log[1].record);
-            log[0].record = second;
-            log[1].record = first;
-        });
-    });
-}
-
-#[test]
-fn checker_finds_a_gap_in_the_offsets() {
-    finds("a hole", |history| {
-        logs(history).for_each(|log| {
-            log.remove(1);
-        });
-    });
-}
-
-#[test]
 fn checker_finds_a_decreased_high_watermark() {
     finds("seen by a leader", |history| history.watermarks.push(watermark(1, 3, 2)));
     finds("seen by consumer 1", |history| {
@@ -333,26 +237,6 @@ fn checker_finds_two_leaders_in_one_epoch() {
 #[test]
 fn checker_finds_a_cluster_that_does_not_recover() {
     finds("no calm", |history| history.calm_at = None);
-}
-
-#[test]
-fn checker_finds_a_producer_that_has_stopped() {
-    finds("silent", |history| history.producers = 2);
-}
-
-#[test]
-fn checker_finds_a_record_without_a_result() {
-    finds("no outcome", |history| history.sent[2].outcome = None);
-}
-
-#[test]
-fn checker_finds_a_failed_record_without_a_fault() {
-    let failed = |seconds| Sent { at: at(seconds), ..sent(9, Outcome::Failed("why".to_owned())) };
-    finds("failed though all was well", |history| history.sent.push(failed(30)));
-    // It may fail during faults.
-    let mut history = fine();
-    history.sent.push(failed(5));
-    assert_eq!(check(&mut history), Vec::<String>::new());
 }
 
 #[test]

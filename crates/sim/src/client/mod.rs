@@ -2,9 +2,7 @@
 
 mod consumer;
 mod driver;
-mod producer;
 mod wire;
 
 pub(crate) use consumer::{parse_records, records_of, start_consumer};
 pub(crate) use driver::{now, run_client, wall_clock};
-pub(crate) use producer::start_producer;

@@ -5,7 +5,7 @@ use milena_core::config::ProducerConfig;
 use milena_core::consumer::{ConsumerConfig, IsolationLevel};
 
 use crate::chance::Chance;
-use crate::plan::{ConsumerPlan, Plan, ProducerPlan, ms, secs};
+use crate::plan::{ConsumerPlan, Plan, ms, secs};
 
 /// The topic with the results. It has as many partitions as the input.
 pub const OUTPUT: &str = "invoices";
@@ -46,8 +46,8 @@ impl Plan {
         let producer = ProducerConfig {
             transaction_timeout: ms(chance.pick(&[1_500, 3_000, 5_000])),
             max_block: secs(chance.pick(&[1, 60])),
-            buffer_memory: 32 << 20,
-            ..ProducerPlan::random(1, 3, 2_048, chance).config
+            client: super::client("processor".to_owned(), 3, chance),
+            ..ProducerConfig::default()
         };
         let reader = ConsumerConfig {
             isolation_level: IsolationLevel::ReadCommitted,

@@ -66,9 +66,12 @@ impl Witness {
                 if request.transactional_id.is_some() {
                     let _no_fault_waits = self.sim.requests.send((ApiKey::Produce, self.broker(connection)));
                 }
-                let carried = produced::carried(&request);
-                produced::note_request(&carried, &mut self.sim.history());
-                Asked::Produce(carried)
+                Asked::Produce(produced::note_request(
+                    self.client,
+                    &request,
+                    frame.len() - 4,
+                    &mut self.sim.history(),
+                ))
             }),
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version)
                 .ok()
@@ -110,7 +113,7 @@ impl Witness {
             }
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
-                    produced::note_response(self.client, &carried, &response, &mut history);
+                    produced::note_response(&carried, &response, &mut history);
                 }
             }
             Asked::ShareFetch(asked) => {
@@ -144,5 +147,9 @@ fn record_ids(batches: Bytes) -> Vec<(i64, RecordId)> {
     let batches = RecordBatches::new(batches).flatten();
     let records = batches
         .flat_map(|batch| batch.records(MAX_INFLATED).into_iter().flatten().flatten().collect::<Vec<_>>());
-    records.filter_map(|record| Some((record.offset, RecordId::parse(record.value.as_deref()?)?))).collect()
+    records
+        .filter_map(|record| {
+            Some((record.offset, RecordId::of(record.key.as_deref(), record.value.as_deref())?))
+        })
+        .collect()
 }

@@ -39,7 +39,8 @@ fn reaches(workload: &str, wanted: &[(&str, usize)]) {
 #[test]
 fn seed_determines_the_history() {
     let hash = |seed, workload| {
-        run(seed, Options { forced: Forced::with(&[workload]), trace: TraceMode::Hash, defect: None }).hash
+        run(seed, Options { forced: Forced::with(&[workload]), trace: TraceMode::Hash, ..Options::default() })
+            .hash
     };
     let mut hashes = BTreeSet::new();
     for (seed, workload) in (0..12).zip(WORKLOADS.into_iter().cycle()) {

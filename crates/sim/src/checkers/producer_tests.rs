@@ -1,0 +1,138 @@
+//! Tests the checkers of producers with a correct history, and with histories that have exactly one error.
+
+use bytes::Bytes;
+use milena::ErrorKind;
+use milena_protocol::Uuid;
+use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
+
+use super::{acknowledged, order, producers};
+use crate::history::{Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent};
+use crate::plan::{TOPIC, secs};
+
+const TOPIC_ID: Uuid = Uuid([2; 16]);
+
+/// One producer has sent three records, which are acknowledged. `log` has the numbers of the committed ones.
+fn history(log: &[u64]) -> History {
+    let mut history = History { topic_id: TOPIC_ID, healed_at: secs(10), ..History::default() };
+    let machine = history.producers.entry(0).or_default();
+    (machine.clients, machine.has_recovered, machine.world.has_faults) = (1, true, true);
+    machine.world.request_limit = usize::MAX;
+    let promises = &mut machine.promises;
+    (promises.acks, promises.is_idempotent, promises.retries) = (-1, true, 1_000);
+    (promises.time_to_deliver, promises.recovery_time) = (secs(60), Some(secs(5)));
+    (promises.max_request_size, promises.metadata_max_idle) = (1_000, secs(300));
+    for number in 0..3 {
+        let (id, at) = (RecordId { producer: 0, number }, secs(number));
+        let outcome = Outcome::Acknowledged { partition: Some(0), offset: None };
+        let queued = Some(Queued { at, client: 0, order: number });
+        history.sent.insert(
+            id,
+            Sent { at, is_placed: true, queued, outcome: Some((at, outcome)), ..Sent::default() },
+        );
+        history.answered.insert(id);
+    }
+    let mut builder = BatchBuilder::new(Vec::new());
+    for number in log {
+        builder.append(0, None, Some(RecordId { producer: 0, number: *number }.to_string().as_bytes()), &[]);
+    }
+    let batch = RecordBatch::parse(&mut Bytes::from(builder.seal(Seal::default()))).unwrap();
+    history.archive.log_mut(TOPIC, TOPIC_ID, 0).push(batch, secs(0));
+    history
+}
+
+fn machine(history: &mut History) -> &mut ProducerHistory {
+    history.producers.get_mut(&0).unwrap()
+}
+
+fn last(history: &mut History) -> &mut Sent {
+    history.sent.values_mut().last().unwrap()
+}
+
+fn fail_last(history: &mut History, at: u64, maybe_written: bool) {
+    let failure = Failure {
+        kind: ErrorKind::Timeout,
+        code: None,
+        is_retriable: true,
+        maybe_written,
+        text: String::new(),
+    };
+    last(history).outcome = Some((secs(at), Outcome::Failed(failure)));
+}
+
+fn use_acks_1(history: &mut History) {
+    let promises = &mut machine(history).promises;
+    (promises.acks, promises.is_idempotent) = (1, false);
+}
+
+fn use_acks_1_without_faults(history: &mut History) {
+    use_acks_1(history);
+    machine(history).world.has_faults = false;
+}
+
+fn end_late(history: &mut History) {
+    machine(history).overruns.push(Overrun { call: "send", deadline: secs(3), ended_at: secs(5) });
+}
+
+#[test]
+fn checkers_of_producers_find_exactly_the_error() {
+    type Case = (&'static [u64], fn(&mut History), &'static str);
+    const ALL: &[u64] = &[0, 1, 2];
+    let cases: &[Case] = &[
+        (ALL, |_| {}, ""),
+        (&[0, 1], |_| {}, "lost"),
+        (&[0, 1], use_acks_1, ""),
+        (&[0, 1], use_acks_1_without_faults, "lost"),
+        (&[0, 1, 2, 2], |_| {}, "twice"),
+        (&[0, 1, 2, 2], use_acks_1, ""),
+        (&[0, 1, 2, 2], use_acks_1_without_faults, "twice"),
+        (&[0, 2, 1], |_| {}, "out of order"),
+        (&[0, 2, 1], |history| last(history).is_placed = false, ""),
+        (&[0, 2, 1], use_acks_1, ""),
+        (&[0, 2, 1], use_acks_1_without_faults, "out of order"),
+        (ALL, |history| _ = history.answered.pop_last(), "made up"),
+        (ALL, |history| last(history).partition = Some(1), "in another partition"),
+        (ALL, |history| last(history).queued = None, "written but not queued"),
+        (ALL, |history| last(history).partitioner_calls = 2, "the partitioner is asked again"),
+        (
+            ALL,
+            |history| {
+                last(history).outcome =
+                    Some((secs(2), Outcome::Acknowledged { partition: None, offset: Some(1) }))
+            },
+            "moved",
+        ),
+        (ALL, |history| fail_last(history, 9, true), ""),
+        (ALL, |history| fail_last(history, 9, false), "written but reported as not written"),
+        (ALL, |history| fail_last(history, 62, true), "failed though all was well"),
+        (
+            ALL,
+            |history| {
+                fail_last(history, 9, true);
+                machine(history).world.has_faults = false;
+            },
+            "failed without a fault",
+        ),
+        (ALL, end_late, "a missed deadline"),
+        (
+            ALL,
+            |history| {
+                end_late(history);
+                machine(history).freezes.push(secs(3)..=secs(5));
+            },
+            "",
+        ),
+        (ALL, |history| machine(history).largest_request = 1_001, "a request above max.request.size"),
+        (ALL, |history| machine(history).memory.peak = 1 << 20, "too much memory"),
+        (ALL, |history| machine(history).memory.at_end = 1 << 20, "memory is not freed"),
+        (ALL, |history| machine(history).unknown_topics.push((secs(5), secs(3))), "a forgotten topic"),
+        (ALL, |history| machine(history).has_recovered = false, "silent"),
+    ];
+    for (index, (log, change, expected)) in cases.iter().enumerate() {
+        let mut history = history(log);
+        change(&mut history);
+        let violations =
+            [acknowledged::check(&history), order::check(&history), producers::check(&history)].concat();
+        let kinds: Vec<_> = violations.iter().filter_map(|violation| violation.split(':').next()).collect();
+        assert_eq!(kinds.concat(), *expected, "case {index}: {violations:?}");
+    }
+}

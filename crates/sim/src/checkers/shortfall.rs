@@ -1,0 +1,31 @@
+//! Finds the producers that have not delivered each record once and in order, whatever their settings promise. That is no error, but
+//! `no_harm` compares it between two runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milena::ErrorKind;
+
+use super::order;
+use super::producers::{Conditions, places};
+use crate::history::{History, Outcome};
+
+/// One example for each such producer.
+pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
+    let conditions = Conditions::of_all(history);
+    let committed: BTreeSet<_> = places(history).map(|place| place.record).collect();
+    let mut found = BTreeMap::from_iter(order::find(history, |_| true, |_, _| true));
+    for (id, sent) in history.sent.iter().rev() {
+        let is_short = match sent.outcome.as_ref().map(|(_, outcome)| outcome) {
+            Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::BufferFull => true,
+            Some(Outcome::Failed(failure)) => {
+                conditions.get(&id.producer).is_some_and(|conditions| !conditions.explains(sent, failure))
+            }
+            Some(Outcome::Acknowledged { .. }) => !committed.contains(id),
+            None => false,
+        };
+        if is_short {
+            found.insert(id.producer, format!("{id:?}: {sent:?}"));
+        }
+    }
+    found
+}

@@ -1,0 +1,75 @@
+//! [`Ledger`]: writes the calls of a producer's program and their results into the history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::Result;
+use milena::producer::RecordMetadata;
+
+use crate::history::{Failure, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent};
+use crate::memory::Charged;
+use crate::note;
+use crate::plan::ProducerPlan;
+use crate::sim::Sim;
+
+/// The access of a machine's tasks to the run.
+#[derive(Debug, Clone)]
+pub(super) struct Ledger {
+    pub(super) sim: Arc<Sim>,
+    pub(super) id: u32,
+    pub(super) plan: Arc<ProducerPlan>,
+}
+
+impl Ledger {
+    pub(super) fn update_machine<T>(&self, update: impl FnOnce(&mut ProducerHistory) -> T) -> T {
+        update(self.sim.history().producers.entry(self.id).or_default())
+    }
+
+    pub(super) fn update_record<T>(&self, record: RecordId, update: impl FnOnce(&mut Sent) -> T) -> T {
+        update(self.sim.history().sent.entry(record).or_default())
+    }
+
+    pub(super) fn next_record_id(&self) -> RecordId {
+        let number = self.update_machine(|machine| post_increment(&mut machine.created));
+        RecordId { producer: self.id, number }
+    }
+
+    /// Notes that producer number `client` has accepted a record.
+    pub(super) fn note_queued(&self, record: RecordId, client: u32) {
+        let order = self.update_machine(|machine| post_increment(&mut machine.queued));
+        self.update_record(record, |sent| sent.queued = Some(Queued { at: self.sim.now(), client, order }));
+    }
+
+    /// Notes the result of a delivery.
+    pub(super) fn note_result(&self, record: RecordId, result: &Result<RecordMetadata>) {
+        let _uncharged = Charged::to_nobody();
+        let outcome = match result {
+            Ok(placed) => Outcome::Acknowledged { partition: Some(placed.partition), offset: placed.offset },
+            Err(error) => Outcome::Failed(Failure::from(error)),
+        };
+        self.note_outcome(record, outcome);
+    }
+
+    pub(super) fn note_outcome(&self, record: RecordId, outcome: Outcome) {
+        note!(self.sim.trace, "c{} record {}: {outcome:?}", self.id, record.number);
+        self.update_record(record, |sent| sent.outcome = Some((self.sim.now(), outcome)));
+    }
+
+    /// Notes the end of a call that began at `from`, if it is late.
+    pub(super) fn note_end(&self, call: &'static str, from: Duration, timeout: Duration) {
+        let (deadline, ended_at) = (from.saturating_add(timeout), self.sim.now());
+        if ended_at > deadline {
+            self.update_machine(|machine| machine.overruns.push(Overrun { call, deadline, ended_at }));
+        }
+    }
+
+    /// Reports a broken promise that the program sees by itself.
+    pub(super) fn report(&self, kind: &str, details: std::fmt::Arguments<'_>) {
+        let now = self.sim.now();
+        self.sim.history().broken.push(format!("{kind}: c{} at {now:?}: {details}", self.id));
+    }
+}
+
+fn post_increment(count: &mut u64) -> u64 {
+    std::mem::replace(count, *count + 1)
+}

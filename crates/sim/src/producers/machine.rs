@@ -1,0 +1,78 @@
+//! The machine of a producer: it runs the program, and freezes or kills its process.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::producer::Compression;
+use tokio::time::{sleep, timeout};
+
+use super::ledger::Ledger;
+use super::program;
+use crate::history::{ProducerHistory, ProducerPromises, ProducerWorld};
+use crate::plan::{ProducerPlan, ms, secs};
+use crate::process::Process;
+use crate::sim::{Phase, Sim};
+
+/// Runs the program until it has ended after the faults.
+pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
+    let machine = ProducerHistory { promises: promises(&plan), world: world(&sim), ..Default::default() };
+    sim.history().producers.insert(id, machine);
+    let mut chance = sim.plan.swarm.chance(&format!("{}/machine", plan.name));
+    let ledger = Ledger { sim: Arc::clone(&sim), id, plan: Arc::new(plan) };
+    let habits = &ledger.plan.habits;
+    let start = || Process::start(&sim, id, program::run(ledger.clone()));
+    let mut process = start();
+    while habits.freezes || habits.crashes {
+        let has_ended = timeout(chance.time(ms(1), secs(8)), process.ended()).await.is_ok();
+        if has_ended || sim.phase() != Phase::Running {
+            break;
+        }
+        if habits.crashes && (!habits.freezes || chance.one_in(2)) {
+            process.crash();
+            sleep(chance.time(ms(0), secs(1))).await;
+            process = start();
+        } else {
+            let (from, longest) = (sim.now(), chance.pick(&[ms(100), secs(3), secs(12)]));
+            process.freeze();
+            sleep(chance.time(ms(1), longest)).await;
+            process.resume();
+            ledger.update_machine(|machine| machine.freezes.push(from..=sim.now()));
+        }
+    }
+    process.ended().await;
+}
+
+/// The maximum time from the end of the input until the program has ended.
+pub(crate) fn end_timeout(plan: &ProducerPlan) -> Duration {
+    program::proof_time(plan) + program::close_timeout(plan) * 3 + secs(30)
+}
+
+fn promises(plan: &ProducerPlan) -> ProducerPromises {
+    let config = &plan.config;
+    ProducerPromises {
+        acks: config.acks.to_wire(),
+        is_idempotent: config.idempotence,
+        retries: config.retries,
+        max_in_flight: config.client.max_in_flight,
+        is_compressed: config.compression != Compression::None,
+        batch_size: config.batch_size,
+        max_request_size: config.max_request_size,
+        buffer_memory: config.buffer_memory,
+        time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
+        metadata_max_idle: config.client.metadata_max_idle,
+        recovery_time: plan.can_work().then(|| plan.recovery_time()),
+    }
+}
+
+fn world(sim: &Sim) -> ProducerWorld {
+    let of_brokers = |name| sim.plan.cluster.broker_settings.number(name);
+    let request_limit = of_brokers("socket.request.max.bytes").and_then(|limit| usize::try_from(limit).ok());
+    ProducerWorld {
+        has_faults: sim.plan.has_faults,
+        has_false_responses: false,
+        is_slow: false,
+        request_limit: request_limit.unwrap_or(usize::MAX),
+        closes_idle_connections: of_brokers("connections.max.idle.ms").is_some(),
+        expires_producers: of_brokers("producer.id.expiration.check.interval.ms").is_some(),
+    }
+}

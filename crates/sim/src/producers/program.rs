@@ -1,0 +1,156 @@
+//! The main task of a producer's program. It builds a producer, starts the writers, and replaces the producer when it must or wants to.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::Producer;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::ledger::Ledger;
+use super::session::Session;
+use super::writer::Writer;
+use crate::chance::Chance;
+use crate::checkers::liveness::RECOVERY;
+use crate::plan::{ProducerPlan, ms, secs};
+use crate::process::{held_bytes, spawn};
+use crate::sim::{Phase, Sim};
+
+/// How a program ends its producer.
+#[derive(Debug, Clone, Copy)]
+enum Ending {
+    /// `close` with this timeout.
+    Close(Duration),
+    /// `close`, whose future is dropped after this time.
+    DropClose(Duration),
+    /// A plain drop.
+    Drop,
+}
+
+/// How long the program tries to reach all partitions when the input has ended.
+pub(super) fn proof_time(plan: &ProducerPlan) -> Duration {
+    if plan.can_work() { RECOVERY + plan.recovery_time() * 2 } else { Duration::ZERO }
+}
+
+/// The timeout of a `close` that is meant to deliver all records.
+pub(super) fn close_timeout(plan: &ProducerPlan) -> Duration {
+    if plan.can_work() { plan.config.delivery_timeout.min(secs(120)) } else { secs(3) }
+}
+
+pub(super) async fn run(ledger: Ledger) {
+    let Ledger { sim, plan, .. } = &ledger;
+    let mut background = Vec::new();
+    let mut proof_deadline = None;
+    loop {
+        let client = ledger.update_machine(|machine| machine.clients);
+        let mut chance = sim.plan.swarm.chance(&format!("{}/client-{client}", plan.name));
+        let (session, producer) = match Session::open(&ledger) {
+            Ok(opened) => opened,
+            Err(error) => return ledger.report("no producer", format_args!("{error}")),
+        };
+        let (handovers, received) = mpsc::unbounded_channel();
+        let collector = spawn(Arc::clone(&session).collect(received));
+        let mut writer = || Writer::new(&session, &producer, &handovers, chance.fork());
+        let prover = writer();
+        for _ in 0..plan.tasks {
+            spawn(writer().run());
+        }
+        let ending = wait_for_ending(&session, &mut chance).await;
+        let has_failed = session.is_over();
+        session.end();
+        if sim.phase() >= Phase::Draining {
+            proof_deadline.get_or_insert(sim.now() + proof_time(plan));
+        }
+        match proof_deadline.filter(|_| !has_failed) {
+            Some(deadline) => prove_recovery(&ledger, prover, deadline).await,
+            None => drop(prover),
+        }
+        drop(handovers);
+        background.extend(end(&session, producer, collector, ending).await);
+        let has_recovered = ledger.update_machine(|machine| machine.has_recovered);
+        if proof_deadline.is_some_and(|deadline| has_recovered || sim.now() >= deadline) {
+            break;
+        }
+        sleep(chance.time(ms(1), ms(300))).await;
+    }
+    for collector in background {
+        let _panic_is_reported = collector.await;
+    }
+    // The tasks of the connections end a moment after their driver.
+    sleep(ms(100)).await;
+    ledger.update_machine(|machine| machine.memory.at_end = held_bytes());
+}
+
+/// Waits until the input ends, the producer fails, or the program wants a new one.
+async fn wait_for_ending(session: &Session, chance: &mut Chance) -> Ending {
+    let Ledger { sim, plan, .. } = &session.ledger;
+    let orderly = Ending::Close(close_timeout(plan));
+    let (lifetime, short) = (chance.time(ms(0), secs(8)), chance.time(ms(0), ms(100)));
+    // A dropped producer goes on for delivery.timeout.ms.
+    let plain = if close_timeout(plan) == plan.config.delivery_timeout { Ending::Drop } else { orderly };
+    let sudden = [orderly, Ending::Close(ms(0)), Ending::Close(short), Ending::DropClose(short), plain];
+    let sudden = chance.pick(&sudden);
+    let rebuild = async {
+        sleep(lifetime).await;
+        if !plan.habits.rebuilds || sim.phase() != Phase::Running {
+            std::future::pending::<()>().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = session.ended() => orderly,
+        () = input_ended(sim) => orderly,
+        () = rebuild => sudden,
+    }
+}
+
+async fn input_ended(sim: &Sim) {
+    while sim.phase() < Phase::Draining {
+        sim.phase_changed.notified().await;
+    }
+}
+
+/// Sends records until each partition has accepted one.
+async fn prove_recovery(ledger: &Ledger, mut prover: Writer, deadline: Duration) {
+    let attempts = async {
+        loop {
+            match prover.reach_all_partitions().await {
+                Ok(true) => return ledger.update_machine(|machine| machine.has_recovered = true),
+                Err(error) if error.is_fatal() => return,
+                _ => sleep(ms(500)).await,
+            }
+        }
+    };
+    let _checker_decides = timeout(deadline.saturating_sub(ledger.sim.now()), attempts).await;
+}
+
+/// Ends a producer. Returns the collector if it still waits for results.
+async fn end(
+    session: &Arc<Session>,
+    producer: Producer,
+    collector: JoinHandle<()>,
+    ending: Ending,
+) -> Option<JoinHandle<()>> {
+    let ledger = &session.ledger;
+    let (limit, patience) = match ending {
+        Ending::Close(limit) => (limit, Duration::MAX),
+        Ending::DropClose(patience) => (close_timeout(&ledger.plan), patience),
+        Ending::Drop => {
+            ledger.sim.visit("a producer was dropped without close");
+            return Some(collector);
+        }
+    };
+    let from = ledger.sim.now();
+    let Ok(result) = timeout(patience, producer.close(limit)).await else { return Some(collector) };
+    ledger.note_end("`close`", from, limit);
+    if result.is_err() {
+        ledger.sim.visit("close reported undelivered records");
+    }
+    // All calls and deliveries end with the producer.
+    let closed_at = ledger.sim.now();
+    let _panic_is_reported = collector.await;
+    ledger.note_end("a call after `close`", closed_at, Duration::ZERO);
+    session.note_closed(&result);
+    None
+}

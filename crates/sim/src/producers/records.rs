@@ -1,0 +1,133 @@
+//! [`RecordSource`]: the records of a task, from empty to too large.
+
+use milena::Record;
+use milena::record::Header;
+
+use super::ledger::Ledger;
+use crate::chance::Chance;
+use crate::history::{Content, RecordId, Sent};
+use crate::memory::Charged;
+use crate::plan::{Placement, TOPIC};
+use crate::sim::client_clock_ms;
+use crate::swarm::spread;
+
+const HEADERS: &[Header<'static>] = &[
+    Header { key: "trace", value: Some(b"ab12") },
+    Header { key: "", value: None },
+    Header { key: "trace", value: Some(b"") },
+];
+/// The maximum size of the padding of a plain record.
+const PLAIN_PADDING: usize = 80;
+/// Larger records would make most seeds expensive.
+const USUAL_SIZE_MAX: usize = 64 << 10;
+const SIZE_MAX: usize = 1_100_000;
+const DAY_MS: i64 = 86_400_000;
+
+/// A record with its data.
+pub(super) struct Draft {
+    pub(super) id: RecordId,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+    headers: &'static [Header<'static>],
+    partition: Option<i32>,
+    timestamp: Option<i64>,
+}
+
+impl Draft {
+    /// Notes that the program passes the record to the producer now, and returns it.
+    pub(super) fn begin(&self, ledger: &Ledger) -> Record<'_> {
+        let Self { headers, partition, timestamp, .. } = *self;
+        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        let raw_headers = headers.iter().map(|header| (header.key.as_bytes(), header.value));
+        let sent = Sent {
+            at: ledger.sim.now(),
+            partition,
+            is_placed: partition.is_some() || (key.is_some() && ledger.plan.hashes_keys()),
+            content: Content::of(key, value, raw_headers, timestamp),
+            ..Sent::default()
+        };
+        ledger.update_record(self.id, |known| *known = sent);
+        Record { partition, timestamp, key, value, headers, ..Record::to(TOPIC) }
+    }
+}
+
+/// Creates records.
+pub(super) struct RecordSource {
+    ledger: Ledger,
+    chance: Chance,
+    /// How many more records may have about the size of a limit.
+    large_left: u32,
+}
+
+impl RecordSource {
+    pub(super) fn new(ledger: Ledger, chance: Chance) -> Self {
+        let large_left = if ledger.plan.records.has_large_records { 4 } else { 0 };
+        Self { ledger, chance, large_left }
+    }
+
+    /// A small record with a key, which each topic accepts.
+    pub(super) fn plain(&mut self, partition: Option<i32>) -> Draft {
+        let _uncharged = Charged::to_nobody();
+        let id = self.ledger.next_record_id();
+        let key = format!("key-{}", self.chance.below(20)).into_bytes();
+        let padding = self.chance.index(PLAIN_PADDING);
+        let value = self.value(id, padding);
+        Draft { id, key: Some(key), value: Some(value), headers: &[], partition, timestamp: None }
+    }
+
+    /// A record for a topic with this number of partitions. It is plain unless `is_varied`.
+    pub(super) fn next(&mut self, partitions: usize, is_varied: bool) -> Draft {
+        let _uncharged = Charged::to_nobody();
+        let plan = std::sync::Arc::clone(&self.ledger.plan);
+        let partition = i32::try_from(self.chance.index(partitions)).ok();
+        let mut draft = self.plain(partition.filter(|_| plan.placement == Placement::Named));
+        if !is_varied {
+            return draft;
+        }
+        let kinds = &plan.records;
+        draft.key = draft.key.filter(|_| self.chance.percent(kinds.key_percent));
+        if kinds.has_headers {
+            draft.headers = &HEADERS[..self.chance.index(HEADERS.len() + 1)];
+        }
+        if kinds.has_own_timestamps && self.chance.one_in(8) {
+            let (now, distance) =
+                (client_clock_ms(self.ledger.sim.now()), spread(&mut self.chance, 1_000, 30 * DAY_MS));
+            draft.timestamp = Some(self.chance.pick(&[now - distance, now - distance, now + distance, 0]));
+        }
+        if kinds.has_empty_values && self.chance.one_in(5) {
+            draft.key = Some(draft.id.to_string().into_bytes());
+            draft.value = self.chance.one_in(2).then(Vec::new);
+        } else if self.large_left > 0 && self.chance.one_in(12) {
+            self.large_left -= 1;
+            let padding = self.large_size();
+            draft.value = Some(self.value(draft.id, padding));
+        } else if kinds.padding > PLAIN_PADDING {
+            let padding = self.chance.index(kinds.padding);
+            draft.value = Some(self.value(draft.id, padding));
+        }
+        draft
+    }
+
+    /// A size that is a little below or above one of the limits.
+    fn large_size(&mut self) -> usize {
+        let config = &self.ledger.plan.config;
+        let most = if self.chance.one_in(50) { SIZE_MAX } else { USUAL_SIZE_MAX };
+        let own = [config.batch_size, config.max_request_size, config.buffer_memory, 5_000];
+        let limits = own.into_iter().chain(self.ledger.sim.plan.size_limits());
+        let limits: Vec<usize> = limits.filter(|limit| *limit <= most).collect();
+        (self.chance.pick(&limits) + 20).saturating_sub(self.chance.index(250))
+    }
+
+    /// The record's id, and then bytes that a codec can shrink, or random ones.
+    fn value(&mut self, id: RecordId, padding: usize) -> Vec<u8> {
+        let mut value = id.to_string().into_bytes();
+        let end = value.len() + padding;
+        if self.chance.one_in(3) {
+            while value.len() < end {
+                value.extend(self.chance.number().to_le_bytes());
+            }
+        }
+        value.resize(end, b'x');
+        value
+    }
+}

@@ -1,0 +1,193 @@
+//! [`Session`]: one producer of a program, and what its tasks share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use milena::producer::Deliveries;
+use milena::{Delivery, Error, ErrorKind, Producer, Result};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc};
+
+use super::extensions::{ResultCounter, RoundRobin};
+use super::ledger::Ledger;
+use crate::history::{Failure, Outcome, RecordId};
+use crate::memory::Charged;
+use crate::plan::{Placement, TOPIC};
+
+/// Deliveries with their records, and the time at which the last one was queued.
+pub(super) type Handover = (Vec<RecordId>, Deliveries, Duration);
+
+/// The state of the program around one producer.
+pub(super) struct Session {
+    pub(super) ledger: Ledger,
+    /// How many producers the machine had built before this one.
+    client: u32,
+    is_over: AtomicBool,
+    on_end: Notify,
+    /// The number of queued records, and the time of the last one.
+    queued: Mutex<(u64, Option<Duration>)>,
+    /// The number of results that the interceptor has seen.
+    intercepted: Arc<AtomicU64>,
+    /// Deliveries that nothing reads until the producer is closed.
+    pub(super) unread: Mutex<Vec<(RecordId, Delivery)>>,
+}
+
+impl Session {
+    /// Builds a producer.
+    pub(super) fn open(ledger: &Ledger) -> Result<(Arc<Self>, Producer)> {
+        let Ledger { sim, plan, .. } = ledger;
+        let builder = Producer::builder(sim.plan.bootstrap());
+        let mut builder =
+            plan.settings.iter().fold(builder, |builder, (name, value)| builder.set(name, value));
+        if matches!(plan.placement, Placement::Partitioner | Placement::WrongPartitioner) {
+            builder = builder.partitioner(RoundRobin { ledger: ledger.clone(), calls: AtomicUsize::new(0) });
+        }
+        let intercepted = Arc::default();
+        if plan.has_interceptor {
+            builder = builder.interceptor(ResultCounter(Arc::clone(&intercepted)));
+        }
+        if sim.plan.swarm.has("no-inventions", 0) {
+            builder = builder.without_inventions();
+        }
+        let client = ledger.update_machine(|machine| {
+            machine.clients += 1;
+            machine.clients - 1
+        });
+        let session = Self {
+            ledger: ledger.clone(),
+            client,
+            is_over: AtomicBool::new(false),
+            on_end: Notify::new(),
+            queued: Mutex::default(),
+            intercepted,
+            unread: Mutex::default(),
+        };
+        Ok((Arc::new(session), builder.build()?))
+    }
+
+    /// Tells the tasks to send no further burst.
+    pub(super) fn end(&self) {
+        self.is_over.store(true, Ordering::Relaxed);
+        self.on_end.notify_waiters();
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::Relaxed)
+    }
+
+    pub(super) async fn ended(&self) {
+        if !self.is_over() {
+            self.on_end.notified().await;
+        }
+    }
+
+    pub(super) fn queued_records(&self) -> u64 {
+        self.queued.lock().0
+    }
+
+    pub(super) fn note_queued(&self, record: RecordId) {
+        let mut queued = self.queued.lock();
+        *queued = (queued.0 + 1, Some(self.ledger.sim.now()));
+        self.ledger.note_queued(record, self.client);
+    }
+
+    /// Notes that a call has not queued its record.
+    pub(super) fn note_refused(&self, record: RecordId, error: &Error, producer: &Producer) {
+        let _uncharged = Charged::to_nobody();
+        let now = self.ledger.sim.now();
+        // The error of `send_all` speaks for the earlier records too.
+        let failure = Failure { maybe_written: false, ..Failure::from(error) };
+        self.ledger.note_outcome(record, Outcome::Failed(failure));
+        let is_wait =
+            matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Timeout | ErrorKind::Unreachable);
+        if let Some(last_at) = self.queued.lock().1
+            && is_wait
+            && producer.metadata().view().cluster.topic(TOPIC).is_none()
+        {
+            self.ledger.update_machine(|machine| machine.unknown_topics.push((now, now - last_at)));
+        }
+        self.end_if_fatal(error);
+    }
+
+    /// Notes the result of a delivery that the program has waited for since `from`.
+    pub(super) fn note_delivery(
+        &self,
+        record: RecordId,
+        result: &Result<milena::producer::RecordMetadata>,
+        from: Duration,
+    ) {
+        self.ledger.note_end("a delivery", from, self.ledger.plan.config.delivery_timeout);
+        self.ledger.note_result(record, result);
+        if let Err(error) = result {
+            self.end_if_fatal(error);
+        }
+    }
+
+    fn end_if_fatal(&self, error: &Error) {
+        if error.is_fatal() && !self.is_over() {
+            self.ledger.sim.visit("a producer failed for good");
+            self.end();
+        }
+    }
+
+    /// Compares the result of `flush` or `close` with the deliveries that it has waited for.
+    pub(super) fn compare(&self, call: &str, summary: &Result<()>, deliveries: Vec<(RecordId, Delivery)>) {
+        for (record, mut delivery) in deliveries {
+            let Some(result) = delivery.result() else {
+                self.ledger.report("ended early", format_args!("`{call}` has not waited for {record:?}"));
+                continue;
+            };
+            self.ledger.note_result(record, &result);
+            let Err(error) = result else { continue };
+            self.end_if_fatal(&error);
+            match summary {
+                Ok(()) => self.ledger.report("hidden failure", format_args!("`{call}` is Ok after: {error}")),
+                Err(summary) if error.maybe_written() && !summary.maybe_written() => {
+                    self.ledger
+                        .report("not written", format_args!("`{call}` says so without proof: {error}"));
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Handles the result of `close`, when all tasks have ended.
+    pub(super) fn note_closed(&self, result: &Result<()>) {
+        let (seen, queued) = (self.intercepted.load(Ordering::Relaxed), self.queued_records());
+        if self.ledger.plan.has_interceptor && seen != queued {
+            self.ledger.report("interceptor", format_args!("it saw {seen} results of {queued} records"));
+        }
+        self.compare("close", result, std::mem::take(&mut self.unread.lock()));
+        if result.is_err() {
+            return;
+        }
+        // `close` has vouched for the records whose deliveries were dropped.
+        let now = self.ledger.sim.now();
+        for (record, sent) in &mut self.ledger.sim.history().sent {
+            if record.producer == self.ledger.id
+                && sent.queued.is_some_and(|queued| queued.client == self.client)
+            {
+                sent.outcome.get_or_insert((now, Outcome::Acknowledged { partition: None, offset: None }));
+            }
+        }
+    }
+
+    /// Reads the results that other tasks hand over, until all these tasks have ended.
+    pub(super) async fn collect(self: Arc<Self>, mut handovers: mpsc::UnboundedReceiver<Handover>) {
+        while let Some((records, mut deliveries, from)) = handovers.recv().await {
+            if records.len() != deliveries.len() {
+                let counts = (records.len(), deliveries.len());
+                self.ledger.report("missing deliveries", format_args!("records and deliveries: {counts:?}"));
+                continue;
+            }
+            for record in records {
+                let result = match deliveries.try_next() {
+                    Some(result) => Some(result),
+                    None => deliveries.next().await,
+                };
+                result.iter().for_each(|result| self.note_delivery(record, result, from));
+            }
+        }
+    }
+}

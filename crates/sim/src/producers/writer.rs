@@ -1,0 +1,239 @@
+//! [`Writer`]: a task that sends bursts of records in one of the styles.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::producer::Deliveries;
+use milena::{Delivery, ErrorCode, ErrorKind, Producer, Result};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::records::{Draft, RecordSource};
+use super::session::{Handover, Session};
+use crate::chance::Chance;
+use crate::history::RecordId;
+use crate::memory::Charged;
+use crate::plan::{SendStyle, TOPIC, ms, secs};
+use crate::process::held_bytes;
+use crate::sim::Phase;
+
+/// The maximum pause between two bursts after all faults are healed.
+const PAUSE_WHEN_HEALED: Duration = Duration::from_millis(1_500);
+/// A machine sends no further flood when it has created this number of records.
+const FLOODS_UNTIL: u64 = 1_000;
+const STYLES: [SendStyle; 6] = [
+    SendStyle::Collect,
+    SendStyle::AwaitEach,
+    SendStyle::TrySend,
+    SendStyle::SendAll,
+    SendStyle::Flush,
+    SendStyle::Forget,
+];
+
+/// A task of the program.
+pub(super) struct Writer {
+    session: Arc<Session>,
+    producer: Producer,
+    collector: mpsc::UnboundedSender<Handover>,
+    records: RecordSource,
+    chance: Chance,
+}
+
+impl Writer {
+    pub(super) fn new(
+        session: &Arc<Session>,
+        producer: &Producer,
+        collector: &mpsc::UnboundedSender<Handover>,
+        mut chance: Chance,
+    ) -> Self {
+        let records = RecordSource::new(session.ledger.clone(), chance.fork());
+        Self {
+            session: Arc::clone(session),
+            producer: producer.clone(),
+            collector: collector.clone(),
+            records,
+            chance,
+        }
+    }
+
+    /// Sends until the session ends.
+    pub(super) async fn run(mut self) {
+        let session = Arc::clone(&self.session);
+        let (sim, plan) = (&session.ledger.sim, &session.ledger.plan);
+        let mut was_idle = false;
+        while !session.is_over() {
+            let is_wild = sim.phase() == Phase::Running;
+            let may_flood = is_wild
+                && plan.habits.flood > 0
+                && session.ledger.update_machine(|machine| machine.created) < FLOODS_UNTIL;
+            let count = match may_flood && self.chance.one_in(if was_idle { 2 } else { 10 }) {
+                true => self.chance.range(plan.habits.flood / 2, plan.habits.flood),
+                false => self.chance.range(1, plan.burst),
+            };
+            self.send_burst(count, is_wild).await;
+            was_idle = is_wild && plan.habits.idles && self.chance.one_in(8);
+            let pause = match (was_idle, is_wild) {
+                (true, _) => self.chance.time(ms(300), secs(8)),
+                (false, true) => self.chance.time(ms(1), plan.pause * u32::try_from(plan.tasks).unwrap_or(1)),
+                (false, false) => self.chance.time(ms(1), PAUSE_WHEN_HEALED),
+            };
+            let _slept = timeout(pause, session.ended()).await;
+        }
+    }
+
+    async fn send_burst(&mut self, count: u64, is_wild: bool) {
+        let plan = Arc::clone(&self.session.ledger.plan);
+        let view = self.producer.metadata().view();
+        let partitions = view.cluster.topic(TOPIC).map_or(1, |topic| topic.partitions.len());
+        let mut drafts = {
+            let _uncharged = Charged::to_nobody();
+            Vec::from_iter((0..count).map(|_| self.records.next(partitions, is_wild)))
+        };
+        let style = if plan.style == SendStyle::Mixed { self.chance.pick(&STYLES) } else { plan.style };
+        if style == SendStyle::AwaitEach {
+            drafts.truncate(usize::try_from(plan.burst).unwrap_or(1));
+        }
+        // Some bursts take a while, so that records arrive while earlier ones are in flight.
+        let pause_every = self.chance.pick(&[usize::MAX, usize::MAX, drafts.len().div_ceil(20)]);
+        let drops_deliveries = self.chance.one_in(2);
+        let longest = self.chance.pick(&[ms(0), ms(10), secs(1)]);
+        let patience = self.chance.time(ms(0), longest);
+        let is_cancelled = is_wild && plan.habits.cancels && self.chance.one_in(3);
+        let burst = async {
+            match style {
+                SendStyle::SendAll => self.send_all(&drafts).await,
+                _ => self.send_each(&drafts, style, pause_every, drops_deliveries).await,
+            }
+        };
+        if !is_cancelled {
+            burst.await;
+        } else if timeout(patience, burst).await.is_err() {
+            self.session.ledger.sim.visit("a producer's call was dropped");
+        }
+    }
+
+    async fn send_each(
+        &self,
+        drafts: &[Draft],
+        style: SendStyle,
+        pause_every: usize,
+        drops_deliveries: bool,
+    ) {
+        let session = &self.session;
+        let mut unflushed = Vec::new();
+        for (count, draft) in (1..).zip(drafts) {
+            if session.is_over() {
+                break;
+            }
+            if count % pause_every == 0 {
+                sleep(ms(2)).await;
+            }
+            let Some(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
+            let now = session.ledger.sim.now();
+            match style {
+                SendStyle::AwaitEach => session.note_delivery(draft.id, &delivery.await, now),
+                SendStyle::Flush => unflushed.push((draft.id, delivery)),
+                SendStyle::Forget if drops_deliveries => drop(delivery),
+                SendStyle::Forget => session.unread.lock().push((draft.id, delivery)),
+                _ => self.hand_over(draft.id, delivery),
+            }
+        }
+        self.check_memory();
+        if style == SendStyle::Flush {
+            self.flush(unflushed).await;
+        }
+    }
+
+    /// Returns `None` if the record is not queued.
+    pub(super) async fn send(&self, draft: &Draft, is_try: bool) -> Option<Delivery> {
+        let ledger = &self.session.ledger;
+        let (record, from) = (draft.begin(ledger), ledger.sim.now());
+        let result = if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
+        ledger.note_end("`send`", from, ledger.plan.config.max_block);
+        match &result {
+            Ok(_) => self.session.note_queued(draft.id),
+            Err(error) => self.session.note_refused(draft.id, error, &self.producer),
+        }
+        result.ok()
+    }
+
+    async fn send_all(&self, drafts: &[Draft]) {
+        let (session, ledger) = (&self.session, &self.session.ledger);
+        // `send_all` takes the next record when it has queued the one before.
+        let (mut begun, mut from) = (Vec::new(), ledger.sim.now());
+        let mut drafts = drafts.iter();
+        let records = std::iter::from_fn(|| {
+            let draft = drafts.next()?;
+            begun.last().into_iter().for_each(|record| session.note_queued(*record));
+            ledger.note_end("`send_all`", from, ledger.plan.config.max_block);
+            begun.push(draft.id);
+            from = ledger.sim.now();
+            Some(draft.begin(ledger))
+        });
+        let result = self.producer.send_all(records).await;
+        ledger.note_end("`send_all`", from, ledger.plan.config.max_block);
+        let Some(last) = begun.last().copied() else { return };
+        let deliveries = match result {
+            Ok(deliveries) => {
+                session.note_queued(last);
+                deliveries
+            }
+            Err(error) => {
+                begun.pop();
+                session.note_refused(last, &error, &self.producer);
+                if !begun.is_empty() && !error.maybe_written() {
+                    ledger.report("not written", format_args!("`send_all` has queued records: {error}"));
+                }
+                Deliveries::take_from(&error).unwrap_or_default()
+            }
+        };
+        self.check_memory();
+        let _collector_lives = self.collector.send((begun, deliveries, ledger.sim.now()));
+    }
+
+    async fn flush(&self, mut deliveries: Vec<(RecordId, Delivery)>) {
+        let ledger = &self.session.ledger;
+        // `flush` does not report the records that have failed before.
+        deliveries.retain_mut(|(record, delivery)| {
+            delivery.result().inspect(|result| ledger.note_result(*record, result)).is_none()
+        });
+        let from = ledger.sim.now();
+        let result = self.producer.flush().await;
+        ledger.note_end("`flush`", from, ledger.plan.config.delivery_timeout);
+        self.session.compare("flush", &result, deliveries);
+    }
+
+    pub(super) fn hand_over(&self, record: RecordId, delivery: Delivery) {
+        let _uncharged = Charged::to_nobody();
+        let mut deliveries = Deliveries::new();
+        deliveries.push(delivery);
+        let _collector_lives = self.collector.send((vec![record], deliveries, self.session.ledger.sim.now()));
+    }
+
+    /// Sends a plain record to each partition, and returns whether all of them have reached their leaders.
+    pub(super) async fn reach_all_partitions(&mut self) -> Result<bool> {
+        let ledger = self.session.ledger.clone();
+        let from = ledger.sim.now();
+        let partitions = self.producer.partitions_for(TOPIC).await;
+        ledger.note_end("`partitions_for`", from, ledger.plan.config.max_block);
+        let mut are_delivered = true;
+        for partition in 0..partitions?.len() {
+            let draft = self.records.plain(i32::try_from(partition).ok());
+            let Some(delivery) = self.send(&draft, false).await else { return Ok(false) };
+            let from = ledger.sim.now();
+            let result = delivery.await;
+            self.session.note_delivery(draft.id, &result, from);
+            // The checkers decide whether the topic's settings explain a refusal.
+            are_delivered &= result.as_ref().err().is_none_or(|error| {
+                error.kind() == ErrorKind::RecordTooLarge
+                    || error.code() == Some(ErrorCode::INVALID_TIMESTAMP)
+            });
+        }
+        Ok(are_delivered)
+    }
+
+    fn check_memory(&self) {
+        let held = held_bytes();
+        self.session.ledger.update_machine(|machine| machine.memory.peak = machine.memory.peak.max(held));
+    }
+}
