@@ -17,6 +17,7 @@
 //!
 //! Not simulated: TLS, logins, ACLs, and the code for real sockets.
 
+pub mod branches;
 pub mod chance;
 pub mod checkers;
 mod client;

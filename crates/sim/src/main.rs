@@ -10,11 +10,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use clap::Parser;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
+use milena_sim::branches::BranchCounter;
 use milena_sim::defect::Defect;
 use milena_sim::swarm::Forced;
 use milena_sim::trace::TraceMode;
 use milena_sim::{Options, Report, count_panics};
 use parking_lot::Mutex;
+use tracing_subscriber::layer::SubscriberExt;
 
 /// The seeds that are running, with their start in real time.
 static RUNNING: Mutex<BTreeMap<u64, Instant>> = Mutex::new(BTreeMap::new());
@@ -50,6 +52,9 @@ struct Arguments {
     /// Check in each seed that a producer which delivers everything without our inventions also does with them
     #[arg(long)]
     no_harm: bool,
+    /// Count the visits of the rare branches in client and broker, and name those without a visit
+    #[arg(long, conflicts_with = "logs")]
+    branches: bool,
     /// End with an error when one seed runs for this many seconds of real time
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     hang_timeout: u64,
@@ -68,6 +73,10 @@ fn main() -> Result<ExitCode> {
             .without_time()
             .with_writer(std::io::stdout)
             .init();
+    }
+    let branches = arguments.branches.then(BranchCounter::default);
+    if let Some(branches) = &branches {
+        tracing::subscriber::set_global_default(tracing_subscriber::registry().with(branches.clone()))?;
     }
     count_panics();
     std::thread::spawn(move || end_at_hang(Duration::from_secs(arguments.hang_timeout)));
@@ -96,6 +105,9 @@ fn main() -> Result<ExitCode> {
         }
         None => play_all(parse_range(&arguments.seeds)?, &options, arguments.jobs)?,
     };
+    if let Some(branches) = branches {
+        branches.report(&mut std::io::stdout())?;
+    }
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
