@@ -208,6 +208,8 @@ pub struct FinalLog {
 /// The recorded events of a run.
 #[derive(Debug, Clone, Default)]
 pub struct History {
+    /// The errors that the proxy has put into responses, with their clients.
+    pub injected_errors: Vec<(u32, milena_protocol::ApiKey, milena_protocol::ErrorCode)>,
     /// All batches that were ever committed.
     pub archive: Archive,
     /// The settings and faults of the cluster that decide what it promises.

@@ -6,6 +6,7 @@ pub(crate) mod consumer_settings;
 pub(crate) mod coordinator;
 mod faults;
 mod groups;
+mod links;
 pub(crate) mod producers;
 mod share_groups;
 mod transactions;

@@ -148,6 +148,28 @@ impl Network {
         self.state().slow_down(machine, factor);
     }
 
+    /// Adds a delay to all packets from and to a machine.
+    pub fn set_distance(&self, machine: MachineId, delay: Duration) {
+        self.state().distances.insert(machine, delay);
+    }
+
+    /// Whether packets from one machine arrive at another one.
+    #[must_use]
+    pub fn is_open(&self, from: MachineId, to: MachineId) -> bool {
+        self.state().is_open(from, to)
+    }
+
+    /// Waits until packets from one machine arrive at another one.
+    pub async fn wait_until_open(&self, from: MachineId, to: MachineId) {
+        loop {
+            let changed = self.0.changed.notified();
+            if self.is_open(from, to) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// Breaks the connections that one machine has opened to another.
     pub fn break_all(&self, from: MachineId, to: MachineId) {
         self.state().break_all([from, to]);

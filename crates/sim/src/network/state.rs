@@ -24,6 +24,8 @@ pub(super) struct State {
     blocked: BTreeMap<(MachineId, MachineId), u32>,
     dead: BTreeSet<MachineId>,
     slow: BTreeMap<MachineId, u32>,
+    /// The additional delay of all packets from and to a machine.
+    pub(super) distances: BTreeMap<MachineId, Duration>,
     listeners: BTreeMap<MachineId, UnboundedSender<Accepted>>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
@@ -96,6 +98,7 @@ impl State {
             blocked: BTreeMap::new(),
             dead: BTreeSet::new(),
             slow: BTreeMap::new(),
+            distances: BTreeMap::new(),
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             next_connection: 0,
@@ -110,7 +113,8 @@ impl State {
         let base = self.chance.time(self.fastest, self.slowest);
         let spike = if self.chance.one_in(100) { 10 } else { 1 };
         let factor = |machine| self.slow.get(machine).copied().unwrap_or(1);
-        base * spike * factor(&from).max(factor(&to))
+        let distance = |machine| self.distances.get(machine).copied().unwrap_or_default();
+        base * spike * factor(&from).max(factor(&to)) + distance(&from) + distance(&to)
     }
 
     pub(super) fn retransmission(&mut self) -> Duration {

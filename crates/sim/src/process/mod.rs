@@ -1,5 +1,11 @@
 //! [`Process`]: a program with Milena's clients on a simulated machine. It can freeze and crash.
+//!
+//! A request passes the process's `socket` with its `buffers`, the machine's `link`, a `proxy` and the network.
 
+mod addresses;
+mod buffers;
+mod link;
+mod proxy;
 mod socket;
 
 use std::cell::RefCell;
@@ -16,11 +22,12 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
+pub(crate) use self::proxy::has_false_responses;
 use self::socket::Sockets;
 use crate::chance::Chance;
 use crate::memory::{Account, Charged};
 use crate::note;
-use crate::sim::{Sim, broker_named, client_clock_ms};
+use crate::sim::{Sim, client_clock_ms};
 
 /// The maximum number of turns of a process at the same virtual time. More mean that it is in an endless loop.
 const MAX_TURNS_PER_INSTANT: u32 = 100_000;
@@ -203,10 +210,10 @@ impl Kernel {
 
 impl World for Kernel {
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<io::Result<Vec<SocketAddr>>> {
-        let (id, delay) = (broker_named(host).and_then(|id| u8::try_from(id).ok()), self.blocking_delay());
+        let (address, delay) = (self.sockets.resolve(host, port), self.blocking_delay());
         Box::pin(async move {
             sleep(delay).await;
-            Ok(vec![SocketAddr::from(([10, 0, 0, id.ok_or(io::ErrorKind::NotFound)?], port))])
+            Ok(vec![address.ok_or(io::ErrorKind::NotFound)?])
         })
     }
 

@@ -1,15 +1,13 @@
 //! [`Sockets`]: the connections of a process.
 //!
-//! A connection has two buffers, as in an operating system. A task of the machine moves frames between them and the network, also while
-//! the process is frozen and after it has closed the connection.
+//! A task of the machine moves the frames of a connection, also while the process is frozen and after it has closed the connection.
 
-use std::collections::VecDeque;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use milena::simulation::Socket;
@@ -17,47 +15,53 @@ use milena_core::network::ConnectionId;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::addresses::{Addresses, Route};
+use super::buffers::Buffers;
+use super::link::{Direction, Link};
+use super::proxy::{Proxy, ProxyConnection};
 use crate::memory::Charged;
 use crate::network::{MachineId, SimStream};
-use crate::sim::{Sim, broker_named};
+use crate::sim::Sim;
 use crate::witness::Witness;
 
-/// The size of a socket's buffer for written bytes.
-const SEND_BUFFER: usize = 64 << 10;
+/// The number of bytes that TCP sends to a host that does not respond.
+const MAX_UNACKNOWLEDGED: usize = 64 << 10;
 
 /// The connections of a process.
 pub(super) struct Sockets {
     sim: Arc<Sim>,
     machine: MachineId,
+    addresses: Addresses,
+    link: Link,
+    proxy: Arc<Proxy>,
     witness: Mutex<Witness>,
     opened: Mutex<Vec<Weak<Mutex<Buffers>>>>,
 }
 
-#[derive(Default)]
-struct Buffers {
-    unsent: BytesMut,
-    unread: VecDeque<Bytes>,
-    /// Whether the process has closed the connection.
-    is_closed: bool,
-    /// How the other side has ended the connection.
-    end: Option<Result<(), io::ErrorKind>>,
-    process: Option<Waker>,
-    machine: Option<Waker>,
-}
-
 impl Sockets {
     pub(super) fn new(sim: &Arc<Sim>, id: u32) -> Arc<Self> {
-        let witness = Mutex::new(Witness::new(Arc::clone(sim), id));
         Arc::new(Self {
             sim: Arc::clone(sim),
             machine: MachineId::Client(id),
-            witness,
+            addresses: Addresses::draw(sim),
+            link: Link::draw(sim, id),
+            proxy: Proxy::draw(sim, id),
+            witness: Mutex::new(Witness::new(Arc::clone(sim), id)),
             opened: Mutex::default(),
         })
     }
 
+    pub(super) fn resolve(&self, host: &str, port: u16) -> Option<SocketAddr> {
+        Some((self.addresses.resolve(host)?, port).into())
+    }
+
     pub(super) async fn connect(self: Arc<Self>, address: SocketAddr) -> io::Result<Box<dyn Socket>> {
-        let broker = broker_named(&address.ip().to_string()).ok_or(io::ErrorKind::HostUnreachable)?;
+        self.link.update_distance();
+        let broker = match self.addresses.route(address.ip()) {
+            Route::To(broker) => broker,
+            Route::Refused => return Err(io::ErrorKind::ConnectionRefused.into()),
+            Route::Silent => pending().await,
+        };
         let stream =
             self.sim.network.connect(self.machine, MachineId::Broker(broker), address.port()).await?;
         let _uncharged = Charged::to_nobody();
@@ -68,7 +72,7 @@ impl Sockets {
             ConnectionId(opened.len() as u64)
         };
         self.witness.lock().connect(id, broker);
-        tokio::spawn(carry(Arc::clone(&buffers), stream));
+        tokio::spawn(Arc::clone(&self).carry(Arc::clone(&buffers), stream, broker));
         Ok(Box::new(ClientSocket {
             sockets: self,
             id,
@@ -83,59 +87,65 @@ impl Sockets {
             buffers.lock().close();
         }
     }
-}
 
-impl Buffers {
-    fn close(&mut self) {
-        self.is_closed = true;
-        wake(&mut self.machine);
+    /// Moves the frames of a connection until one side has closed it, or until it falls silent.
+    async fn carry(self: Arc<Self>, buffers: Arc<Mutex<Buffers>>, stream: SimStream, broker: i32) {
+        let proxy = ProxyConnection::new(&self.proxy, broker);
+        let end = tokio::select! {
+            biased;
+            end = self.carry_requests(&buffers, stream.clone(), &proxy, broker) => end,
+            end = self.carry_responses(&buffers, stream, &proxy) => end,
+            () = self.addresses.wait_for_silence(broker) => return,
+        };
+        buffers.lock().end(end.map_err(|error| error.kind()));
     }
-}
 
-fn wake(waker: &mut Option<Waker>) {
-    if let Some(waker) = waker.take() {
-        waker.wake();
-    }
-}
-
-/// Moves the frames of a connection until one side has closed it.
-async fn carry(buffers: Arc<Mutex<Buffers>>, mut stream: SimStream) {
-    let out = stream.clone();
-    let requests = async {
-        while let Some(bytes) = poll_fn(|context| poll_unsent(&buffers, context)).await {
-            if out.send(bytes).is_err() {
-                // The reader gets the reason.
-                std::future::pending::<()>().await;
+    async fn carry_requests(
+        &self,
+        buffers: &Mutex<Buffers>,
+        stream: SimStream,
+        proxy: &ProxyConnection,
+        broker: i32,
+    ) -> io::Result<()> {
+        let (network, broker) = (&self.sim.network, MachineId::Broker(broker));
+        let (mut arrived, mut unacknowledged) = (BytesMut::new(), 0);
+        while let Some(bytes) =
+            poll_fn(|context| buffers.lock().poll_unsent(context, self.link.segment())).await
+        {
+            self.link.transmit(Direction::Up, bytes.len()).await;
+            unacknowledged =
+                if network.is_open(self.machine, broker) { 0 } else { unacknowledged + bytes.len() };
+            arrived.extend_from_slice(&bytes);
+            while let Some(frame) = split_frame(&mut arrived) {
+                if stream.send(proxy.pass_request(frame).await?).is_err() {
+                    // The reader gets the reason.
+                    pending::<()>().await;
+                }
+            }
+            if unacknowledged > MAX_UNACKNOWLEDGED {
+                network.wait_until_open(self.machine, broker).await;
             }
         }
         Ok(())
-    };
-    let responses = async {
-        while let Some(frame) = stream.frame().await.map_err(|error| error.kind())? {
-            let mut buffers = buffers.lock();
-            buffers.unread.extend([Bytes::copy_from_slice(&(frame.len() as u32).to_be_bytes()), frame]);
-            wake(&mut buffers.process);
+    }
+
+    async fn carry_responses(
+        &self,
+        buffers: &Mutex<Buffers>,
+        mut stream: SimStream,
+        proxy: &ProxyConnection,
+    ) -> io::Result<()> {
+        while let Some(frame) = stream.frame().await? {
+            let mut frame = proxy.pass_response(frame).await?;
+            let mut length = Some(Bytes::copy_from_slice(&(frame.len() as u32).to_be_bytes()));
+            while !frame.is_empty() {
+                let bytes = frame.split_to(frame.len().min(self.link.segment()));
+                self.link.transmit(Direction::Down, bytes.len()).await;
+                buffers.lock().receive(length.take().into_iter().chain([bytes]));
+            }
         }
         Ok(())
-    };
-    let end = tokio::select! {
-        biased;
-        end = requests => end,
-        end = responses => end,
-    };
-    let mut buffers = buffers.lock();
-    buffers.end = Some(end);
-    wake(&mut buffers.process);
-}
-
-fn poll_unsent(buffers: &Mutex<Buffers>, context: &Context<'_>) -> Poll<Option<Bytes>> {
-    let mut buffers = buffers.lock();
-    if !buffers.unsent.is_empty() {
-        wake(&mut buffers.process);
-        return Poll::Ready(Some(buffers.unsent.split().freeze()));
     }
-    buffers.machine = Some(context.waker().clone());
-    if buffers.is_closed { Poll::Ready(None) } else { Poll::Pending }
 }
 
 /// Takes the first frame from `bytes`, with its length prefix, if it is complete.
@@ -156,7 +166,7 @@ struct ClientSocket {
 
 impl Socket for ClientSocket {
     fn unsent_bytes(&self) -> u64 {
-        self.buffers.lock().unsent.len() as u64
+        self.buffers.lock().unsent_bytes()
     }
 }
 
@@ -173,21 +183,9 @@ impl AsyncRead for ClientSocket {
         target: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let (this, _uncharged) = (self.get_mut(), Charged::to_nobody());
-        let mut buffers = this.buffers.lock();
-        if buffers.unread.is_empty() {
-            buffers.process = Some(context.waker().clone());
-            return buffers.end.map_or(Poll::Pending, |end| Poll::Ready(end.map_err(io::Error::from)));
-        }
-        while target.remaining() > 0
-            && let Some(mut bytes) = buffers.unread.pop_front()
-        {
-            let part = bytes.split_to(bytes.len().min(target.remaining()));
-            target.put_slice(&part);
-            this.read.extend_from_slice(&part);
-            if !bytes.is_empty() {
-                buffers.unread.push_front(bytes);
-            }
-        }
+        let start = target.filled().len();
+        ready!(this.buffers.lock().poll_read(context, target))?;
+        this.read.extend_from_slice(&target.filled()[start..]);
         while let Some(frame) = split_frame(&mut this.read) {
             this.sockets.witness.lock().receive(&this.id, &frame.slice(4..));
         }
@@ -198,17 +196,7 @@ impl AsyncRead for ClientSocket {
 impl AsyncWrite for ClientSocket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let (this, _uncharged) = (self.get_mut(), Charged::to_nobody());
-        let mut buffers = this.buffers.lock();
-        if matches!(buffers.end, Some(Err(_))) {
-            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
-        }
-        let bytes = &bytes[..bytes.len().min(SEND_BUFFER - buffers.unsent.len())];
-        if buffers.unsent.len() == SEND_BUFFER {
-            buffers.process = Some(context.waker().clone());
-            return Poll::Pending;
-        }
-        buffers.unsent.extend_from_slice(bytes);
-        wake(&mut buffers.machine);
+        let bytes = &bytes[..ready!(this.buffers.lock().poll_write(context, bytes))?];
         this.written.extend_from_slice(bytes);
         while let Some(frame) = split_frame(&mut this.written) {
             this.sockets.witness.lock().send(this.id, &frame);

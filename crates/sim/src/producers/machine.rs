@@ -69,9 +69,13 @@ fn world(sim: &Sim) -> ProducerWorld {
     let request_limit = of_brokers("socket.request.max.bytes").and_then(|limit| usize::try_from(limit).ok());
     ProducerWorld {
         has_faults: sim.plan.has_faults,
-        has_false_responses: false,
-        is_slow: false,
-        request_limit: request_limit.unwrap_or(usize::MAX),
+        has_false_responses: crate::process::has_false_responses(&sim.plan),
+        is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),
+        request_limit: request_limit
+            .into_iter()
+            .chain(sim.plan.proxy_size_limit())
+            .min()
+            .unwrap_or(usize::MAX),
         closes_idle_connections: of_brokers("connections.max.idle.ms").is_some(),
         expires_producers: of_brokers("producer.id.expiration.check.interval.ms").is_some(),
     }

@@ -1,0 +1,119 @@
+//! [`Addresses`]: the names and addresses of the brokers, as clients see them.
+//!
+//! `broker-N` has the address 10.0.M.N, where M counts how often its address has changed, like that of a pod.
+
+use std::future::pending;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::sim::{Phase, Sim, broker_named};
+
+/// Where an address leads.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Route {
+    To(i32),
+    Refused,
+    Silent,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Change {
+    /// The broker gets a new address. Its connections fall silent, and the old address has this route.
+    Moved(Route),
+    /// Only the connections fall silent, as behind a NAT that has forgotten them.
+    Forgotten,
+    /// For this time, new connections lead to another broker.
+    Swapped(Duration, i32),
+    /// For this time, the broker's name is unknown.
+    Unknown(Duration),
+}
+
+/// The schedule of the changes. It is the same for all processes of a run.
+pub(super) struct Addresses {
+    sim: Arc<Sim>,
+    /// The time, the broker and the change, sorted by time.
+    changes: Vec<(Duration, i32, Change)>,
+}
+
+impl Addresses {
+    pub(super) fn draw(sim: &Arc<Sim>) -> Self {
+        let (plan, mut changes) = (&sim.plan, Vec::new());
+        for (kind, name) in
+            ["wire/moved", "wire/silent", "wire/swapped", "wire/unknown-name"].into_iter().enumerate()
+        {
+            if !(plan.has_faults && plan.swarm.has(name, 8)) {
+                continue;
+            }
+            let mut chance = plan.swarm.chance(&format!("{name}/schedule"));
+            for _ in 0..chance.range(1, 4) {
+                let (at, lasts) = (
+                    chance.time(Duration::ZERO, plan.faults_for),
+                    chance.time(Duration::ZERO, plan.faults_for / 2),
+                );
+                let (broker, other) = (chance.pick(&plan.brokers), chance.pick(&plan.brokers));
+                let old = chance.pick(&[Route::Silent, Route::Refused, Route::To(other)]);
+                let kinds = [
+                    Change::Moved(old),
+                    Change::Forgotten,
+                    Change::Swapped(lasts, other),
+                    Change::Unknown(lasts),
+                ];
+                changes.push((at, broker, kinds[kind]));
+            }
+        }
+        changes.sort_by_key(|(at, ..)| *at);
+        Self { sim: Arc::clone(sim), changes }
+    }
+
+    /// The changes of a broker so far, with the time since each one.
+    fn past(&self, broker: i32) -> impl Iterator<Item = (Duration, Change)> {
+        let own = self.changes.iter().filter(move |(_, id, _)| *id == broker);
+        own.filter_map(|(at, _, change)| Some((self.sim.now().checked_sub(*at)?, *change)))
+    }
+
+    fn old_routes(&self, broker: i32) -> impl Iterator<Item = Route> {
+        self.past(broker)
+            .filter_map(|(_, change)| if let Change::Moved(route) = change { Some(route) } else { None })
+    }
+
+    pub(super) fn resolve(&self, host: &str) -> Option<IpAddr> {
+        let broker = broker_named(host)?;
+        let is_unknown = self
+            .past(broker)
+            .any(|(since, change)| matches!(change, Change::Unknown(lasts) if since < lasts));
+        if is_unknown && self.sim.phase() == Phase::Running {
+            return None;
+        }
+        Some([10, 0, u8::try_from(self.old_routes(broker).count()).ok()?, u8::try_from(broker).ok()?].into())
+    }
+
+    pub(super) fn route(&self, address: IpAddr) -> Route {
+        let IpAddr::V4(address) = address else { return Route::Refused };
+        let [_, _, moves, broker] = address.octets();
+        let swapped = self.past(broker.into()).find_map(|(since, change)| match change {
+            Change::Swapped(lasts, other) if since < lasts && self.sim.phase() == Phase::Running => {
+                Some(Route::To(other))
+            }
+            _ => None,
+        });
+        let wrong = self.old_routes(broker.into()).nth(moves.into()).or(swapped);
+        wrong
+            .inspect(|_| self.sim.visit("wire: an address did not lead to its broker"))
+            .unwrap_or(Route::To(broker.into()))
+    }
+
+    /// Completes when a connection to `broker` that is opened now falls silent.
+    pub(super) async fn wait_for_silence(&self, broker: i32) {
+        let silencing = self.changes.iter().filter(|(_, id, change)| {
+            *id == broker && matches!(change, Change::Moved(_) | Change::Forgotten)
+        });
+        match silencing.map(|(at, ..)| at.saturating_sub(self.sim.now())).find(|rest| !rest.is_zero()) {
+            Some(rest) => sleep(rest).await,
+            None => pending().await,
+        }
+        self.sim.visit("wire: a connection fell silent");
+    }
+}

@@ -1,0 +1,241 @@
+//! [`Proxy`]: faults for single requests and responses of a process. They end when the faults are healed.
+
+mod errors;
+mod versions;
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use milena_broker::simulation::error_response;
+use milena_protocol::messages::ApiVersionsRequest;
+use milena_protocol::{ApiKey, Decoder, decode_request_head, encode_request};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use self::errors::{Codes, PassedWork};
+use self::versions::OlderVersions;
+use crate::chance::Chance;
+use crate::note;
+use crate::plan::Plan;
+use crate::sim::{Phase, Sim};
+use crate::swarm::spread;
+
+/// The longest delay of a request or a response, in milliseconds.
+const MAX_DELAY_MS: i64 = 12_000;
+
+/// What happens to a request.
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    /// The broker does not get it, and the response has an error.
+    Refused(Codes),
+    /// The broker handles it, but the response has an error that leaves the result open.
+    UnknownResult,
+    /// It waits, and so do the later requests of its connection. It arrives also if the client has closed the connection.
+    LateRequest,
+    LateResponse,
+    /// It never arrives, nor does any later request of its connection.
+    LostRequest,
+    /// The broker handles it, and then the connection is reset.
+    LostResponse,
+}
+
+const FAULTS: [(&str, Fault); 8] = [
+    ("wire/retriable-errors", Fault::Refused(Codes::Retriable)),
+    ("wire/unknown-errors", Fault::Refused(Codes::Unknown)),
+    ("wire/any-errors", Fault::Refused(Codes::Any)),
+    ("wire/unknown-results", Fault::UnknownResult),
+    ("wire/late-requests", Fault::LateRequest),
+    ("wire/late-responses", Fault::LateResponse),
+    ("wire/lost-requests", Fault::LostRequest),
+    ("wire/lost-responses", Fault::LostResponse),
+];
+
+fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
+    FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.swarm.has(name, 8))
+}
+
+/// Whether a response can have an error that the broker has not returned.
+pub(crate) fn has_false_responses(plan: &Plan) -> bool {
+    faults_of(plan).any(|(_, fault)| matches!(fault, Fault::Refused(_) | Fault::UnknownResult))
+}
+
+/// What happens to a response.
+enum Change {
+    Replace(Bytes),
+    LowerVersions(i16),
+    Delay(Duration),
+    Lose,
+}
+
+/// The faults of a process.
+pub(super) struct Proxy {
+    sim: Arc<Sim>,
+    client: u32,
+    faults: Vec<(&'static str, Fault)>,
+    size_limit: Option<usize>,
+    versions: OlderVersions,
+    chance: Mutex<Chance>,
+    /// The share of each API's requests that get each fault, in percent.
+    shares: Mutex<BTreeMap<(&'static str, ApiKey), u64>>,
+    passed: Mutex<PassedWork>,
+}
+
+impl Proxy {
+    pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Arc<Self> {
+        let swarm = &sim.plan.swarm;
+        Arc::new(Self {
+            sim: Arc::clone(sim),
+            client,
+            faults: faults_of(&sim.plan).collect(),
+            size_limit: sim.plan.proxy_size_limit(),
+            versions: OlderVersions::draw(&sim.plan),
+            chance: Mutex::new(swarm.chance(&format!("wire/{client}/{:?}", sim.now()))),
+            shares: Mutex::default(),
+            passed: Mutex::default(),
+        })
+    }
+
+    fn is_active(&self) -> bool {
+        self.sim.phase() == Phase::Running
+    }
+
+    /// Most APIs get no fault, so that the client gets far enough to use the other ones.
+    fn fault_for(&self, api: ApiKey) -> Option<(&'static str, Fault)> {
+        self.faults.iter().copied().find(|(name, _)| {
+            let draw =
+                || self.sim.plan.swarm.chance(&format!("{name}/{api:?}")).pick(&[0, 0, 0, 0, 3, 10, 10, 40]);
+            let share = *self.shares.lock().entry((name, api)).or_insert_with(draw);
+            self.is_active() && self.chance.lock().percent(share)
+        })
+    }
+
+    fn delay(&self) -> Duration {
+        Duration::from_millis(spread(&mut self.chance.lock(), 50, MAX_DELAY_MS).cast_unsigned())
+    }
+
+    /// Waits for the delay, or until the faults are healed.
+    async fn hold(&self, delay: Duration) {
+        let healed = self.sim.phase_changed.notified();
+        if self.is_active() {
+            tokio::select! {
+                biased;
+                () = healed => {}
+                () = sleep(delay) => {}
+            }
+        }
+    }
+}
+
+/// A connection through the proxy.
+pub(super) struct ProxyConnection {
+    proxy: Arc<Proxy>,
+    broker: i32,
+    /// By correlation id.
+    changes: Mutex<BTreeMap<i32, Change>>,
+    /// Whether the broker looks old. Its upgrade then ends the connection.
+    is_old: bool,
+}
+
+impl ProxyConnection {
+    pub(super) fn new(proxy: &Arc<Proxy>, broker: i32) -> Self {
+        let is_old = proxy.is_active() && proxy.versions.apply_to(broker);
+        Self { proxy: Arc::clone(proxy), broker, changes: Mutex::default(), is_old }
+    }
+
+    /// Returns the frame that the broker gets. Both have their length prefix. An error resets the connection.
+    pub(super) async fn pass_request(&self, frame: Bytes) -> io::Result<Bytes> {
+        let Proxy { sim, client, size_limit, .. } = &*self.proxy;
+        let has_limit = self.proxy.is_active() || sim.plan.has_lasting_link(*client);
+        if has_limit && size_limit.is_some_and(|limit| frame.len() > limit) {
+            note!(
+                sim.trace,
+                "the proxy closes a connection of c{client} at a request of {} bytes",
+                frame.len()
+            );
+            sim.visit("wire: a request was too large for the proxy");
+            return Err(io::ErrorKind::ConnectionReset.into());
+        }
+        if self.is_old && !self.proxy.is_active() {
+            return Err(io::ErrorKind::ConnectionReset.into());
+        }
+        if self.proxy.faults.is_empty() && !self.is_old {
+            return Ok(frame);
+        }
+        let mut body = Decoder::new(frame.slice(4..));
+        let head = decode_request_head(&mut body).map_err(io::Error::other)?;
+        let api = head.api().ok_or(io::ErrorKind::InvalidData)?;
+        let work = errors::work_of(api, head.api_version, body);
+        let change = |change| drop(self.changes.lock().insert(head.correlation_id, change));
+        if self.is_old && api == ApiKey::ApiVersions {
+            change(Change::LowerVersions(head.api_version));
+        } else if let Some((name, fault)) = self.proxy.fault_for(api) {
+            let describe = |detail: &dyn std::fmt::Display| {
+                note!(sim.trace, "c{client} -> b{} {api:?} gets {name} {detail}", self.broker);
+                sim.visit(name);
+            };
+            let replace = |code| {
+                let response = error_response(frame.slice(4..), code)?;
+                describe(&code);
+                sim.history().injected_errors.push((*client, api, code));
+                change(Change::Replace(response.to_bytes().slice(4..)));
+                Some(())
+            };
+            match fault {
+                Fault::Refused(codes) => {
+                    let is_repeat = self.proxy.passed.lock().contains(&work);
+                    let code = codes.draw(api, is_repeat, &mut self.proxy.chance.lock());
+                    if replace(code).is_some() {
+                        // A harmless request keeps the response's place in the order.
+                        let harmless =
+                            encode_request(&ApiVersionsRequest::default(), 0, head.correlation_id, None);
+                        return Ok(harmless.map_err(io::Error::other)?.to_bytes());
+                    }
+                }
+                Fault::UnknownResult => {
+                    _ = replace(errors::unknown_result(api, &mut self.proxy.chance.lock()))
+                }
+                Fault::LateRequest => {
+                    let delay = self.proxy.delay();
+                    describe(&format_args!("{delay:?}"));
+                    self.proxy.passed.lock().insert(&work);
+                    self.proxy.hold(delay).await;
+                }
+                Fault::LateResponse => {
+                    describe(&"");
+                    change(Change::Delay(self.proxy.delay()));
+                }
+                Fault::LostRequest => {
+                    describe(&"");
+                    pending::<()>().await;
+                }
+                Fault::LostResponse => {
+                    describe(&"");
+                    change(Change::Lose);
+                }
+            }
+        }
+        self.proxy.passed.lock().insert(&work);
+        Ok(frame)
+    }
+
+    /// Returns the frame that the client gets. Neither has a length prefix. An error resets the connection.
+    pub(super) async fn pass_response(&self, frame: Bytes) -> io::Result<Bytes> {
+        let change = frame.first_chunk().and_then(|id| self.changes.lock().remove(&i32::from_be_bytes(*id)));
+        match change {
+            None => Ok(frame),
+            Some(Change::Replace(response)) => Ok(response),
+            Some(Change::LowerVersions(version)) => {
+                Ok(self.proxy.versions.lower(&frame, version).unwrap_or(frame))
+            }
+            Some(Change::Delay(delay)) => {
+                self.proxy.hold(delay).await;
+                Ok(frame)
+            }
+            Some(Change::Lose) => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+}

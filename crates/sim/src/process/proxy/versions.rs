@@ -1,0 +1,77 @@
+//! [`OlderVersions`]: brokers that offer only older versions of some APIs, until they are upgraded at the end of the faults.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use milena_protocol::messages::ApiVersionsResponse;
+use milena_protocol::{ApiKey, Decoder, Message, decode_response_header, encode_response};
+
+use crate::plan::Plan;
+
+/// The newest version of each API in Kafka 2.1, the oldest release that Kafka 4's clients support (KIP-896).
+const OLDEST: [(ApiKey, i16); 20] = [
+    (ApiKey::Produce, 7),
+    (ApiKey::Fetch, 10),
+    (ApiKey::ListOffsets, 4),
+    (ApiKey::Metadata, 7),
+    (ApiKey::OffsetCommit, 6),
+    (ApiKey::OffsetFetch, 5),
+    (ApiKey::FindCoordinator, 2),
+    (ApiKey::JoinGroup, 3),
+    (ApiKey::Heartbeat, 2),
+    (ApiKey::LeaveGroup, 2),
+    (ApiKey::SyncGroup, 2),
+    (ApiKey::InitProducerId, 1),
+    (ApiKey::OffsetForLeaderEpoch, 2),
+    (ApiKey::AddPartitionsToTxn, 1),
+    (ApiKey::AddOffsetsToTxn, 1),
+    (ApiKey::EndTxn, 1),
+    (ApiKey::TxnOffsetCommit, 2),
+    // Newer APIs, with their first stable versions.
+    (ApiKey::ConsumerGroupHeartbeat, 0),
+    (ApiKey::ShareFetch, 1),
+    (ApiKey::ShareAcknowledge, 1),
+];
+
+/// The highest versions that old brokers offer.
+pub(super) struct OlderVersions {
+    /// By API key: the oldest version, and a random number that selects one from there to the newest.
+    limits: BTreeMap<i16, (i16, u64)>,
+    /// Whether only the brokers with odd ids are old, as during a rolling upgrade.
+    is_mixed: bool,
+}
+
+impl OlderVersions {
+    pub(super) fn draw(plan: &Plan) -> Self {
+        let swarm = &plan.swarm;
+        let is_on = plan.has_faults && swarm.has("versions", 12);
+        let limits =
+            OLDEST.into_iter().filter(|(api, _)| is_on && swarm.has(&format!("versions/{api:?}"), 35));
+        let limits = limits.map(|(api, oldest)| (api as i16, (oldest, swarm.chance(api.name()).number())));
+        Self { limits: limits.collect(), is_mixed: is_on && swarm.has("versions/mixed", 30) }
+    }
+
+    pub(super) fn apply_to(&self, broker: i32) -> bool {
+        !self.limits.is_empty() && !(self.is_mixed && broker % 2 == 0)
+    }
+
+    /// Changes an ApiVersions response without its length prefix.
+    pub(super) fn lower(&self, frame: &Bytes, version: i16) -> Option<Bytes> {
+        let mut decoder = Decoder::new(frame.clone());
+        let id = decode_response_header(&mut decoder, ApiKey::ApiVersions, version).ok()?;
+        let mut response = ApiVersionsResponse::decode(&mut decoder, version).ok()?;
+        for api in &mut response.api_keys {
+            if let Some((oldest, number)) = self.limits.get(&api.api_key) {
+                let older = u64::try_from(api.max_version - oldest).ok()?.max(1);
+                api.max_version = api.min_version.max(oldest + i16::try_from(number % older).ok()?);
+            }
+        }
+        // A cluster finalizes transaction.version 2 only if all brokers have its APIs.
+        let of_transactions =
+            [ApiKey::Produce, ApiKey::InitProducerId, ApiKey::EndTxn, ApiKey::TxnOffsetCommit];
+        if of_transactions.iter().any(|api| self.limits.contains_key(&(*api as i16))) {
+            response.finalized_features.retain(|feature| feature.name != "transaction.version");
+        }
+        Some(encode_response(ApiKey::ApiVersions, version, id, &response).ok()?.to_bytes().slice(4..))
+    }
+}
