@@ -174,7 +174,11 @@ impl FaultyFileSystem {
         for dir in &state.durable.dirs {
             self.inner.create_dir_all(dir)?;
         }
-        for (path, content) in contents {
+        // A file is lost with a directory that was never durable, also if that was renamed or deleted since.
+        let has_dir = |path: &Path| {
+            path.parent().is_none_or(|dir| dir.as_os_str().is_empty() || self.inner.exists(dir))
+        };
+        for (path, content) in contents.iter().filter(|(path, _)| has_dir(path)) {
             let file = self.inner.open(path, OpenMode::CreateEmpty)?;
             file.write_all_at(&mut [IoSlice::new(content)], 0)?;
         }
@@ -483,6 +487,13 @@ impl Namespace {
             NameOperation::CreateDir(path) => {
                 self.dirs.insert(path.clone());
             }
+            // One file needs no search for the entries below it.
+            NameOperation::Remove(path) if self.files.contains_key(path) => drop(self.files.remove(path)),
+            NameOperation::Rename(from, to) if self.files.contains_key(from) => {
+                if let Some(id) = self.files.remove(from) {
+                    self.files.insert(to.clone(), id);
+                }
+            }
             NameOperation::Remove(path) => {
                 self.files.retain(|file, _| !file.starts_with(path));
                 self.dirs.retain(|dir| !dir.starts_with(path));
@@ -492,9 +503,6 @@ impl Namespace {
                     Ok(rest) => join(to, rest),
                     Err(_) => path,
                 };
-                if self.files.contains_key(from) {
-                    self.files.remove(to);
-                }
                 self.files =
                     std::mem::take(&mut self.files).into_iter().map(|(p, id)| (moved(p), id)).collect();
                 self.dirs = std::mem::take(&mut self.dirs).into_iter().map(moved).collect();
