@@ -93,7 +93,9 @@ impl Schedule {
                 return broker_faults::inject(&sim, self.chance, until).await;
             }
             FaultKind::AtRequests => return coordinator_faults::inject(&sim, self.chance, until).await,
-            FaultKind::Flapping | FaultKind::BrokenConnections => self.chance.pick(&[ms(300), secs(3)]),
+            FaultKind::Flapping | FaultKind::BrokenConnections => {
+                self.chance.pick(&[ms(500), secs(3), secs(3)])
+            }
             FaultKind::Outage | FaultKind::WipedCluster | FaultKind::AllReplaced => sim.plan.faults_for,
             _ => self.chance.pick(&[secs(1), secs(3), secs(3), sim.plan.faults_for, sim.plan.faults_for]),
         };

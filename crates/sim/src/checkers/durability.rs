@@ -16,7 +16,9 @@ pub(super) fn check(history: &History) -> Vec<String> {
                 format!("has the high watermark {offset} at {at:?} with {copies} of {required} copies"),
             )
         });
-        let found = [thin, check_loss(log, &history.cluster), check_removals(log, &history.cluster)];
+        // The share coordinator deletes its old records itself.
+        let removal = check_removals(log, &history.cluster).filter(|_| log.topic != "__share_group_state");
+        let found = [thin, check_loss(log, &history.cluster), removal];
         violations.extend(
             found
                 .into_iter()

@@ -112,6 +112,8 @@ pub struct ArchivedLog {
     pub thin_commits: Vec<ThinCommit>,
     /// What compaction may remove. `None` if the topic is not compacted.
     pub compactable: Option<Compactable>,
+    /// Whether a follower may have fetched later than delete.retention.ms. As in Kafka, it may then lack tombstones and markers.
+    pub may_miss_tombstones: bool,
     /// What a leader has committed after the next one had taken over.
     pub late_commits: Vec<RecordBatch>,
 }

@@ -54,7 +54,7 @@ impl ClusterHistory {
     }
 
     /// Whether this much time may have passed on the clocks of the brokers.
-    fn may_pass(&self, time: Option<Duration>) -> bool {
+    pub(crate) fn may_pass(&self, time: Option<Duration>) -> bool {
         time.is_some_and(|time| time <= self.lasted + self.clock_skew_max * 2)
     }
 }

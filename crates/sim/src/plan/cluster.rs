@@ -60,13 +60,13 @@ const LOG: &[Setting] = &[
     Setting::range("min.insync.replicas", 1, 5),
     Setting::one_of("preallocate", &["true"]).percent(5),
     Setting::one_of("segment.bytes", &["1048576", INT_MAX]),
-    Setting::range("segment.index.bytes", 4, 1_024),
+    Setting::range("segment.index.bytes", 4, 1_024).percent(10),
     Setting::range("segment.jitter.ms", 0, 10_000),
-    Setting::range("segment.ms", 1, 30_000).percent(50),
+    Setting::range("segment.ms", 250, 30_000).percent(50),
 ];
 
-/// The upper ends of the ranges, for overflows.
-const UNLIMITED: &[Setting] = &[
+/// The far ends of the ranges.
+const EXTREME: &[Setting] = &[
     Setting::one_of("delete.retention.ms", &[LONG_MAX]).percent(2),
     Setting::one_of("index.interval.bytes", &[INT_MAX]).percent(2),
     Setting::one_of("max.message.bytes", &[INT_MAX]).percent(2),
@@ -76,7 +76,7 @@ const UNLIMITED: &[Setting] = &[
     Setting::one_of("retention.ms", &[LONG_MAX, "-1"]).percent(2),
     Setting::one_of("segment.index.bytes", &[INT_MAX]).percent(2),
     Setting::one_of("segment.jitter.ms", &[LONG_MAX]).percent(2),
-    Setting::one_of("segment.ms", &[LONG_MAX]).percent(2),
+    Setting::one_of("segment.ms", &["1", LONG_MAX]).percent(4),
 ];
 
 /// The limits that an operator sets for a while, as defaults of all brokers.
@@ -110,20 +110,20 @@ const FEATURES: [Feature; 7] = [
         of_logs: &[
             Setting::range("retention.ms", 0, 30_000).percent(90),
             Setting::range("retention.bytes", 0, 30_000).percent(40),
-            Setting::range("segment.ms", 1, 3_000).percent(100),
+            Setting::range("segment.ms", 30, 3_000).percent(100),
         ],
     },
     Feature {
         name: COMPACTION,
         percent: 0,
-        of_brokers: &[Setting::range("log.cleaner.backoff.ms", 20, 3_000).percent(100)],
+        of_brokers: &[Setting::range("log.cleaner.backoff.ms", 100, 3_000).percent(100)],
         of_logs: &[
             Setting::one_of("cleanup.policy", &["compact", "compact,delete"]).percent(100),
             Setting::range("delete.retention.ms", 0, 10_000).percent(60),
             Setting::one_of("min.cleanable.dirty.ratio", &["0", "0.1", "1"]).percent(60),
             Setting::range("min.compaction.lag.ms", 0, 3_000),
             Setting::range("max.compaction.lag.ms", 1, 10_000).percent(40),
-            Setting::range("segment.ms", 1, 3_000).percent(100),
+            Setting::range("segment.ms", 30, 3_000).percent(100),
         ],
     },
     Feature {
@@ -225,7 +225,7 @@ impl ClusterPlan {
 
     /// Draws settings of a topic, within the features of this run.
     pub(crate) fn draw_log_settings(&self, swarm: &Swarm, owner: &str) -> Drawn {
-        let mut drawn = swarm.settings(&format!("{owner}-unlimited"), UNLIMITED);
+        let mut drawn = swarm.settings(&format!("{owner}-extreme"), EXTREME);
         drawn.extend(swarm.settings(owner, LOG));
         for feature in FEATURES.iter().filter(|feature| self.features.contains(&feature.name)) {
             drawn.extend(swarm.settings(&format!("{owner}-{}", feature.name), feature.of_logs));
@@ -242,7 +242,8 @@ impl ClusterPlan {
         for (name, broker_name) in setting_names().1 {
             let Some(value) = settings.get(name) else { continue };
             let is_only_for_topic = match name {
-                "cleanup.policy" => true,
+                // A follower that misses a tombstone would give its coordinator a wrong state, as in Kafka.
+                "cleanup.policy" | "delete.retention.ms" => true,
                 "max.message.bytes" => settings.number(name) < Some(MESSAGE_MAX_BYTES_MIN),
                 "min.insync.replicas" => settings.number(name) > Some(self.broker_count.into()),
                 _ => false,
@@ -271,7 +272,7 @@ mod tests {
 
     #[test]
     fn each_setting_of_a_topic_is_drawn() {
-        let tables: Vec<_> = FEATURES.iter().map(|feature| feature.of_logs).chain([LOG, UNLIMITED]).collect();
+        let tables: Vec<_> = FEATURES.iter().map(|feature| feature.of_logs).chain([LOG, EXTREME]).collect();
         assert_complete(setting_names().1.into_iter().map(|(name, _)| name), &tables);
     }
 

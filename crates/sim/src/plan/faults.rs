@@ -123,7 +123,12 @@ impl FaultKind {
     pub(super) fn draw(swarm: &Swarm) -> Vec<Self> {
         let factor = swarm.chance("fault-kinds").pick(&[1, 2, 2, 2, 2, 2, 6]);
         let drawn = SHARES.into_iter().filter(|(kind, share)| swarm.has(&kind.name(), share * factor / 2));
-        drawn.map(|(kind, _)| kind).collect()
+        let mut kinds: Vec<_> = drawn.map(|(kind, _)| kind).collect();
+        // A client changes to a new cluster only if all of its bootstrap servers lead there.
+        if kinds.contains(&Self::WipedCluster) {
+            kinds.retain(|kind| *kind != Self::AllReplaced);
+        }
+        kinds
     }
 
     /// The name of the choice.

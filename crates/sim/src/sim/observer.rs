@@ -1,6 +1,7 @@
 //! [`Observer`]: gets each change of a replica at once, and fills the archive.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
@@ -64,9 +65,16 @@ impl Observer {
         }
         let is_compacted = (view.topic == TOPIC && sim.plan.cluster.needs_keys())
             || history.cluster.configs_of(&view.topic).any(|config| config.cleanup_policy.compact);
+        let retention_ms =
+            history.cluster.configs_of(&view.topic).map(|config| config.delete_retention_ms).min();
+        let keeps_tombstones =
+            !history.cluster.may_pass(retention_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())));
         let archived = history.archive.log_mut(&view.topic, view.topic_id, view.partition);
         if is_compacted {
             archived.compactable.get_or_insert_default();
+            let has_lagged = before.as_ref().map_or(view.log_end_offset, |before| before.log_end_offset)
+                < archived.end_offset;
+            archived.may_miss_tombstones |= has_lagged && !keeps_tombstones;
         }
         change.note_removal(archived);
         if view.leads {
