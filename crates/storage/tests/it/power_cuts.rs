@@ -146,3 +146,18 @@ config.retention_bytes = 1500;
         }
     }
 }
+
+#[test]
+fn file_is_lost_with_a_new_directory_that_was_renamed() {
+    use std::path::Path;
+
+    use milena_storage::fs::{CrashPlan, FaultyFileSystem, FileSystem, MemoryFileSystem, OpenMode};
+
+    let (fs, dir) = (FaultyFileSystem::new(MemoryFileSystem::shared()), Path::new("new"));
+    fs.create_dir_all(dir).unwrap();
+    fs.open(&dir.join("file"), OpenMode::Create).unwrap();
+    fs.sync_dir(dir).unwrap();
+    fs.rename(dir, Path::new("renamed")).unwrap();
+    fs.restart(CrashPlan::DropUnsynced).unwrap();
+    assert!(!fs.exists(dir) && !fs.exists(Path::new("renamed")));
+}
