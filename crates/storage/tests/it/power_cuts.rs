@@ -149,9 +149,7 @@ config.retention_bytes = 1500;
 
 #[test]
 fn file_is_lost_with_a_new_directory_that_was_renamed() {
-    use std::path::Path;
-
-    use milena_storage::fs::{CrashPlan, FaultyFileSystem, FileSystem, MemoryFileSystem, OpenMode};
+    use milena_storage::fs::{FileSystem, OpenMode};
 
     let (fs, dir) = (FaultyFileSystem::new(MemoryFileSystem::shared()), Path::new("new"));
     fs.create_dir_all(dir).unwrap();
