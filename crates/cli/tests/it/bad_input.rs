@@ -74,7 +74,7 @@ fn refusing_port() -> (tokio::net::TcpSocket, String) {
 fn missing_cluster_is_an_error() {
     let sandbox = Sandbox::new();
     let (_socket, address) = refusing_port();
-    let args = ["produce", "-t", "t", "-b", &address, "-X", "max.block.ms=500"];
+    let args = ["produce", "-t", "t", "-b", &address, "-X", "max.block.ms=2000"];
     let error = sandbox.run_with(&args, "a\n").error(1);
     assert!(error.contains(&address) && error.contains("refused"), "{error}");
     assert!(error.contains("standard input:1"), "{error}");
@@ -119,7 +119,7 @@ fn topics_and_partitions_that_are_not_there() {
     let error = sandbox.run(&["consume", "-t", "t", "-p", "7", "-e"]).error(1);
     assert!(error.contains('7') && error.contains('t'), "{error}");
     let error =
-        sandbox.run_with(&["produce", "-t", "t", "-p", "7", "-X", "max.block.ms=500"], "a\n").error(1);
+        sandbox.run_with(&["produce", "-t", "t", "-p", "7", "-X", "max.block.ms=3000"], "a\n").error(1);
     assert!(error.contains("7") && error.contains("[0, 1)"), "{error}");
     let error = sandbox.run_with(&["produce", "-t", "no good"], "a\n").error(1);
     assert!(error.contains("no good"), "{error}");

@@ -163,11 +163,10 @@ fn interceptor_and_partitioner_see_every_record() -> TestResult {
 
 #[test]
 fn check_names_each_address_that_refuses() -> TestResult {
-    // Bind and close two ports, so that no process listens there.
-    let listeners =
-        [std::net::TcpListener::bind("127.0.0.1:0")?, std::net::TcpListener::bind("127.0.0.1:0")?];
-    let (first, second) = (listeners[0].local_addr()?, listeners[1].local_addr()?);
-    drop(listeners);
+    // The sockets do not listen, and no other test gets their ports.
+    let sockets = [tokio::net::TcpSocket::new_v4()?, tokio::net::TcpSocket::new_v4()?];
+    sockets.iter().try_for_each(|socket| socket.bind(([127, 0, 0, 1], 0).into()))?;
+    let (first, second) = (sockets[0].local_addr()?, sockets[1].local_addr()?);
     let error = wait(ClientConfig::new(format!("{first},{second}")).check()).expect_err("refused");
     assert_eq!((error.kind(), error.is_retriable()), (ErrorKind::Unreachable, true));
     for address in [first, second] {

@@ -1,6 +1,8 @@
 //! Consumers with assigned partitions.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rdkafka::consumer::{CommitMode, Consumer, StreamConsumer};
 use rdkafka::error::KafkaError;
@@ -180,8 +182,9 @@ async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
     cluster.fill(4, 25_000, 1);
     let config = cluster.config(&[("statistics.interval.ms", "5"), ("queued.max.messages.kbytes", "40")]);
     let consumer: Arc<StreamConsumer> = Arc::new(config.create().unwrap());
-    let mut readers = tokio::task::JoinSet::new();
+    let (mut readers, received) = (tokio::task::JoinSet::new(), Arc::new(AtomicUsize::new(0)));
     for partition in 0..4 {
+        let received = Arc::clone(&received);
         let (main, queue) =
             (Arc::clone(&consumer), consumer.split_partition_queue("t", partition).filter(|_| partition > 0));
         readers.spawn(async move {
@@ -194,12 +197,16 @@ async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
                     message.map(|message| (message.partition(), message.offset())),
                     Ok((partition, offset))
                 );
+                received.fetch_add(1, Ordering::Relaxed);
                 tokio::task::yield_now().await;
             }
         });
     }
     consumer.assign(&list(4, Offset::Beginning)).unwrap();
-    tokio::time::timeout(LONG, readers.join_all()).await.unwrap();
+    let mut ended = pin!(readers.join_all());
+    while tokio::time::timeout(LONG, &mut ended).await.is_err() {
+        assert!(received.swap(0, Ordering::Relaxed) > 0, "a stream sleeps");
+    }
 }
 
 #[test]

@@ -90,7 +90,7 @@ pub(crate) fn assert_eventually(mut condition: impl FnMut() -> bool) {
     let started_at = Instant::now();
     while !condition() {
         assert!(started_at.elapsed() < LONG, "the condition is still false");
-        thread::yield_now();
+        thread::park_timeout(Duration::from_millis(1));
     }
 }
 

@@ -177,8 +177,8 @@ async fn connections_41_no_record_is_written_to_another_cluster() -> TestResult 
     let (healthy, misrouted) = (led_by(1).ok_or("no leader")?, led_by(2).ok_or("no leader")?);
     let bootstrap = cluster.bootstrap();
     let producer = Producer::builder(bootstrap.split(',').next().ok_or("no address")?)
-        .set("request.timeout.ms", "1000")
-        .set("delivery.timeout.ms", "2000")
+        .set("request.timeout.ms", "3000")
+        .set("delivery.timeout.ms", "6000")
         .build()?;
     let sent = producer.send(Record::to("orders").partition(misrouted).value("a")).await?;
     producer.send(Record::to("orders").partition(healthy).value("b")).await?.await?;

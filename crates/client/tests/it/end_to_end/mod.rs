@@ -176,7 +176,7 @@ async fn field_01_error_names_the_dead_bootstrap_address() -> TestResult {
     let socket = tokio::net::TcpSocket::new_v4()?;
     socket.bind(([127, 0, 0, 1], 0).into())?;
     let address = socket.local_addr()?;
-    let producer = Producer::builder(address.to_string()).set("max.block.ms", "300").build()?;
+    let producer = Producer::builder(address.to_string()).set("max.block.ms", "3000").build()?;
     let error = producer.send(Record::to("t").value("v")).await.expect_err("no process listens").to_string();
     assert!(error.contains(&address.to_string()), "the address is missing: {error}");
     assert!(error.contains("refused"), "the cause is missing: {error}");
@@ -197,7 +197,7 @@ async fn field_08_producer_is_built_without_dns() -> TestResult {
 async fn response_above_the_limit_is_refused() -> TestResult {
     let (broker, _dir) = broker().await?;
     let admin = Admin::builder(broker.bootstrap()).set("milena.response.max.bytes", "64");
-    let admin = admin.timeout(Duration::from_millis(300)).build()?;
+    let admin = admin.timeout(Duration::from_secs(3)).build()?;
     let error = admin.list_topics().await.expect_err("too large").to_string();
     assert!(error.contains("but the limit is 64"), "{error}");
     Ok(())

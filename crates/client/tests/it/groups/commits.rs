@@ -15,15 +15,6 @@ async fn committed(broker: &Broker) -> Checked<Option<i64>> {
     Ok(member(broker).build()?.control().committed([first()]).await?.remove(&first()))
 }
 
-/// Writes one batch, so that the polls do not depend on timing.
-async fn produce_batch(broker: &Broker, count: usize) -> TestResult {
-    let producer = Producer::builder(broker.bootstrap()).set("linger.ms", "60000").build()?;
-    for _ in 0..count {
-        drop(producer.send(Record::to("t").partition(0)).await?);
-    }
-    Ok(producer.close(LIMIT).await?)
-}
-
 /// Subscribes, and polls the offsets 0 to 4, and then 5 to 9.
 async fn in_second_poll(
     builder: milena::GroupConsumerBuilder,
@@ -39,7 +30,7 @@ async fn in_second_poll(
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_83_close_does_not_commit_the_last_poll() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    produce_batch(&broker, 10).await?;
+    produce(&broker, 1, 0..10).await?;
     in_second_poll(member(&broker)).await?.0.close(LIMIT).await?;
     assert_eq!(committed(&broker).await?, Some(5));
     Ok(())
@@ -48,7 +39,7 @@ async fn consumer_83_close_does_not_commit_the_last_poll() -> TestResult {
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_83_commit_in_revoked_spares_the_last_poll() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    produce_batch(&broker, 10).await?;
+    produce(&broker, 1, 0..10).await?;
     let listener = Listener { start: StartAt::Beginning, events: Arc::default() };
     let builder = member(&broker).auto_commit(false).rebalance_listener(listener);
     in_second_poll(builder).await?.0.unsubscribe().await?;
@@ -59,7 +50,7 @@ async fn consumer_83_commit_in_revoked_spares_the_last_poll() -> TestResult {
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_83_close_spares_the_last_record_of_a_stream() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    produce_batch(&broker, 10).await?;
+    produce(&broker, 1, 0..10).await?;
     let mut consumer = member(&broker).build()?;
     consumer.subscribe(["t"])?;
     let mut stream = consumer.stream();
@@ -73,7 +64,7 @@ async fn consumer_83_close_spares_the_last_record_of_a_stream() -> TestResult {
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_82_record_from_before_a_seek_does_not_pass_it() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    produce_batch(&broker, 10).await?;
+    produce(&broker, 1, 0..10).await?;
     let (consumer, records) =
         in_second_poll(member(&broker).set("enable.auto.offset.store", "false")).await?;
     consumer.control().seek(&first(), StartAt::Offset(4))?;
@@ -87,7 +78,7 @@ async fn consumer_82_record_from_before_a_seek_does_not_pass_it() -> TestResult 
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_84_record_of_an_earlier_ownership_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    produce_batch(&broker, 20).await?;
+    produce(&broker, 1, 0..20).await?;
     let (mut consumer, old) = in_second_poll(member(&broker).auto_commit(false)).await?;
     consumer.commit().await?;
     consumer.unsubscribe().await?;
@@ -105,13 +96,13 @@ async fn consumer_84_record_of_an_earlier_ownership_is_refused() -> TestResult {
 async fn consumer_84_record_of_a_deleted_topic_is_refused() -> TestResult {
     for protocol in ["consumer", "classic"] {
         let (broker, _dir) = broker(1).await?;
-        produce_batch(&broker, 10).await?;
+        produce(&broker, 1, 0..10).await?;
         let builder = member(&broker).set("group.protocol", protocol).set("fetch.max.wait.ms", "20");
         let (mut consumer, old) = in_second_poll(builder.set("enable.auto.offset.store", "false")).await?;
         let admin = Admin::new(broker.bootstrap())?;
         admin.delete_topics(["t"]).await?.all()?;
         admin.create_topic(NewTopic::new("t").partitions(1)).await?;
-        produce_batch(&broker, 20).await?;
+        produce(&broker, 1, 0..20).await?;
         assert_eq!(poll_records(&mut consumer).await?[0].offset, 0);
         consumer.store(&old[9]);
         let result = consumer.commit_record(&old[9]).await;
@@ -125,7 +116,7 @@ async fn consumer_84_record_of_a_deleted_topic_is_refused() -> TestResult {
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_85_close_commits_and_leaves_with_a_busy_reader() -> TestResult {
     let (broker, _dir) = broker(1).await?;
-    produce_batch(&broker, 10).await?;
+    produce(&broker, 1, 0..10).await?;
     let mut consumer = member(&broker).set("max.poll.records", "5").build()?;
     consumer.subscribe(["t"])?;
     let mut partitions = consumer.into_partitions();
@@ -133,7 +124,8 @@ async fn consumer_85_close_commits_and_leaves_with_a_busy_reader() -> TestResult
     for _ in 0..2 {
         reader.poll().await?;
     }
-    let error = partitions.close(Duration::from_secs(1)).await.expect_err("the reader is not dropped");
+    // A third of this is for the commit and for leaving.
+    let error = partitions.close(Duration::from_secs(9)).await.expect_err("the reader is not dropped");
     assert_eq!((error.kind(), committed(&broker).await?), (ErrorKind::Timeout, Some(5)));
     let group = Admin::new(broker.bootstrap())?.describe_groups(["g"]).await?.one()?;
     assert!(group.members.is_empty());

@@ -33,15 +33,25 @@ async fn broker(partitions: i32) -> Result<(Broker, tempfile::TempDir), Box<dyn 
     Ok((broker, dir))
 }
 
-/// Sends these numbers to partitions in turn.
+/// Sends these numbers to partitions in turn. Each partition gets one batch, so that the polls do not depend on timing.
 async fn produce(broker: &Broker, partitions: i32, numbers: std::ops::Range<i32>) -> TestResult {
-    let producer = Producer::builder(broker.bootstrap()).build()?;
+    let producer = Producer::builder(broker.bootstrap()).set("linger.ms", "60000").build()?;
     for number in numbers {
         let value = number.to_string();
         drop(producer.send(Record::to("t").partition(number % partitions).value(&value)).await?);
     }
     producer.close(LIMIT).await?;
     Ok(())
+}
+
+async fn wait_until(condition: impl Fn() -> bool) -> TestResult {
+    let mut ticks = tokio::time::interval(Duration::from_millis(5));
+    let wait = async {
+        while !condition() {
+            ticks.tick().await;
+        }
+    };
+    Ok(tokio::time::timeout(LIMIT, wait).await?)
 }
 
 fn first() -> TopicPartition {
@@ -110,19 +120,9 @@ async fn members_share_the_partitions() -> TestResult {
         }));
     }
     let shares = || -> Vec<usize> { controls.iter().map(|control| control.assignment().len()).collect() };
-    tokio::time::timeout(LIMIT, async {
-        while shares() != [2, 2] {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await?;
+    wait_until(|| shares() == [2, 2]).await?;
     produce(&broker, 4, 0..400).await?;
-    tokio::time::timeout(LIMIT, async {
-        while seen.lock().expect("no panic").len() < 400 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await?;
+    wait_until(|| seen.lock().expect("no panic").len() >= 400).await?;
     controls.iter().for_each(GroupControl::close);
     for task in tasks {
         task.await??;

@@ -250,9 +250,8 @@ async fn transactions_80_aborted_first_batch_survives_a_restart() -> TestResult 
     let mut session = session_from_the_end(&broker).await?;
     let control = session.control();
     let write = async {
-        while control.assignment().is_empty() {
-            tokio::task::yield_now().await;
-        }
+        // Earlier records would be before the start.
+        wait_until(|| control.position(&first()).is_some()).await?;
         produce(&broker, 1, 0..3).await
     };
     let (batch, written) = tokio::join!(copy(&mut session), write);
@@ -269,7 +268,7 @@ async fn transactions_80_send_offsets_has_quiet_partitions() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let mut consumer = subscribed(member(&broker).set("auto.offset.reset", "latest"))?;
-    while consumer.control().assignment().is_empty() {
+    while consumer.control().position(&first()).is_none() {
         assert!(timeout(Duration::from_millis(10), consumer.poll()).await.is_err());
     }
     let mut producer = producer(&broker, "a").await?;

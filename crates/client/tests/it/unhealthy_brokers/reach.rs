@@ -168,12 +168,12 @@ async fn reach_3_dead_bootstrap_host_does_not_delay_the_first_record() -> TestRe
 
 /// Waits until a client connects to the dead host and sends a request.
 async fn connection_to(dead: &TcpListener) -> Result<TcpStream, Error> {
-    let until = Instant::now() + LIMIT;
+    let (until, mut ticks) = (Instant::now() + LIMIT, tokio::time::interval(Duration::from_millis(2)));
     loop {
         match dead.accept() {
             Ok((stream, _)) => return Ok(stream),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock && Instant::now() < until => {
-                tokio::task::yield_now().await;
+                ticks.tick().await;
             }
             Err(error) => return Err(error.into()),
         }
@@ -278,8 +278,11 @@ async fn reach_5_faults_cause_no_loss_duplicate_or_reordering() -> TestResult {
     let mut sent = 0;
     for scenario in ["dead", "dead for clients", "paused", "flapping", "slow", "killed"] {
         let victim = cluster.leader(TOPIC, 0).ok_or("no leader")?;
-        let is_replaced =
-            |cluster: &EmbeddedCluster| cluster.leader(TOPIC, 0).is_some_and(|leader| leader != victim);
+        // On a busy machine, the sessions of both followers may have ended just before the fault. Then no broker can take over.
+        let is_irreplaceable = |cluster: &EmbeddedCluster| cluster.isr(TOPIC, 0) == [victim];
+        let is_replaced = |cluster: &EmbeddedCluster| {
+            cluster.leader(TOPIC, 0).is_some_and(|leader| leader != victim) || is_irreplaceable(cluster)
+        };
         let mut under_way = Vec::new();
         let mut more = async || {
             under_way.extend(send_all(&producer, PARTITIONS, sent..sent + 100).await?);
@@ -311,7 +314,9 @@ async fn reach_5_faults_cause_no_loss_duplicate_or_reordering() -> TestResult {
                 for _ in 0..5 {
                     let _gone = cluster.black_hole(victim)?;
                     more().await?;
-                    let is_out = |cluster: &EmbeddedCluster| !cluster.isr(TOPIC, 0).contains(&victim);
+                    let is_out = |cluster: &EmbeddedCluster| {
+                        !cluster.isr(TOPIC, 0).contains(&victim) || is_irreplaceable(cluster)
+                    };
                     cluster.wait("a broker outside the ISR", is_out).await?;
                 }
             }

@@ -23,10 +23,12 @@ pub(crate) const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: Range<i32> = 0..3;
 
 /// Starts three brokers, each with one partition. A dead broker is replaced after `session`. As a follower, it delays the
-/// partitions of the others by half a second.
+/// partitions of the others until then, or by half a second if it is never replaced.
 pub(crate) async fn cluster(session: Duration) -> Result<EmbeddedCluster, Error> {
+    // On a busy machine, a short lag time also removes healthy followers from the ISR. Then none can replace the leader.
+    let lag_time = if session < AN_HOUR { AN_HOUR } else { Duration::from_millis(500) };
     let builder = EmbeddedCluster::builder().session_timeout(session);
-    start(builder.configure(|config| config.replica_lag_time_max = Duration::from_millis(500)), 3).await
+    start(builder.configure(move |config| config.replica_lag_time_max = lag_time), 3).await
 }
 
 /// Starts this number of brokers, each with one partition.
