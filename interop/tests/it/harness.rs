@@ -1,7 +1,5 @@
 //! Tests of this test library with a real Kafka only.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Context as _, Result};
 use milena_interop::{RealKafka, tools};
 
@@ -32,24 +30,15 @@ fn console_programs_and_dump_log_segments_work() -> Result<()> {
 /// The process and the data of a broker must not remain after a test, even if the test fails.
 #[test]
 fn dropped_cluster_leaves_no_process_and_no_data() -> Result<()> {
-    let Some(kafka) = RealKafka::start_or_skip(1) else { return Ok(()) };
-    let data = kafka.log_dir(1);
+    let Some(shared) = RealKafka::shared_or_skip(1) else { return Ok(()) };
+    let kafka = RealKafka::builder().start()?;
+    let (data, port) = (kafka.log_dir(1), kafka.port(1));
     assert!(data.is_dir());
-    let port = kafka.port(1);
     drop(kafka);
     assert!(!data.exists());
     assert!(std::net::TcpStream::connect(("127.0.0.1", port)).is_err());
-    Ok(())
-}
-
-#[test]
-fn clusters_are_independent() -> Result<()> {
-    let Some(one) = RealKafka::shared_or_skip(1) else { return Ok(()) };
-    let again = RealKafka::shared_or_skip(1).context("the shared cluster")?;
-    assert_eq!(one.bootstrap(), again.bootstrap());
-    let Some(other) = RealKafka::start_or_skip(1) else { return Ok(()) };
-    let folders: BTreeSet<_> = [one.log_dir(1), other.log_dir(1)].into();
-    assert_eq!(folders.len(), 2);
-    assert_ne!(one.port(1), other.port(1));
+    assert!(shared.log_dir(1).is_dir(), "another cluster is not affected");
+    std::net::TcpStream::connect(("127.0.0.1", shared.port(1)))?;
+    assert_eq!(RealKafka::shared_or_skip(1).map(RealKafka::bootstrap), Some(shared.bootstrap()));
     Ok(())
 }
