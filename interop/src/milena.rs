@@ -15,8 +15,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 /// The first build takes minutes, and another cargo process may lock the target folder.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// Runs the `milena` command of this source tree. Ignores the environment variables of the user. Use `--bootstrap` or `--data` in
-/// `arguments`.
+/// Runs the `milena` command of this source tree, or the program in the environment variable `MILENA`. The command does not get the
+/// user's settings from the environment: use `--bootstrap` or `--data` in `arguments`.
 ///
 /// # Errors
 /// If the command cannot be built or started, or does not end in time. The output has its exit status.
@@ -44,7 +44,10 @@ fn command(arguments: &[&str]) -> Result<Command> {
 
 fn program() -> Result<&'static Path> {
     static PROGRAM: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    let program = PROGRAM.get_or_init(|| build().map_err(|error| format!("{error:#}")));
+    let program = PROGRAM.get_or_init(|| match std::env::var_os("MILENA") {
+        Some(path) => Ok(path.into()),
+        None => build().map_err(|error| format!("{error:#}")),
+    });
     program.as_deref().map_err(|error| anyhow::anyhow!("{error}"))
 }
 
