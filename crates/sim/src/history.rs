@@ -3,6 +3,7 @@
 mod archive;
 mod groups;
 mod producers;
+mod programs;
 mod promises;
 mod share_groups;
 mod transactions;
@@ -21,9 +22,13 @@ pub use producers::{
     Content, Failure, HeldMemory, Outcome, Overrun, ProducerHistory, ProducerPromises, ProducerWorld, Queued,
     Sent,
 };
+pub use programs::{FirstInit, InputId, Instance, ProgramError};
 pub use promises::{ClusterHistory, StoredLog};
-pub use share_groups::{QueuedRecord, ShareHistory};
-pub use transactions::{OutputRecord, TransactionAttempt, TransactionHistory};
+pub use share_groups::{QueuedRecord, SentShareFetch, ShareHistory, ShareRules};
+pub use transactions::{
+    CommittedRead, OutputRecord, ReadPass, SendOutcome, TransactionAttempt, TransactionHistory,
+    TransactionRules,
+};
 
 /// Identifies a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -222,6 +227,8 @@ pub struct History {
     pub consumer_assignments: Vec<Assignment>,
     /// The events of the consumer group.
     pub group: GroupHistory,
+    /// The starts of the programs with transactions and in the share group.
+    pub instances: Vec<Instance>,
     /// The events of the share group.
     pub share: ShareHistory,
     /// The transactions and their output.

@@ -10,7 +10,7 @@
 //!    the cluster has recovered. Meanwhile the `operator` changes topics, replicas and settings.
 //! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `client` has the producers and consumers.
 //!    `groups` has the members of a consumer group, and `transactions` those that copy the topic exactly once.
-//!    `share_worker` has the workers that read it as a queue.
+//!    `share_worker` has the workers that read it as a queue. The `supervisor` runs the programs of these two.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. [`trace`] is a readable log of the run.
@@ -37,6 +37,7 @@ mod run;
 mod schedule;
 mod share_worker;
 pub mod sim;
+mod supervisor;
 pub mod swarm;
 mod tap;
 pub mod trace;

@@ -194,10 +194,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> 
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
                     }
-                    let of_share_group = report.history.share.coverage.into_iter().map(str::to_owned);
-                    for what in
-                        of_share_group.chain(report.history.transactions.coverage).chain(report.visits)
-                    {
+                    for what in report.visits {
                         *coverage.lock().entry(what).or_default() += 1;
                     }
                 }

@@ -8,6 +8,7 @@ mod faults;
 mod groups;
 mod links;
 pub(crate) mod producers;
+mod programs;
 mod share_groups;
 mod transactions;
 
@@ -28,8 +29,11 @@ pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
 pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
 pub use producers::{Habits, Placement, ProducerPlan, RecordKinds, SendStyle};
-pub use share_groups::{DELIVERY_LIMIT, SharePlan};
-pub use transactions::{OUTPUT, TransactionPlan};
+pub use programs::ProgramPlan;
+pub use share_groups::SharePlan;
+pub(crate) use share_groups::{DEAD_LETTERS, SHARE_GROUP};
+pub use transactions::{LEDGER, OUTPUT, TransactionPlan};
+pub(crate) use transactions::{OWN_BATCH_BYTES_MAX, OWN_PARTITIONS};
 
 /// The topic of all clients.
 pub const TOPIC: &str = "orders";
@@ -99,7 +103,7 @@ pub struct Plan {
     pub consumers: Vec<ConsumerPlan>,
     /// The consumer group, if the run has one.
     pub group: Option<GroupPlan>,
-    /// The transactions, if the members of the group use them.
+    /// The programs with transactions, if the run has some.
     pub transactions: Option<TransactionPlan>,
     /// The share group, if the run has one.
     pub share: Option<SharePlan>,
@@ -231,7 +235,9 @@ impl Plan {
     pub fn member_ids(&self) -> Range<u32> {
         let (first, count) =
             (self.consumer_ids().end, self.group.as_ref().map_or(0, |group| group.machines.len()));
-        let count = self.share.as_ref().map_or(count, |share| share.machines.len());
+        let count = count
+            + self.transactions.as_ref().map_or(0, TransactionPlan::machines)
+            + self.share.as_ref().map_or(0, |share| share.workers.len());
         first..first + u32::try_from(count).unwrap_or(0)
     }
 
@@ -244,12 +250,28 @@ impl Plan {
         self.faults_for += secs(10);
     }
 
-    /// Makes the run short, with quick failovers. Its input ends soon after the faults.
-    pub(crate) fn shorten_times(&mut self, chance: &mut Chance) {
-        (self.partitions, self.partitions_max) = (2, 2);
+    /// Replaces the consumers with processors, writers and a reader with read_committed.
+    fn add_transactions(&mut self, chance: &mut Chance) {
+        self.shorten_times(chance);
+        self.transactions = Some(TransactionPlan::draw(&self.swarm));
+    }
+
+    /// Replaces the consumers with a share group. A writer may add transactions to its input.
+    fn add_share_group(&mut self, chance: &mut Chance) {
+        self.shorten_times(chance);
+        self.share = Some(SharePlan::draw(&self.swarm));
+        self.transactions =
+            Some(TransactionPlan::draw_writers(&self.swarm, self.swarm.pick("writers", &[0, 0, 1])));
+    }
+
+    /// Makes the run short, with quick failovers and little input. So it has many faults for its cost.
+    fn shorten_times(&mut self, chance: &mut Chance) {
+        self.consumers.clear();
+        self.producers.truncate(1);
+        self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
-        (self.faults_for, self.calm_for) = (secs(chance.range(4, 8)), ms(100));
-        self.producers.iter_mut().for_each(|producer| producer.burst = 4);
+        let longest = if self.swarm.has("long-run", 25) { 30 } else { 9 };
+        (self.faults_for, self.calm_for) = (secs(chance.range(longest / 2, longest)), secs(2));
     }
 }
 

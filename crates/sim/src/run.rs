@@ -21,13 +21,12 @@ use crate::history::{FinalLog, Held, History, Logged, RecordId, StoredLog};
 use crate::monitor::watch_brokers;
 use crate::network::Network;
 use crate::operator::topics;
-use crate::plan::{OUTPUT, Plan, TOPIC};
+use crate::plan::{Plan, TOPIC};
 use crate::producers::machine as producer_machine;
 use crate::sim::{Host, Phase, Sim, Surroundings};
 use crate::swarm::{Forced, Swarm};
 use crate::trace::{Trace, TraceMode};
-use crate::transactions::{output, processor};
-use crate::{checkers, note, schedule, share_worker};
+use crate::{checkers, note, schedule, share_worker, transactions};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
@@ -140,15 +139,15 @@ impl Run {
         sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
         // The controller learns of the last broker.
         sleep(Duration::from_millis(200)).await;
-        if !self.create_topic(TOPIC).await
-            || (sim.plan.transactions.is_some() && !self.create_topic(OUTPUT).await)
+        let created_by = Instant::now() + CALM_WITHIN;
+        if !topics::create(&sim, TOPIC, sim.plan.partitions, &sim.plan.cluster.topic_settings, created_by)
+            .await
+            || !transactions::create_topics(&sim, created_by).await
         {
             sim.history().broken.push("no controller creates the topic".to_owned());
             return;
         }
-        if let Some(share) = &sim.plan.share {
-            share_worker::configure_group(share, &sim).await;
-        }
+        share_worker::configure_group(&sim).await;
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
@@ -157,38 +156,10 @@ impl Run {
         });
         for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.machines)) {
             let (machine, plan, chance) = (Arc::clone(&sim), plan.clone(), self.chance.fork());
-            match &sim.plan.transactions {
-                Some(transactions) => self.others.spawn(processor::run(
-                    machine,
-                    id,
-                    plan,
-                    transactions.producer.clone(),
-                    chance,
-                )),
-                None => self.others.spawn(member_machine::run(machine, id, plan, chance, until)),
-            };
+            self.others.spawn(member_machine::run(machine, id, plan, chance, until));
         }
-        for (id, config) in sim.plan.member_ids().zip(sim.plan.share.iter().flat_map(|share| &share.machines))
-        {
-            self.others.spawn(share_worker::run(
-                Arc::clone(&sim),
-                id,
-                config.clone(),
-                self.chance.fork(),
-                until,
-            ));
-        }
-        if let Some(transactions) = &sim.plan.transactions {
-            sim.history()
-                .transactions
-                .coverage
-                .insert(format!("transaction.version {}", transactions.version));
-            self.others.spawn(output::read(
-                Arc::clone(&sim),
-                transactions.reader.clone(),
-                self.chance.number(),
-            ));
-        }
+        transactions::start(&sim, &mut self.others, until);
+        share_worker::start(&sim, &mut self.others, until);
         schedule::inject(&sim, until).await;
         sim.history().healed_at = sim.now();
         sim.enter_phase(Phase::Healed);
@@ -203,19 +174,13 @@ impl Run {
                 .push(format!("a producer has not ended: {end_timeout:?} after its last record"));
         }
         self.wait_for_calm().await;
-        collect(&sim);
         if sim.plan.transactions.is_some() {
-            output::collect(&sim);
+            // The input is complete only now, and the last results need their replicas too.
+            transactions::wait_for_end(&sim).await;
+            share_worker::wait_for_end(&sim).await;
+            self.wait_for_calm().await;
         }
-    }
-
-    async fn create_topic(&self, name: &str) -> bool {
-        let (sim, until) = (&self.sim, Instant::now() + CALM_WITHIN);
-        let mut settings = sim.plan.cluster.topic_settings.clone();
-        if name != TOPIC {
-            settings.remove("cleanup.policy");
-        }
-        topics::create(sim, name, sim.plan.partitions, &settings, until).await
+        collect(&sim);
     }
 
     fn start_clients(&mut self) {
@@ -296,10 +261,8 @@ fn is_calm(sim: &Sim) -> bool {
             && views.iter().all(|view| (view.log_end_offset, view.high_watermark) == (end, end))
             && views.iter().all(|view| view.leader_epoch == partition.leader_epoch)
             && all_read
-            && (0..end).all(|offset| checkers::share_group::is_finished(&sim.history().share, number, offset))
             && checkers::group::unsettled(&sim.history().group, number, end).is_none()
     }) && !has_strays(sim, topic)
-        && (sim.plan.transactions.is_none() || output::is_complete(sim))
 }
 
 /// Whether a broker has a log that it should not have.

@@ -1,193 +1,224 @@
-//! A share group: the application of a member, and the faults of its machine. The leaders and both coordinators fail too.
+//! The program of a member of a share group. It accepts, releases, rejects, renews and detaches records.
 
-use std::future::{pending, poll_fn};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use milena_core::admin::{AdminEngine, RetryPolicy, Target};
-use milena_core::cluster::TopicPartition;
-use milena_core::consumer::share::AcknowledgeType::{Accept, Reject, Release, Renew};
-use milena_core::consumer::share::{
-    AcknowledgementMode, LockedRecord, ShareConfig, ShareEngine, ShareHandle,
-};
-use milena_core::error::Error;
-use milena_core::metadata::MetadataTopics;
-use milena_protocol::messages::IncrementalAlterConfigsRequest;
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena::admin::{ConfigAlteration, ConfigResource};
+use milena::consumer::AcknowledgementFailure;
+use milena::{Admin, Result, ShareConsumer, ShareRecord, TopicPartition};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use crate::chance::Chance;
-use crate::client::{now, run_client};
-use crate::groups::member_machine::cut_off;
-use crate::history::RecordId;
+use crate::checkers::share_group;
+use crate::history::InputId;
 use crate::note;
-use crate::plan::{SharePlan, TOPIC, ms, secs};
-use crate::sim::{Phase, Sim};
+use crate::operator::topics;
+use crate::plan::{DEAD_LETTERS, LEDGER, SHARE_GROUP, SharePlan, TOPIC, ms, secs};
+use crate::process::{self, Process};
+use crate::sim::Sim;
+use crate::supervisor::{Program, supervise};
+use crate::swarm::Drawn;
 
 /// All workers always release the record at this offset, until the leader gives it up.
 const POISONED_OFFSET: i64 = 7;
-/// The type of a group in requests for settings.
-const GROUP_RESOURCE: i8 = 32;
+/// The time for the remaining records in a healthy cluster, apart from the recovery of the clients.
+const WORK_TIMEOUT: Duration = secs(120);
 
-/// Runs one worker after the other on a machine. The one that runs at `until` stays.
-pub(crate) async fn run(sim: Arc<Sim>, client: u32, config: ShareConfig, mut chance: Chance, until: Instant) {
-    sim.history().share.has_workers = true;
-    loop {
-        sleep(chance.time(ms(1), ms(500))).await;
-        let (engine, handle) = ShareEngine::new(&config, chance.number(), now(&sim));
-        let mut driver = JoinSet::new();
-        driver.spawn(run_client(Arc::clone(&sim), client, engine, handle.client().clone()));
-        let is_implicit = config.acknowledgement_mode == AcknowledgementMode::Implicit;
-        let mut worker =
-            Worker { sim: &sim, client, handle, is_implicit, chance: chance.fork(), uncommitted: Vec::new() };
-        tokio::select! {
-            biased;
-            Err(error) = worker.work() => return sim.history().share.errors.push(format!("c{client}: {error}")),
-            () = disturb(&sim, client, &mut chance, until) => {}
-        }
-        if chance.one_in(3) {
-            worker.note("a worker closed");
-            worker.handle.close(now(&sim) + secs(2));
-            if timeout(ms(2_010), driver.join_next()).await.is_err() {
-                sim.history().share.errors.push(format!("c{client} has not closed within its timeout"));
-            }
-            worker.commit().await;
-        } else {
-            worker.note("a worker crashed");
-        }
-        driver.shutdown().await;
-    }
+/// An acknowledgement that ends the deliveries of its record, and that no commit has reported yet.
+struct Unconfirmed {
+    partition: TopicPartition,
+    record: InputId,
+    is_rejected: bool,
+    /// Whether a running commit covers it.
+    is_committing: bool,
 }
 
-/// Cuts the machine off now and then. Returns when its worker must end.
-async fn disturb(sim: &Sim, client: u32, chance: &mut Chance, until: Instant) {
-    loop {
-        sleep(chance.time(ms(1), secs(8))).await;
-        let Some(left) = until.checked_duration_since(Instant::now()) else { return pending().await };
-        if !chance.one_in(4) {
-            return;
-        }
-        cut_off(sim, client, chance.time(ms(1), secs(5)).min(left)).await;
-    }
-}
-
-struct Worker<'a> {
-    sim: &'a Sim,
-    client: u32,
-    handle: ShareHandle,
+struct Worker {
+    program: Arc<Program>,
     is_implicit: bool,
-    chance: Chance,
-    /// The records that were accepted or rejected since the last commit.
-    uncommitted: Vec<(i32, i64)>,
+    unconfirmed: Mutex<Vec<Unconfirmed>>,
 }
 
-impl Worker<'_> {
-    async fn work(&mut self) -> Result<(), Error> {
-        self.handle.subscribe([TOPIC.into()].into());
-        let mut detached = Vec::new();
-        loop {
-            self.handle.begin_poll(now(self.sim))?;
-            let polled = timeout(secs(1), poll_fn(|cx| self.handle.poll_records(cx, now(self.sim)))).await;
-            self.handle.end_poll(now(self.sim));
-            let records = polled.ok().flatten().transpose()?.unwrap_or_default();
-            let stalls = self.sim.phase() == Phase::Running && self.chance.one_in(25);
-            sleep(self.chance.time(ms(0), if stalls { secs(6) } else { ms(100) })).await;
-            detached.drain(..).for_each(|record| self.acknowledge(&record, false));
-            for record in records {
-                match self.chance.below(10) {
-                    0 => self.handle.acknowledge(&record, Renew),
-                    1 => {
-                        self.handle.detach(&record);
-                        self.handle.keep_locked(&record, now(self.sim) + secs(6));
-                        detached.push(record);
-                    }
-                    _ => self.acknowledge(&record, self.is_implicit),
-                }
+async fn work(program: Arc<Program>) -> Result<()> {
+    let mut queue = ShareConsumer::from_properties(program.properties(&program.plan.consumer)).build()?;
+    queue.subscribe([TOPIC, LEDGER])?;
+    let is_implicit = program.plan.consumer.get("share.acknowledgement.mode") != Some("explicit");
+    let worker =
+        Arc::new(Worker { program: Arc::clone(&program), is_implicit, unconfirmed: Mutex::default() });
+    'polls: while !program.is_stopping() {
+        let records = match program.poll(queue.poll()).await {
+            None => Vec::new(),
+            Some(Ok(None)) => break,
+            Some(Ok(Some(records))) => records,
+            Some(Err(error)) => {
+                program.tolerate(error).await?;
+                continue;
             }
-            if self.chance.percent(50) {
-                self.commit().await;
-            }
-        }
-    }
-
-    fn acknowledge(&mut self, locked: &LockedRecord, is_implicit: bool) {
-        let key = (locked.partition().partition, locked.record.offset);
-        let kind = if key == (0, POISONED_OFFSET) {
-            Release
-        } else {
-            self.chance.pick(&[Accept, Accept, Accept, Reject, Release])
         };
-        note!(self.sim.trace, "c{}: {kind:?} for delivery {} of {key:?}", self.client, locked.delivery_count);
-        if kind != Accept || !is_implicit {
-            self.handle.acknowledge(locked, kind);
+        if !records.is_empty() {
+            program.work().await;
         }
-        self.uncommitted.extend((kind != Release).then_some(key));
-        let mut history = self.sim.history();
-        let record = history.share.records.entry(key).or_default();
-        record.is_handled |= kind != Release;
-        record.contents.insert(locked.record.value.as_deref().and_then(RecordId::parse));
-    }
-
-    async fn commit(&mut self) {
-        self.handle.begin_commit();
-        let results = poll_fn(|cx| self.handle.poll_commit(cx)).await;
-        note!(self.sim.trace, "c{} has committed {:?}: {results:?}", self.client, self.uncommitted);
-        for key @ (partition, offset) in std::mem::take(&mut self.uncommitted) {
-            match results.get(&TopicPartition::new(TOPIC, partition)) {
-                None => self
-                    .sim
-                    .history()
-                    .share
-                    .errors
-                    .push(format!("c{} has no result for {key:?}", self.client)),
-                Some(Err(failed)) if failed.offsets.iter().any(|range| range.contains(&offset)) => {
-                    self.note("an acknowledgement failed");
-                }
-                Some(_) => {
-                    self.sim
-                        .history()
-                        .share
-                        .records
-                        .entry(key)
-                        .or_default()
-                        .confirmed_at
-                        .get_or_insert(self.sim.now());
-                }
+        for record in records {
+            if program.does("handler-fails", 40) {
+                program.sim.visit("share group: a worker closed with records that it had not handled");
+                break 'polls;
             }
+            worker.handle(record);
+        }
+        if program.does("closes-from-other-task", 40) {
+            queue.control().close();
+        }
+        if program.chance().one_in(2) {
+            worker.commit(&mut queue).await;
+        }
+        if program.does("subscribes-again", 30) {
+            queue.unsubscribe();
+            program.pause(secs(2)).await;
+            queue.subscribe([TOPIC, LEDGER])?;
+        }
+    }
+    let timeout = program.close_timeout();
+    if program.chance().one_in(4) {
+        drop(queue);
+        sleep(timeout).await;
+        return Ok(());
+    }
+    program.call("close", timeout, queue.close(timeout)).await.unwrap_or(Ok(()))
+}
+
+impl Worker {
+    fn handle(self: &Arc<Self>, record: ShareRecord) {
+        let program = &self.program;
+        program.sim.history().share.records.entry(InputId::of(&record)).or_default().is_returned = true;
+        if program.does("renews", 8) {
+            record.renew();
+        } else if program.does("detaches", 6) {
+            process::spawn(Arc::clone(self).handle_detached(record.detach()));
+        } else {
+            self.acknowledge(&record, self.is_implicit);
         }
     }
 
-    fn note(&self, event: &'static str) {
-        note!(self.sim.trace, "c{}: {event}", self.client);
-        self.sim.history().share.coverage.insert(event);
+    async fn handle_detached(self: Arc<Self>, record: ShareRecord) {
+        if self.program.chance().one_in(2) {
+            record.keep_locked(secs(6));
+        }
+        let longest = ms(self.program.chance().pick(&[10, 500, 8_000]));
+        self.program.pause(longest).await;
+        if !self.program.does("handler-fails", 5) {
+            self.acknowledge(&record, false);
+        }
+    }
+
+    fn acknowledge(&self, record: &ShareRecord, is_implicit: bool) {
+        let (program, id) = (&self.program, InputId::of(record));
+        let is_released =
+            (id.offset == POISONED_OFFSET && program.has("poisoned-record")) || program.does("releases", 5);
+        let is_rejected = !is_released && program.does("rejects", 5);
+        program.note(format_args!(
+            "{}: delivery {} of {id:?} is released: {is_released}, rejected: {is_rejected}",
+            record.topic, record.delivery_count
+        ));
+        if is_released {
+            return record.release();
+        }
+        {
+            let mut history = program.sim.history();
+            let machine = history.instances[program.instance].machine;
+            let queued = history.share.records.entry(id).or_default();
+            if is_rejected { &mut queued.rejected_on } else { &mut queued.accepted_on }.insert(machine);
+        }
+        if is_rejected {
+            record.reject();
+        } else if !is_implicit {
+            record.accept();
+        }
+        let partition = TopicPartition::new(Arc::clone(&record.topic), record.partition);
+        self.unconfirmed.lock().push(Unconfirmed {
+            partition,
+            record: id,
+            is_rejected,
+            is_committing: false,
+        });
+    }
+
+    async fn commit(&self, queue: &mut ShareConsumer) {
+        let program = &self.program;
+        self.unconfirmed.lock().iter_mut().for_each(|sent| sent.is_committing = true);
+        let limit = program.sim.plan.share.as_ref().map_or(ms(0), |share| share.commit_time(&program.plan));
+        if let Some(results) = program.call("commit", limit, queue.commit_per_partition()).await {
+            program.note(format_args!("has committed: {results:?}"));
+            self.note_results(&results);
+        }
+    }
+
+    fn note_results(&self, results: &BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>>) {
+        let sim = &self.program.sim;
+        // The failure of a detached record can come with a commit that began before its acknowledgement.
+        self.unconfirmed.lock().retain(|sent| {
+            let failure = results.get(&sent.partition).and_then(|result| result.as_ref().err());
+            if failure.is_some_and(|failure| {
+                failure.offsets.iter().any(|range| range.contains(&sent.record.offset))
+            }) {
+                sim.visit("share group: an acknowledgement failed");
+                return false;
+            }
+            if sent.is_committing {
+                let mut history = sim.history();
+                let queued = history.share.records.entry(sent.record).or_default();
+                queued.confirmed_at.get_or_insert(sim.now());
+                queued.is_rejected |= sent.is_rejected;
+            }
+            !sent.is_committing
+        });
     }
 }
 
-/// Lets the group start at the first record, so that it must get all of them.
-pub(crate) async fn configure_group(share: &SharePlan, sim: &Arc<Sim>) {
-    let (engine, admin) =
-        AdminEngine::new(&share.machines[0].consumer.client, MetadataTopics::Wanted, 0, now(sim));
-    let driver = tokio::spawn(run_client(
-        Arc::clone(sim),
-        sim.plan.member_ids().start,
-        engine,
-        admin.client().clone(),
-    ));
-    let reset = AlterableConfig {
-        name: "share.auto.offset.reset".to_owned(),
-        config_operation: 0,
-        value: Some("earliest".to_owned()),
-    };
-    let group = AlterConfigsResource {
-        resource_type: GROUP_RESOURCE,
-        resource_name: share.machines[0].group_id.clone(),
-        configs: vec![reset],
-    };
-    let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false };
-    if let Err(error) =
-        admin.submit(Target::Controller, request, now(sim) + secs(30), RetryPolicy::lost()).await
-    {
-        sim.history().broken.push(format!("cannot configure the share group: {error}"));
+/// Starts the workers. Their faults end at `until`.
+pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
+    let Some(plan) = &sim.plan.share else { return };
+    sim.history().share.rules = Some(plan.rules());
+    for (program, machine) in plan.workers.iter().zip(sim.plan.member_ids().rev()) {
+        tasks.spawn(supervise(Arc::clone(sim), machine, program.clone(), until, work));
     }
-    driver.abort();
+}
+
+/// Waits until the group has finished all records, or should have finished them.
+pub(crate) async fn wait_for_end(sim: &Sim) {
+    let Some(plan) = &sim.plan.share else { return };
+    let until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
+    while Instant::now() < until && !share_group::is_finished(&sim.history(), sim.now()) {
+        sleep(secs(1)).await;
+    }
+}
+
+/// Stores the settings of the group before its first member starts, and creates its dead-letter queue.
+pub(crate) async fn configure_group(sim: &Arc<Sim>) {
+    let Some(plan) = &sim.plan.share else { return };
+    if plan.group.get("errors.deadletterqueue.topic.name").is_some() {
+        let mut settings = Drawn::default();
+        settings.set("errors.deadletterqueue.group.enable", true);
+        topics::create(sim, DEAD_LETTERS, 1, &settings, Instant::now() + WORK_TIMEOUT).await;
+    }
+    let operator =
+        Process::start(sim, sim.plan.member_ids().start, alter_group(Arc::clone(sim), plan.clone()));
+    operator.ended().await;
+}
+
+async fn alter_group(sim: Arc<Sim>, share: SharePlan) {
+    let group = ConfigAlteration::new(ConfigResource::Group(SHARE_GROUP.to_owned()));
+    let group = share.group.iter().fold(group, |group, (name, value)| group.set(name, value));
+    let alter = || async {
+        Admin::new(sim.plan.bootstrap())?.incremental_alter_configs([group.clone()]).await?.all()
+    };
+    for _ in 0..20 {
+        match alter().await {
+            Ok(_) => return,
+            Err(error) => note!(sim.trace, "the share group is not configured: {error}"),
+        }
+        sleep(ms(500)).await;
+    }
+    sim.history().broken.push("cannot configure the share group".to_owned());
 }

@@ -12,10 +12,12 @@ pub mod high_watermark;
 pub mod incarnations;
 pub mod leaders;
 pub mod liveness;
+mod markers;
 pub mod order;
 #[cfg(test)]
 mod producer_tests;
 pub mod producers;
+pub mod program_errors;
 pub mod replicas;
 pub mod share_group;
 mod shortfall;
@@ -35,6 +37,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(delayed::check(history));
     violations.extend(exactly_once::check(history));
     violations.extend(group::check(history));
+    violations.extend(program_errors::check(history));
     violations.extend(share_group::check(history));
     violations.extend(order::check(history));
     violations.extend(high_watermark::check(history));

@@ -4,5 +4,5 @@ mod consumer;
 mod driver;
 mod wire;
 
-pub(crate) use consumer::{parse_records, records_of, start_consumer};
+pub(crate) use consumer::{records_of, start_consumer};
 pub(crate) use driver::{now, run_client, wall_clock};

@@ -3,33 +3,69 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::history::RecordId;
+use milena_protocol::Uuid;
 
-/// What has happened to the record at one offset.
+use super::programs::InputId;
+
+/// What has happened to a record.
 #[derive(Debug, Clone, Default)]
 pub struct QueuedRecord {
     /// The highest delivery count in a response.
     pub delivery_count: i16,
+    /// When the last response with it arrived.
+    pub delivered_at: Duration,
     /// When the last fetch was sent that has locked it at the current leader. As in Kafka, a deposed leader delivers from its old state
     /// until its next write is fenced.
     pub fetched_at: Option<Duration>,
-    /// What the applications got at this offset.
-    pub contents: BTreeSet<Option<RecordId>>,
-    /// Whether an application has accepted or rejected it. That may have failed.
-    pub is_handled: bool,
+    /// Whether a poll has returned it.
+    pub is_returned: bool,
+    /// The machines on which a program has handled it. The acknowledgement may have failed.
+    pub accepted_on: BTreeSet<u32>,
+    /// The machines on which a program has rejected it.
+    pub rejected_on: BTreeSet<u32>,
     /// When a commit first confirmed that it is accepted or rejected.
     pub confirmed_at: Option<Duration>,
+    /// Whether a commit has confirmed that it is rejected.
+    pub is_rejected: bool,
+}
+
+/// A ShareFetch. It may count as a delivery although no client receives its response.
+#[derive(Debug, Clone)]
+pub struct SentShareFetch {
+    /// The partitions that its broker led, with their topic ids.
+    pub partitions: Vec<(Uuid, i32)>,
+    /// When it was sent.
+    pub at: Duration,
+    /// Whether its client has received the response.
+    pub has_response: bool,
+}
+
+/// What the settings of the group promise.
+#[derive(Debug, Clone, Copy)]
+pub struct ShareRules {
+    /// share.delivery.count.limit.
+    pub delivery_limit: i16,
+    /// share.record.lock.duration.ms.
+    pub lock_timeout: Duration,
+    /// Whether the group starts at the first record of a partition.
+    pub starts_at_beginning: bool,
+    /// Whether share.isolation.level is read_committed.
+    pub is_read_committed: bool,
+    /// Whether the group has a dead-letter queue.
+    pub has_dead_letters: bool,
 }
 
 /// The recorded events of the share group.
 #[derive(Debug, Clone, Default)]
 pub struct ShareHistory {
-    /// Whether the run has a share group.
-    pub has_workers: bool,
-    /// The delivered records, by partition and offset.
-    pub records: BTreeMap<(i32, i64), QueuedRecord>,
-    /// What the applications got that they must never get.
-    pub errors: Vec<String>,
-    /// The rare events that the run has had.
-    pub coverage: BTreeSet<&'static str>,
+    /// None in a run without a share group.
+    pub rules: Option<ShareRules>,
+    /// The delivered records.
+    pub records: BTreeMap<InputId, QueuedRecord>,
+    /// All fetches, in order.
+    pub fetches: Vec<SentShareFetch>,
+    /// The record that each machine last got at an offset, by machine, topic id, partition and offset.
+    pub locked: BTreeMap<(u32, Uuid, i32, i64), InputId>,
+    /// The acknowledgements that a client has sent without the word of its program.
+    pub unfounded: Vec<String>,
 }

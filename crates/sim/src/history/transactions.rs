@@ -1,57 +1,109 @@
-//! [`TransactionHistory`]: what the processors were told, and what is in the output.
+//! [`TransactionHistory`]: what the programs with transactions did and were told. Times count from the start of the run.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-/// A transaction of a processor.
-#[derive(Debug, Clone, Copy, Default)]
+use super::programs::InputId;
+
+/// A transaction.
+#[derive(Debug, Clone, Default)]
 pub struct TransactionAttempt {
-    /// The number of its input records.
-    pub records: usize,
-    /// None if the processor has called commit, and has not learned the result.
+    /// The index of its program in [`History::instances`](crate::history::History::instances).
+    pub instance: usize,
+    /// When the program first called `commit`, or decided for a commit in two phases.
+    pub commit_called_at: Option<Duration>,
+    /// The result that the client has reported.
     pub is_committed: Option<bool>,
+    /// The positions of its consumer before the commit, by topic and partition.
+    pub positions: Vec<((String, i32), i64)>,
 }
 
-/// The result of an input record.
+/// What the client has reported about a record of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SendOutcome {
+    /// The future of `send` was dropped, so the record is not queued.
+    Dropped,
+    /// `send` has succeeded.
+    Queued,
+    /// The record was written to this partition and offset.
+    Delivered(i32, i64),
+    /// `send` or the delivery has failed, so the transaction cannot be committed.
+    Failed,
+}
+
+/// A record that a program has sent in a transaction. Its value starts with its index in [`TransactionHistory::records`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutputRecord {
     /// The index of its transaction in [`TransactionHistory::attempts`].
     pub attempt: usize,
-    /// The partition and offset of the input.
-    pub input: (i32, i64),
+    /// The input whose result it is.
+    pub input: Option<InputId>,
+    /// What the client has reported.
+    pub outcome: SendOutcome,
 }
 
 impl OutputRecord {
-    pub(crate) fn parse(value: &[u8]) -> Option<Self> {
-        let mut parts = std::str::from_utf8(value).ok()?.split(' ');
-        Some(Self {
-            attempt: parts.next()?.parse().ok()?,
-            input: (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?),
-        })
+    /// Returns the index that a value starts with.
+    pub(crate) fn index_in(value: Option<&[u8]>) -> Option<usize> {
+        let digits = value?.split(|byte| *byte == b' ').next()?;
+        std::str::from_utf8(digits).ok()?.parse().ok()
     }
 }
 
-impl fmt::Display for OutputRecord {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.attempt, self.input.0, self.input.1)
-    }
+/// A record that a consumer with read_committed has returned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommittedRead {
+    /// When it was returned.
+    pub at: Duration,
+    /// Its offset.
+    pub offset: i64,
+    /// Its index in [`TransactionHistory::records`].
+    pub record: Option<usize>,
+}
+
+/// What a consumer with read_committed has read of a partition between two seeks.
+#[derive(Debug, Clone, Default)]
+pub struct ReadPass {
+    /// The topic.
+    pub topic: &'static str,
+    /// The partition.
+    pub partition: i32,
+    /// The offset of the seek.
+    pub from: i64,
+    /// The offset after the last poll, and the time of that poll.
+    pub reached: (i64, Duration),
+    /// The records, in order.
+    pub reads: Vec<CommittedRead>,
+}
+
+/// What the settings of a run allow.
+#[derive(Debug, Clone, Default)]
+pub struct TransactionRules {
+    /// Whether processors copy the input. Otherwise the run has only writers.
+    pub has_processors: bool,
+    /// Whether the processors start at the first record of a partition.
+    pub starts_at_beginning: bool,
+    /// Whether transaction.version is 2.
+    pub has_v2: bool,
+    /// Whether the coordinator may forget an idle transactional.id.
+    pub may_expire_ids: bool,
 }
 
 /// The transactions of a run.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionHistory {
+    /// What the settings allow.
+    pub rules: TransactionRules,
+    /// The machines of the writers.
+    pub writers: Vec<u32>,
     /// All transactions, in the order in which they began.
     pub attempts: Vec<TransactionAttempt>,
-    /// What a consumer with read_committed has received during the run, by partition. Empty in a run without transactions.
-    pub read: BTreeMap<i32, Vec<OutputRecord>>,
-    /// The positions of that consumer.
-    pub positions: BTreeMap<i32, i64>,
-    /// The records that a commit marker follows in each log at the end, by broker and partition.
-    pub logged: BTreeMap<(i32, i32), Vec<OutputRecord>>,
-    /// The broker, partition and producer id of each transaction without a marker at the end.
-    pub hanging: Vec<(i32, i32, i64)>,
-    /// Errors that no fault explains.
-    pub errors: Vec<String>,
-    /// What the run has exercised, such as the states in which a coordinator has failed.
-    pub coverage: BTreeSet<String>,
+    /// All their records.
+    pub records: Vec<OutputRecord>,
+    /// The lowest offset that a `TransactSession` has returned, by topic and partition.
+    pub first_returned: BTreeMap<(String, i32), i64>,
+    /// The producer id and epoch of the last transaction that each writer has decided to commit in two phases.
+    pub decided: BTreeMap<String, (i64, i16)>,
+    /// What the consumers with read_committed have read.
+    pub passes: Vec<ReadPass>,
 }

@@ -1,61 +1,200 @@
-//! [`TransactionPlan`]: the parameters of the transactions, determined by the seed.
+//! [`TransactionPlan`]: the programs with transactions, their topics, and the brokers' settings for them.
+
+use std::time::Duration;
 
 use milena_broker::BrokerConfig;
-use milena_core::config::ProducerConfig;
-use milena_core::consumer::{ConsumerConfig, IsolationLevel};
 
-use crate::chance::Chance;
-use crate::plan::{ConsumerPlan, Plan, ms, secs};
+use super::clients;
+use super::consumer_settings::CONSUMER;
+use super::coordinator::CoordinatorPlan;
+use super::producers::{self, PRODUCER};
+use super::programs::ProgramPlan;
+use crate::history::TransactionRules;
+use crate::swarm::{Drawn, Setting, Swarm};
 
-/// The topic with the results. It has as many partitions as the input.
+/// The topic of the writers. It keeps all records, and is an input of processors and workers.
+pub const LEDGER: &str = "ledger";
+/// The topic with the results. Retention and compaction may run while it is read.
 pub const OUTPUT: &str = "invoices";
+/// The number of partitions of these two topics.
+pub(crate) const OWN_PARTITIONS: i32 = 2;
+/// Their max.message.bytes.
+pub(crate) const OWN_BATCH_BYTES_MAX: usize = 2_048;
 
-/// The parameters of the transactions. The processors are the members of the plan's group.
+const TRUE_OR_FALSE: &[&str] = &["true", "false"];
+
+/// The brokers' settings for transactions.
+pub(crate) const BROKER_SETTINGS: &[Setting] = &[
+    Setting::one_of("transaction.version", &["0", "1"]).percent(45),
+    Setting::range("transaction.max.timeout.ms", 60_000, 900_000).percent(10),
+    Setting::range("transactional.id.expiration.ms", 1_000, 30_000).percent(5),
+    Setting::one_of("transaction.partition.verification.enable", TRUE_OR_FALSE).percent(10),
+    Setting::one_of("transaction.two.phase.commit.enable", &["true"]).percent(15),
+    Setting::range("add.partitions.to.txn.retry.backoff.ms", 1, 1_000),
+    Setting::range("add.partitions.to.txn.retry.backoff.max.ms", 0, 5_000),
+    Setting::range("transaction.state.log.num.partitions", 1, 3),
+    Setting::range("transaction.state.log.replication.factor", 1, 5).percent(10),
+    Setting::range("transaction.state.log.min.isr", 1, 3).percent(10),
+    Setting::range("transaction.state.log.segment.bytes", 2_000, 1 << 20),
+];
+
+/// The settings that only a transactional producer has.
+const TRANSACTIONAL: &[Setting] = &[Setting::range("transaction.timeout.ms", 1_000, 20_000).percent(80)];
+/// With these, a producer commits nothing until its operator has read its errors.
+const TRANSACTIONAL_ENDS: &[Setting] =
+    &[Setting::one_of("transaction.timeout.ms", &["0", "1", "30", "200", "900000", "900001"]).percent(5)];
+
+const OUTPUT_SETTINGS: &[Setting] = &[
+    Setting::one_of("cleanup.policy", &["compact", "compact,delete"]).percent(25),
+    Setting::range("retention.ms", 100, 5_000).percent(40),
+    Setting::range("retention.bytes", 0, 5_000).percent(10),
+    Setting::range("segment.ms", 50, 3_000).percent(70),
+    Setting::range("delete.retention.ms", 10_000, 60_000).percent(10),
+    Setting::one_of("min.cleanable.dirty.ratio", &["0", "0.1"]).percent(70),
+];
+
+/// The parameters of the transactions.
 #[derive(Debug, Clone)]
 pub struct TransactionPlan {
-    /// transaction.version.
-    pub version: i16,
+    /// The brokers' settings.
+    pub broker: Drawn,
     /// The first epoch of each transactional.id.
     pub first_epoch: i16,
-    /// The producer of each processor, without its transactional.id.
-    pub producer: ProducerConfig,
-    /// The consumer that reads the output.
-    pub reader: ConsumerConfig,
+    /// The rules of the processors' group.
+    pub coordinator: CoordinatorPlan,
+    /// The settings of [`OUTPUT`] that differ from those of [`LEDGER`].
+    pub output: Drawn,
+    /// The programs that consume, transform and produce.
+    pub processors: Vec<ProgramPlan>,
+    /// The programs that only produce.
+    pub writers: Vec<ProgramPlan>,
+    /// The consumers with read_committed.
+    pub readers: Vec<ProgramPlan>,
 }
 
 impl TransactionPlan {
+    /// Draws all kinds of programs.
+    pub(crate) fn draw(swarm: &Swarm) -> Self {
+        let mut plan = Self::draw_writers(swarm, swarm.pick("writers", &[0, 1, 1, 2]));
+        let reset = swarm.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
+        let are_static = swarm.has("static-processors", 25);
+        for index in 0..swarm.pick("processors", &[1, 2, 2, 3]) {
+            let name = format!("processor-{index}");
+            let mut consumer = plan.coordinator.member_settings(swarm, &name);
+            consumer.set("group.id", "billing");
+            consumer.set("isolation.level", "read_committed");
+            consumer.set("enable.auto.commit", false);
+            consumer.set("auto.offset.reset", reset);
+            if are_static {
+                consumer.set("group.instance.id", &name);
+            }
+            plan.processors.push(ProgramPlan { producer: draw_producer(swarm, &name), consumer, name });
+        }
+        let name = "auditor".to_owned();
+        let mut consumer = clients::draw(swarm, &name, &[CONSUMER]);
+        consumer.set("isolation.level", "read_committed");
+        consumer.set("auto.offset.reset", "earliest");
+        plan.readers.push(ProgramPlan { name, consumer, ..ProgramPlan::default() });
+        plan
+    }
+
+    /// Draws only writers.
+    pub(crate) fn draw_writers(swarm: &Swarm, count: usize) -> Self {
+        let mut broker = Drawn::default();
+        broker.set("transaction.state.log.num.partitions", 1);
+        broker.extend(swarm.settings("transactions", BROKER_SETTINGS));
+        let writers = (0..count).map(|index| {
+            let name = format!("writer-{index}");
+            let mut producer = draw_producer(swarm, &name);
+            if broker.get("transaction.two.phase.commit.enable").is_some()
+                && swarm.has(&format!("{name}-prepares"), 70)
+            {
+                producer.set("transaction.two.phase.commit.enable", true);
+                producer.remove("transaction.timeout.ms");
+            }
+            ProgramPlan { name, producer, ..ProgramPlan::default() }
+        });
+        Self {
+            writers: writers.collect(),
+            broker,
+            first_epoch: swarm.pick("first-epoch", &[0, 0, 32_760, 32_764, 32_765, 32_766]),
+            coordinator: CoordinatorPlan::draw(swarm),
+            output: swarm.settings(OUTPUT, OUTPUT_SETTINGS),
+            processors: Vec::new(),
+            readers: Vec::new(),
+        }
+    }
+
     pub(crate) fn configure(&self, broker: &mut BrokerConfig) {
-        broker.transactions.version = self.version;
+        self.coordinator.configure(broker);
         broker.transactions.first_producer_epoch = self.first_epoch;
-        broker.transactions.state_log_num_partitions = 1;
+        for (name, value) in self.broker.iter() {
+            if let Err(error) = broker.set(name, value) {
+                panic!("{error}");
+            }
+        }
+    }
+
+    /// The number of its programs. Each one has its own machine.
+    pub(crate) fn machines(&self) -> usize {
+        self.processors.len() + self.writers.len() + self.readers.len()
+    }
+
+    /// Returns the settings of [`LEDGER`] or [`OUTPUT`]. They replace the brokers' defaults that would refuse or remove records.
+    pub(crate) fn topic_settings(&self, topic: &str) -> Drawn {
+        let mut settings = Drawn::default();
+        settings.set("cleanup.policy", "delete");
+        settings.set("max.message.bytes", OWN_BATCH_BYTES_MAX);
+        for name in ["retention.ms", "retention.bytes"] {
+            settings.set(name, -1);
+        }
+        for name in ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"] {
+            settings.set(name, i64::MAX);
+        }
+        settings.set("delete.retention.ms", 86_400_000);
+        if topic == OUTPUT {
+            settings.extend(self.output.clone());
+        }
+        settings
+    }
+
+    /// Whether [`OUTPUT`] refuses records without a key.
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.output.get("cleanup.policy").is_some()
+    }
+
+    pub(crate) fn rules(&self) -> TransactionRules {
+        let reset = self.processors.first().and_then(|processor| processor.consumer.get("auto.offset.reset"));
+        TransactionRules {
+            has_processors: reset.is_some(),
+            starts_at_beginning: reset == Some("earliest"),
+            has_v2: self.broker.get("transaction.version").is_none(),
+            may_expire_ids: self.broker.get("transactional.id.expiration.ms").is_some(),
+        }
+    }
+
+    /// How long the programs may need to continue when the cluster works again.
+    pub(crate) fn recovery_time(&self) -> Duration {
+        let of_group =
+            self.processors.iter().map(|processor| self.coordinator.recovery_time(&processor.consumer));
+        let programs = self.processors.iter().chain(&self.writers).chain(&self.readers);
+        let of_clients = programs.map(|program| {
+            clients::recovery_time(&program.producer) + clients::recovery_time(&program.consumer)
+        });
+        of_group.max().unwrap_or_default() + of_clients.max().unwrap_or_default()
     }
 }
 
-impl Plan {
-    /// Replaces the consumers with processors. All times are short, so that a run has many faults for its cost.
-    pub fn add_transactions(&mut self, chance: &mut Chance) {
-        self.add_group(chance);
-        self.shorten_times(chance);
-        if let Some(group) = &mut self.group {
-            group.machines.truncate(chance.pick(&[1, 2, 2]));
-            for machine in &mut group.machines {
-                (machine.config.auto_commit, machine.config.group_instance_id) = (false, None);
-                machine.config.consumer.isolation_level = IsolationLevel::ReadCommitted;
-            }
-        }
-        let producer = ProducerConfig {
-            transaction_timeout: ms(chance.pick(&[1_500, 3_000, 5_000])),
-            max_block: secs(chance.pick(&[1, 60])),
-            client: super::client("processor".to_owned(), 3, chance),
-            ..ProducerConfig::default()
-        };
-        let reader = ConsumerConfig {
-            isolation_level: IsolationLevel::ReadCommitted,
-            fetch_max_wait: ms(500),
-            ..ConsumerPlan::random(3, chance).config
-        };
-        let (version, first_epoch) =
-            (chance.pick(&[0, 1, 2, 2]), chance.pick(&[0, 32_760, 32_764, 32_765, 32_766]));
-        self.transactions = Some(TransactionPlan { version, first_epoch, producer, reader });
+fn draw_producer(swarm: &Swarm, program: &str) -> Drawn {
+    let name = format!("{program}-producer");
+    let mut drawn = clients::draw(swarm, &name, &[PRODUCER, TRANSACTIONAL]);
+    drawn.extend(swarm.settings(&format!("{name}-ends"), TRANSACTIONAL_ENDS));
+    drawn.set("transactional.id", program);
+    drawn.set("acks", "all");
+    drawn.set("enable.idempotence", true);
+    if drawn.get("retries") == Some("0") {
+        drawn.set("retries", 1);
     }
+    producers::repair(&mut drawn);
+    drawn
 }

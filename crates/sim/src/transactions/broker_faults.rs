@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milena_protocol::ApiKey;
+use milena_protocol::records::RecordBatches;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::output::batches_of;
 use crate::chance::Chance;
 use crate::faults::{Fault, blocked};
 use crate::groups::coordinator_faults::{next_coordinator, next_request, random_failure};
@@ -82,8 +82,10 @@ fn note_states(sim: &Sim, broker: i32) -> bool {
     else {
         return false;
     };
-    let batches = batches_of(sim, coordinator, STATE_TOPIC, 0);
-    let records = batches.iter().flat_map(|batch| batch.records(usize::MAX)).flatten().flatten();
+    let log =
+        sim.host(coordinator).and_then(|host| host.with_broker(|broker| broker.batches(STATE_TOPIC, 0)));
+    let batches = log.into_iter().flatten().flat_map(RecordBatches::new).flatten();
+    let records = batches.flat_map(|batch| batch.records(usize::MAX)).flatten().flatten();
     let states: BTreeMap<_, _> = records
         .filter_map(|record| {
             Some((record.key?, STATES.get(usize::from(*record.value?.get(STATE_POSITION)?))?))

@@ -1,8 +1,59 @@
-//! Transactions: processors copy the topic exactly once, while they, their coordinators and the leaders fail.
+//! Transactions: writers fill a ledger, processors copy it and the topic exactly once, and an auditor reads with read_committed.
 //!
-//! Start with `processor.rs`, the application. Faults hit a coordinator or a leader during a chosen request.
-//! The output is read twice: with read_committed, and from the logs.
+//! Start with `processor.rs` and `writer.rs`, the programs. The supervisor lets their processes fail, and `broker_faults.rs` hits a
+//! coordinator or a leader during a chosen request.
 
 pub(crate) mod broker_faults;
-pub(crate) mod output;
-pub(crate) mod processor;
+mod processor;
+mod reader;
+mod sending;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::checkers::exactly_once;
+use crate::operator::topics;
+use crate::plan::{LEDGER, OUTPUT, OWN_PARTITIONS, secs};
+use crate::sim::Sim;
+use crate::supervisor::supervise;
+
+/// The time for the remaining work in a healthy cluster, apart from the recovery of the clients.
+const WORK_TIMEOUT: Duration = secs(120);
+
+/// Creates the topics of the transactions. Returns whether they exist.
+pub(crate) async fn create_topics(sim: &Sim, until: Instant) -> bool {
+    let Some(plan) = &sim.plan.transactions else { return true };
+    topics::create(sim, LEDGER, OWN_PARTITIONS, &plan.topic_settings(LEDGER), until).await
+        && topics::create(sim, OUTPUT, OWN_PARTITIONS, &plan.topic_settings(OUTPUT), until).await
+}
+
+/// Starts the programs. Their faults end at `until`.
+pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
+    let Some(plan) = &sim.plan.transactions else { return };
+    sim.history().transactions.rules = plan.rules();
+    sim.visit(&format!("transactions: version {}", plan.broker.get("transaction.version").unwrap_or("2")));
+    let mut machines = sim.plan.member_ids();
+    for (program, machine) in plan.processors.iter().zip(&mut machines) {
+        tasks.spawn(supervise(Arc::clone(sim), machine, program.clone(), until, processor::process));
+    }
+    for (program, machine) in plan.writers.iter().zip(&mut machines) {
+        sim.history().transactions.writers.push(machine);
+        tasks.spawn(supervise(Arc::clone(sim), machine, program.clone(), until, writer::write));
+    }
+    for (program, machine) in plan.readers.iter().zip(&mut machines) {
+        tasks.spawn(supervise(Arc::clone(sim), machine, program.clone(), until, reader::read));
+    }
+}
+
+/// Waits until the programs have done all their work, or should have done it.
+pub(crate) async fn wait_for_end(sim: &Sim) {
+    let Some(plan) = &sim.plan.transactions else { return };
+    let until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
+    while Instant::now() < until && !exactly_once::unfinished(&sim.history()).is_empty() {
+        sleep(secs(1)).await;
+    }
+}

@@ -5,6 +5,7 @@
 mod acquired;
 mod fetched;
 mod grouped;
+mod initialized;
 mod produced;
 
 use std::collections::BTreeMap;
@@ -13,7 +14,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milena_core::engine::Event;
 use milena_core::network::ConnectionId;
-use milena_protocol::messages::{FetchRequest, FetchResponse, ProduceRequest, ProduceResponse};
+use milena_protocol::messages::{
+    FetchRequest, FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
+    ShareAcknowledgeRequest, ShareFetchRequest,
+};
 use milena_protocol::records::RecordBatches;
 use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_response_header};
 
@@ -22,6 +26,7 @@ use crate::sim::Sim;
 use acquired::AskedShareFetch;
 use fetched::{AskedFetch, FetchWitness};
 use grouped::{GroupWitness, PendingGroupRequest};
+use initialized::AskedInit;
 use produced::Carried;
 
 /// The maximum size of a batch.
@@ -42,6 +47,7 @@ enum Asked {
     Produce(Vec<Carried>),
     Fetch(AskedFetch),
     ShareFetch(AskedShareFetch),
+    Init(AskedInit),
     Coordinator(PendingGroupRequest),
 }
 
@@ -77,8 +83,26 @@ impl Witness {
                 .ok()
                 .map(|request| Asked::Fetch(self.fetches.note_request(self.broker(connection), &request))),
             Some(api @ ApiKey::ShareFetch) => {
+                let broker = self.broker(connection);
+                let _no_fault_waits = self.sim.requests.send((api, broker));
+                let request = ShareFetchRequest::decode(&mut decoder, version).ok();
+                request.map(|request| {
+                    Asked::ShareFetch(AskedShareFetch::new(&self.sim, self.client, broker, &request))
+                })
+            }
+            Some(api @ ApiKey::ShareAcknowledge) => {
                 let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
-                Some(Asked::ShareFetch(AskedShareFetch::new(&self.sim, self.broker(connection))))
+                if let Ok(request) = ShareAcknowledgeRequest::decode(&mut decoder, version) {
+                    acquired::note_acknowledge(&self.sim, self.client, &request);
+                }
+                None
+            }
+            Some(api @ ApiKey::InitProducerId) => {
+                let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
+                let request = InitProducerIdRequest::decode(&mut decoder, version).ok();
+                request
+                    .and_then(|request| AskedInit::new(&self.sim, head.client_id.as_deref(), &request))
+                    .map(Asked::Init)
             }
             Some(api) => {
                 let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
@@ -118,9 +142,10 @@ impl Witness {
             }
             Asked::ShareFetch(asked) => {
                 if let Some(response) = decode(ApiKey::ShareFetch, version, frame) {
-                    asked.note_response(&response, &mut history.share);
+                    asked.note_response(&response, self.sim.now(), &mut history.share);
                 }
             }
+            Asked::Init(asked) => asked.note_response(&mut history),
             Asked::Fetch(asked) => {
                 if let Some(response) = decode::<FetchResponse>(ApiKey::Fetch, version, frame) {
                     let broker = self.brokers.get(connection).copied().unwrap_or(-1);

@@ -65,8 +65,8 @@ fn wrong_end_of_a_transaction_is_found() {
 
 #[test]
 fn visible_aborted_record_is_found() {
-    finds("workload=transactions", Defect::IgnoredIsolation, "aborted but visible");
-    finds("workload=transactions", Defect::IgnoredIsolation, "markers differ");
+    finds("workload=transactions", Defect::IgnoredIsolation, "aborted record was read");
+    finds("workload=transactions", Defect::IgnoredIsolation, "uncommitted input");
 }
 
 #[test]

@@ -1,0 +1,68 @@
+//! [`Instance`]: one start of a program with transactions or in a share group. Times count from the start of the run.
+
+use std::time::Duration;
+
+use milena::Error;
+
+/// An error that a program got.
+#[derive(Debug, Clone)]
+pub struct ProgramError {
+    /// When the call returned it.
+    pub at: Duration,
+    /// The error.
+    pub error: Error,
+}
+
+/// An InitProducerId request without an epoch. It fences all earlier producers with its transactional.id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FirstInit {
+    /// When it was sent.
+    pub at: Duration,
+    /// Whether the client has received a response. Without one, the request can take effect at any later time.
+    pub has_response: bool,
+}
+
+/// One start of a program.
+#[derive(Debug, Clone, Default)]
+pub struct Instance {
+    /// The client.id of its clients.
+    pub name: String,
+    /// Its machine. The instances of a machine have the same transactional.id and group.instance.id.
+    pub machine: u32,
+    /// When it started.
+    pub started_at: Duration,
+    /// When its transactional producer was built.
+    pub initialized_at: Option<Duration>,
+    /// When it ended or crashed.
+    pub ended_at: Option<Duration>,
+    /// Whether it has done all its work, so that it needs no successor.
+    pub is_done: bool,
+    /// The requests with which its producer has started.
+    pub inits: Vec<FirstInit>,
+    /// Its errors, in order.
+    pub errors: Vec<ProgramError>,
+}
+
+/// Identifies a record of an input. A topic that is created again uses its offsets again, so the content is a part of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct InputId {
+    /// The partition.
+    pub partition: i32,
+    /// The offset.
+    pub offset: i64,
+    digest: u64,
+}
+
+impl InputId {
+    /// Returns the id of a record with this key and value.
+    #[must_use]
+    pub fn new(partition: i32, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+        let bytes = key.into_iter().chain(value).flat_map(|bytes| bytes.iter().take(64));
+        let digest = bytes.fold(0_u64, |hash, byte| hash.wrapping_mul(257).wrapping_add(u64::from(*byte)));
+        Self { partition, offset, digest }
+    }
+
+    pub(crate) fn of(record: &milena::ConsumerRecord) -> Self {
+        Self::new(record.partition, record.offset, record.key.as_deref(), record.value.as_deref())
+    }
+}

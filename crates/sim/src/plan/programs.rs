@@ -1,0 +1,64 @@
+//! [`ProgramPlan`]: the settings of a program with transactions or in a share group.
+
+use std::time::Duration;
+
+use super::clients::{self, CLIENT};
+use crate::swarm::Drawn;
+
+/// The settings that can be too low for the work of a program, with values that are enough. Errors name these settings.
+const LIMITS: [(&str, i64); 5] = [
+    ("transaction.timeout.ms", 60_000),
+    ("max.block.ms", 60_000),
+    ("delivery.timeout.ms", 120_000),
+    ("buffer.memory", 32 << 20),
+    ("max.request.size", 1 << 20),
+];
+
+/// The settings of a program. It has a producer, a consumer, or both.
+#[derive(Debug, Clone, Default)]
+pub struct ProgramPlan {
+    /// Its name, such as `writer-0`.
+    pub name: String,
+    /// The settings of its producer.
+    pub producer: Drawn,
+    /// The settings of its consumer.
+    pub consumer: Drawn,
+}
+
+impl ProgramPlan {
+    /// max.block.ms.
+    pub(crate) fn max_block(&self) -> Duration {
+        millis(&self.producer, "max.block.ms", 60_000)
+    }
+
+    /// Whether a setting may keep the program from all progress.
+    pub(crate) fn is_extreme(&self) -> bool {
+        clients::is_extreme(&self.producer) || clients::is_extreme(&self.consumer)
+    }
+
+    /// Returns the common settings of an extreme client to their defaults, as its operator would.
+    pub(crate) fn remove_extremes(&mut self) {
+        for drawn in
+            [&mut self.producer, &mut self.consumer].into_iter().filter(|drawn| clients::is_extreme(drawn))
+        {
+            CLIENT.iter().for_each(|setting| drawn.remove(setting.name()));
+            drawn.remove("delivery.timeout.ms");
+        }
+    }
+
+    pub(crate) fn is_limit(name: &str) -> bool {
+        LIMITS.iter().any(|(limit, _)| *limit == name)
+    }
+
+    /// Raises a limit of the producer, as its operator would.
+    pub(crate) fn raise_limit(&mut self, name: &str) {
+        for (limit, enough) in LIMITS.into_iter().filter(|(limit, _)| *limit == name) {
+            self.producer.set(limit, enough.max(self.producer.number(limit).unwrap_or(0)));
+        }
+    }
+}
+
+/// Returns a setting that is a time in milliseconds.
+pub(crate) fn millis(drawn: &Drawn, name: &str, default: i64) -> Duration {
+    Duration::from_millis(drawn.number(name).unwrap_or(default).unsigned_abs())
+}

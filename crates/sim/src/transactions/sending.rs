@@ -1,0 +1,124 @@
+//! [`Attempt`]: sends the records of a transaction, and notes what the client reports about them.
+
+use std::sync::Arc;
+
+use milena::consumer::GroupControl;
+use milena::producer::{TransactBatch, Transaction};
+use milena::{Delivery, Record, Result};
+
+use crate::history::{InputId, OutputRecord, SendOutcome, TransactionAttempt};
+use crate::plan::{OWN_BATCH_BYTES_MAX, ms};
+use crate::process;
+use crate::supervisor::Program;
+
+/// The two types that send records in a transaction.
+#[derive(Clone, Copy)]
+pub(super) enum Sink<'a> {
+    Transaction(&'a Transaction<'a>),
+    Batch(&'a TransactBatch<'a>),
+}
+
+/// A transaction in the history.
+#[derive(Clone, Copy)]
+pub(super) struct Attempt<'a> {
+    program: &'a Arc<Program>,
+    index: usize,
+}
+
+impl<'a> Attempt<'a> {
+    pub(super) fn begin(program: &'a Arc<Program>) -> Self {
+        let attempts = &mut program.sim.history().transactions.attempts;
+        attempts.push(TransactionAttempt { instance: program.instance, ..TransactionAttempt::default() });
+        program.note(format_args!("begins transaction {}", attempts.len() - 1));
+        Self { program, index: attempts.len() - 1 }
+    }
+
+    fn update(self, update: impl FnOnce(&mut TransactionAttempt)) {
+        update(&mut self.program.sim.history().transactions.attempts[self.index]);
+    }
+
+    pub(super) fn note_positions(self, consumer: &GroupControl) {
+        let positions = consumer.assignment().into_iter().filter_map(|assigned| {
+            Some(((assigned.topic.to_string(), assigned.partition), consumer.position(&assigned)?))
+        });
+        let positions = positions.collect();
+        self.update(|attempt| attempt.positions = positions);
+    }
+
+    pub(super) fn note_commit_call(self) {
+        self.program.note(format_args!("commits transaction {}", self.index));
+        self.update(|attempt| {
+            attempt.commit_called_at = attempt.commit_called_at.or(Some(self.program.sim.now()))
+        });
+    }
+
+    pub(super) fn note_result(self, is_committed: bool) {
+        let result =
+            if is_committed { "transactions: one was committed" } else { "transactions: one was aborted" };
+        self.program.note(format_args!("{result}: {}", self.index));
+        self.program.sim.visit(result);
+        let mut before = None;
+        self.update(|attempt| before = attempt.is_committed.replace(is_committed));
+        if before == Some(!is_committed) {
+            self.program.report(format_args!("two results: transaction {}", self.index));
+        }
+    }
+
+    /// Sends a record. After a dropped `send`, it sends another one in its place.
+    pub(super) async fn send(self, sink: Sink<'_>, topic: &str, input: Option<InputId>) -> Result<()> {
+        let program = self.program;
+        loop {
+            let index = {
+                let records = &mut program.sim.history().transactions.records;
+                records.push(OutputRecord { attempt: self.index, input, outcome: SendOutcome::Dropped });
+                records.len() - 1
+            };
+            let (key, value) = self.content(index);
+            let mut record = Record::to(topic).maybe_key(key.as_ref()).value(&value);
+            if program.does("records-fail", 60) {
+                record.partition = Some(99);
+            }
+            let send = async {
+                match sink {
+                    Sink::Transaction(transaction) => transaction.send_with_delivery(record).await.map(Some),
+                    Sink::Batch(batch) => batch.send(record).await.map(|()| None),
+                }
+            };
+            // A missing partition is waited for until max.block.ms.
+            let Some(result) = program.call("send", program.plan.max_block(), send).await else { continue };
+            program.note(format_args!("sends record {index} for {input:?}: {:?}", result.as_ref().err()));
+            let outcome = if result.is_ok() { SendOutcome::Queued } else { SendOutcome::Failed };
+            program.sim.history().transactions.records[index].outcome = outcome;
+            if let Some(delivery) = result?.filter(|_| program.has("deliveries-in-second-task")) {
+                process::spawn(note_delivery(Arc::clone(program), index, delivery));
+            }
+            if program.does("slow-sends", 4) {
+                program.pause(ms(20)).await;
+            }
+            return Ok(());
+        }
+    }
+
+    /// Returns the key and the value of a record. A few are too large for their topic, or lack the key that compaction needs.
+    fn content(self, index: usize) -> (Option<String>, String) {
+        let program = self.program;
+        let size =
+            if program.does("records-fail", 60) { OWN_BATCH_BYTES_MAX } else { program.chance().index(40) };
+        let needs_key = program.sim.plan.transactions.as_ref().is_some_and(|plan| plan.is_compacted());
+        let has_key =
+            if needs_key { !program.does("records-fail", 60) } else { program.chance().percent(60) };
+        (has_key.then(|| format!("key-{}", index % 23)), format!("{index} {}", "x".repeat(size)))
+    }
+}
+
+async fn note_delivery(program: Arc<Program>, index: usize, delivery: Delivery) {
+    let outcome = match delivery.await {
+        Ok(placed) => placed
+            .offset
+            .map_or(SendOutcome::Queued, |offset| SendOutcome::Delivered(placed.partition, offset)),
+        Err(_) => SendOutcome::Failed,
+    };
+    if let Some(record) = program.sim.history().transactions.records.get_mut(index) {
+        record.outcome = outcome;
+    }
+}
