@@ -30,7 +30,6 @@ const WORK_TIMEOUT: Duration = secs(120);
 struct Unconfirmed {
     partition: TopicPartition,
     record: InputId,
-    is_rejected: bool,
     /// Whether a running commit covers it.
     is_committing: bool,
 }
@@ -136,12 +135,7 @@ impl Worker {
             record.accept();
         }
         let partition = TopicPartition::new(Arc::clone(&record.topic), record.partition);
-        self.unconfirmed.lock().push(Unconfirmed {
-            partition,
-            record: id,
-            is_rejected,
-            is_committing: false,
-        });
+        self.unconfirmed.lock().push(Unconfirmed { partition, record: id, is_committing: false });
     }
 
     async fn commit(&self, queue: &mut ShareConsumer) {
@@ -169,7 +163,6 @@ impl Worker {
                 let mut history = sim.history();
                 let queued = history.share.records.entry(sent.record).or_default();
                 queued.confirmed_at.get_or_insert(sim.now());
-                queued.is_rejected |= sent.is_rejected;
             }
             !sent.is_committing
         });

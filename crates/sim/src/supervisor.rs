@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use milena::{Error, Result};
+use milena::{Error, ErrorKind, Result};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -169,7 +169,9 @@ impl Program {
 
     /// Logs an error and pauses. Returns it if the program must end.
     pub(crate) async fn tolerate(&self, error: Error) -> Result<()> {
-        if error.is_fatal() {
+        let can_continue =
+            error.is_retriable() || error.is_abortable() || error.kind() == ErrorKind::CommitFailed;
+        if error.is_fatal() || !can_continue {
             return Err(error);
         }
         self.log(&error);

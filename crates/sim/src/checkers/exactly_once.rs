@@ -146,8 +146,10 @@ pub(crate) fn unfinished(history: &History) -> Vec<String> {
     let output = written(history, &[LEDGER, OUTPUT]);
     let open = output.iter().find(|written| written.fate == Fate::Open);
     unfinished.extend(open.map(|written| format!("hanging transaction: {written:?}")));
+    let last_reader = transactions.passes.iter().map(|pass| pass.instance).max();
+    let of_last_reader = transactions.passes.iter().filter(|pass| Some(pass.instance) == last_reader);
     let last_passes: BTreeMap<_, _> =
-        transactions.passes.iter().map(|pass| ((pass.topic, pass.partition), pass)).collect();
+        of_last_reader.map(|pass| ((pass.topic, pass.partition), pass)).collect();
     let unread = output.iter().filter(|written| written.fate == Fate::Committed).find(|written| {
         let pass = last_passes.get(&(written.topic, written.id.partition));
         pass.is_some_and(|pass| written.id.offset >= pass.reached.0) && written.is_kept(history)

@@ -39,6 +39,8 @@ pub(super) fn check(history: &History) -> Vec<String> {
 fn is_explained(history: &History, instance: &Instance, ProgramError { at, error }: &ProgramError) -> bool {
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => false,
+        _ if history.injected_errors.iter().any(|(machine, ..)| *machine == instance.machine) => true,
+        (ErrorKind::Unsupported, _) if history.transactions.rules.has_old_brokers => true,
         (_, Some(code)) if error.is_fatal() && FENCED.contains(&code) => {
             may_be_fenced(history, instance, *at)
         }
@@ -64,5 +66,10 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
     let has_late_copy =
         own.inits.iter().any(|init| !init.has_response && init.at + FIRST_INIT_PAUSE <= last_init);
     // Below version 2, the coordinator fences a producer whose transaction has timed out.
-    has_rival || has_late_copy || !rules.has_v2 || rules.may_expire_ids || history.has_lost_any()
+    has_rival
+        || has_late_copy
+        || !rules.has_v2
+        || rules.has_old_brokers
+        || rules.may_expire_ids
+        || history.has_lost_any()
 }

@@ -25,8 +25,6 @@ pub struct QueuedRecord {
     pub rejected_on: BTreeSet<u32>,
     /// When a commit first confirmed that it is accepted or rejected.
     pub confirmed_at: Option<Duration>,
-    /// Whether a commit has confirmed that it is rejected.
-    pub is_rejected: bool,
 }
 
 /// A ShareFetch. It may count as a delivery although no client receives its response.
@@ -36,7 +34,7 @@ pub struct SentShareFetch {
     pub partitions: Vec<(Uuid, i32)>,
     /// When it was sent.
     pub at: Duration,
-    /// Whether its client has received the response.
+    /// Whether its client has received a response without an error.
     pub has_response: bool,
 }
 
@@ -51,8 +49,6 @@ pub struct ShareRules {
     pub starts_at_beginning: bool,
     /// Whether share.isolation.level is read_committed.
     pub is_read_committed: bool,
-    /// Whether the group has a dead-letter queue.
-    pub has_dead_letters: bool,
 }
 
 /// The recorded events of the share group.

@@ -64,6 +64,8 @@ pub struct CommittedRead {
 /// What a consumer with read_committed has read of a partition between two seeks.
 #[derive(Debug, Clone, Default)]
 pub struct ReadPass {
+    /// The index of its program in [`History::instances`](crate::history::History::instances).
+    pub instance: usize,
     /// The topic.
     pub topic: &'static str,
     /// The partition.
@@ -85,6 +87,8 @@ pub struct TransactionRules {
     pub starts_at_beginning: bool,
     /// Whether transaction.version is 2.
     pub has_v2: bool,
+    /// Whether brokers offer only older versions of some APIs until the faults are healed.
+    pub has_old_brokers: bool,
     /// Whether the coordinator may forget an idle transactional.id.
     pub may_expire_ids: bool,
 }

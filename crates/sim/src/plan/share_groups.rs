@@ -22,7 +22,8 @@ const TRUE_OR_FALSE: &[&str] = &["true", "false"];
 pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::one_of("share.version", &["1"]).percent(10),
     Setting::range("group.share.max.size", 1, 4).percent(5),
-    Setting::range("group.share.max.share.sessions", 1, 4).percent(5),
+    // With fewer sessions than workers, one worker waits for ever (share_17). Zombies reach this limit.
+    Setting::range("group.share.max.share.sessions", 3, 6).percent(5),
     Setting::range("group.share.assignment.interval.ms", 0, 5_000).percent(50),
     Setting::range("group.share.delivery.count.limit", 2, 10).percent(50),
     Setting::range("group.share.heartbeat.interval.ms", 200, 2_000).percent(50),
@@ -33,7 +34,8 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::range("share.coordinator.state.topic.num.partitions", 1, 3),
     Setting::range("share.coordinator.state.topic.replication.factor", 1, 5).percent(10),
     Setting::range("share.coordinator.state.topic.min.isr", 1, 3).percent(10),
-    Setting::range("share.coordinator.state.topic.segment.bytes", 2_000, 1 << 20),
+    // As in Kafka, the topic cannot be created with less.
+    Setting::range("share.coordinator.state.topic.segment.bytes", 1 << 20, 1 << 30).percent(5),
     Setting::range("share.coordinator.snapshot.update.records.per.snapshot", 0, 500).percent(60),
     Setting::range("share.coordinator.state.topic.prune.interval.ms", 300, 10_000).percent(60),
     Setting::one_of("errors.deadletterqueue.auto.create.topics.enable", TRUE_OR_FALSE),
@@ -143,8 +145,6 @@ impl SharePlan {
             lock_timeout: self.time("share.record.lock.duration.ms"),
             starts_at_beginning: self.group.get("share.auto.offset.reset") == Some("earliest"),
             is_read_committed: self.group.get("share.isolation.level").is_some(),
-            has_dead_letters: self.group.get("errors.deadletterqueue.topic.name").is_some()
-                && self.broker.get("share.version").is_none(),
         }
     }
 

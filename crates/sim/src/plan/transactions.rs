@@ -35,7 +35,8 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::range("transaction.state.log.num.partitions", 1, 3),
     Setting::range("transaction.state.log.replication.factor", 1, 5).percent(10),
     Setting::range("transaction.state.log.min.isr", 1, 3).percent(10),
-    Setting::range("transaction.state.log.segment.bytes", 2_000, 1 << 20),
+    // As in Kafka, the topic cannot be created with less.
+    Setting::range("transaction.state.log.segment.bytes", 1 << 20, 1 << 30).percent(5),
 ];
 
 /// The settings that only a transactional producer has.
@@ -163,12 +164,13 @@ impl TransactionPlan {
         self.output.get("cleanup.policy").is_some()
     }
 
-    pub(crate) fn rules(&self) -> TransactionRules {
+    pub(crate) fn rules(&self, swarm: &Swarm) -> TransactionRules {
         let reset = self.processors.first().and_then(|processor| processor.consumer.get("auto.offset.reset"));
         TransactionRules {
             has_processors: reset.is_some(),
             starts_at_beginning: reset == Some("earliest"),
             has_v2: self.broker.get("transaction.version").is_none(),
+            has_old_brokers: swarm.choices().contains_key("versions"),
             may_expire_ids: self.broker.get("transactional.id.expiration.ms").is_some(),
         }
     }

@@ -34,7 +34,6 @@ pub(crate) async fn create_topics(sim: &Sim, until: Instant) -> bool {
 /// Starts the programs. Their faults end at `until`.
 pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     let Some(plan) = &sim.plan.transactions else { return };
-    sim.history().transactions.rules = plan.rules();
     sim.visit(&format!("transactions: version {}", plan.broker.get("transaction.version").unwrap_or("2")));
     let mut machines = sim.plan.member_ids();
     for (program, machine) in plan.processors.iter().zip(&mut machines) {
@@ -52,6 +51,7 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
 /// Waits until the programs have done all their work, or should have done it.
 pub(crate) async fn wait_for_end(sim: &Sim) {
     let Some(plan) = &sim.plan.transactions else { return };
+    sim.history().transactions.rules = plan.rules(&sim.plan.swarm);
     let until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
     while Instant::now() < until && !exactly_once::unfinished(&sim.history()).is_empty() {
         sleep(secs(1)).await;

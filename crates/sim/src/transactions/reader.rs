@@ -50,7 +50,14 @@ pub(super) async fn read(program: Arc<Program>) -> Result<()> {
 /// Returns the index of the new pass.
 fn begin_pass(program: &Program, (topic, partition): (&'static str, i32), from: i64) -> usize {
     let passes = &mut program.sim.history().transactions.passes;
-    passes.push(ReadPass { topic, partition, from, reached: (from, program.sim.now()), reads: Vec::new() });
+    passes.push(ReadPass {
+        instance: program.instance,
+        topic,
+        partition,
+        from,
+        reached: (from, program.sim.now()),
+        reads: Vec::new(),
+    });
     passes.len() - 1
 }
 

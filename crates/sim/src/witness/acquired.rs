@@ -51,7 +51,9 @@ impl AskedShareFetch {
         history: &mut ShareHistory,
     ) {
         if let Some(fetch) = history.fetches.get_mut(self.index) {
-            fetch.has_response = true;
+            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+            fetch.has_response =
+                response.error_code.is_ok() && partitions.all(|data| data.error_code.is_ok());
         }
         for topic in &response.responses {
             for data in &topic.partitions {
