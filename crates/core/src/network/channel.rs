@@ -89,6 +89,8 @@ pub(super) enum Purpose {
 #[derive(Debug, Default)]
 pub(super) struct InFlightRequests {
     queue: VecDeque<InFlightRequest>,
+    /// Whether the connection has carried a request without a response. That one may still be on its way, although it is complete.
+    has_unconfirmed_writes: bool,
 }
 
 impl InFlightRequests {
@@ -97,6 +99,7 @@ impl InFlightRequests {
     }
 
     pub(super) fn push(&mut self, request: InFlightRequest) {
+        self.has_unconfirmed_writes |= !request.expects_response;
         self.queue.push_back(request);
     }
 
@@ -138,12 +141,46 @@ impl InFlightRequests {
         self.queue.iter_mut().for_each(|request| request.is_repeated = true);
     }
 
-    /// Whether all requests may be sent again on another connection.
+    /// Whether all requests may be sent again on another connection. Never with acks=0: later records would overtake those that are
+    /// still on their way (unhealthy_62).
     pub(super) fn are_repeatable(&self) -> bool {
-        self.queue.iter().all(|request| request.repeatable.is_some())
+        !self.has_unconfirmed_writes && self.queue.iter().all(|request| request.repeatable.is_some())
     }
 
     fn take_first(&mut self, is_it: impl Fn(&InFlightRequest) -> bool) -> Option<InFlightRequest> {
         self.queue.remove(self.queue.iter().position(is_it)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use milena_protocol::messages::MetadataRequest;
+
+    use super::*;
+
+    fn request(api: ApiKey, expects_response: bool) -> InFlightRequest {
+        InFlightRequest {
+            purpose: Purpose::Handshake,
+            correlation_id: 1,
+            api,
+            version: 9,
+            sent_at: Instant::ORIGIN,
+            bytes: 100,
+            timeout: Duration::from_secs(30),
+            may_wait: Duration::ZERO,
+            expects_response,
+            repeatable: expects_response.then(|| Box::new(MetadataRequest::default()) as Repeatable),
+            is_repeated: false,
+        }
+    }
+
+    #[test]
+    fn unhealthy_62_slow_metadata_does_not_replace_a_connection_with_acks_0() {
+        let mut in_flight = InFlightRequests::default();
+        in_flight.push(request(ApiKey::Metadata, true));
+        assert!(in_flight.are_repeatable());
+        in_flight.push(request(ApiKey::Produce, false));
+        assert!(in_flight.take_written().is_some());
+        assert!(!in_flight.are_repeatable());
     }
 }
