@@ -196,7 +196,7 @@ impl ProxyConnection {
                     }
                 }
                 Fault::UnknownResult => {
-                    _ = replace(errors::unknown_result(api, &mut self.proxy.chance.lock()))
+                    _ = replace(errors::unknown_result(api, &mut self.proxy.chance.lock()));
                 }
                 Fault::LateRequest => {
                     let delay = self.proxy.delay();
