@@ -1,6 +1,7 @@
 //! [`History`]: the recorded events of a run. The checkers use nothing else.
 
 mod archive;
+mod consumers;
 mod groups;
 mod producers;
 mod programs;
@@ -17,7 +18,11 @@ use milena_protocol::Uuid;
 pub use archive::{
     Archive, ArchivedLog, Compactable, Loss, Removal, ThinCommit, batch_at, is_same, records_of,
 };
-pub use groups::{CommitResponse, GroupHistory, SentCommit, Tenure};
+pub use consumers::{
+    CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned,
+    Partition, Point, Release, Step, fingerprint,
+};
+pub use groups::GroupHistory;
 pub use producers::{
     Content, Failure, HeldMemory, Outcome, Overrun, ProducerHistory, ProducerPromises, ProducerWorld, Queued,
     Sent,
@@ -68,8 +73,6 @@ pub struct Read {
     pub at: Duration,
     /// The consumer.
     pub consumer: u32,
-    /// The number of its assignment.
-    pub assignment: u32,
     /// The topic id.
     pub topic_id: Uuid,
     /// The partition.
@@ -78,50 +81,13 @@ pub struct Read {
     pub offset: i64,
     /// The record.
     pub record: RecordId,
-}
-
-/// A record that a broker has sent to a consumer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Served {
-    /// The topic id.
-    pub topic_id: Uuid,
-    /// The partition.
-    pub partition: i32,
-    /// The offset.
-    pub offset: i64,
-    /// The record.
-    pub record: RecordId,
-}
-
-/// An assignment of a consumer, which is valid until the next one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Assignment {
-    /// The time since the start of the run.
-    pub at: Duration,
-    /// The consumer.
-    pub consumer: u32,
-    /// The number of the assignment. A consumer starts with 0.
-    pub number: u32,
-    /// The start offset of each partition.
-    pub offsets: BTreeMap<i32, i64>,
-}
-
-/// An error that ended a consumer's reading of a partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Abandoned {
-    /// The consumer.
-    pub consumer: u32,
-    /// The partition.
-    pub partition: i32,
-    /// The error.
-    pub error: String,
-    /// Whether the position is not in the log, and auto.offset.reset is not set.
-    pub is_lost_position: bool,
 }
 
 /// An offset that a broker has rejected, although a broker had reported a higher high watermark before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Refused {
+    /// The time since the start of the run.
+    pub at: Duration,
     /// The broker.
     pub broker: i32,
     /// The topic id.
@@ -223,9 +189,11 @@ pub struct History {
     pub sent: BTreeMap<RecordId, Sent>,
     /// All records that consumers have received, in the order of reading.
     pub read: Vec<Read>,
-    /// The assignments of all consumers.
-    pub consumer_assignments: Vec<Assignment>,
-    /// The events of the consumer group.
+    /// The steps of the consumers and of the group's members.
+    pub consumers: ConsumerHistory,
+    /// The consumers that must get new records at once, with their start times.
+    pub prompt_consumers: BTreeMap<u32, Duration>,
+    /// The events of the group's coordinator.
     pub group: GroupHistory,
     /// The starts of the programs with transactions and in the share group.
     pub instances: Vec<Instance>,
@@ -233,10 +201,6 @@ pub struct History {
     pub share: ShareHistory,
     /// The transactions and their output.
     pub transactions: TransactionHistory,
-    /// The errors of all consumers.
-    pub abandoned: Vec<Abandoned>,
-    /// The records that brokers have sent to consumers.
-    pub served: BTreeSet<Served>,
     /// The high watermarks of leaders, sorted by time.
     pub watermarks: Vec<Watermark>,
     /// The high watermarks that each consumer has received, sorted by time.

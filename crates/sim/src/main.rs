@@ -222,9 +222,7 @@ fn summarise(report: &Report) -> Result<()> {
         "seed {}: {} records sent, {} read, {:?} of virtual time, history {:016x}",
         report.seed,
         history.sent.len(),
-        history.read.len()
-            + history.share.records.len()
-            + history.group.tenures.iter().map(|tenure| tenure.handled.len()).sum::<usize>(),
+        history.read.len() + history.share.records.len(),
         report.lasted,
         report.hash
     )?;

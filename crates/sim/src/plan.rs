@@ -3,9 +3,9 @@
 pub(crate) mod clients;
 pub(crate) mod cluster;
 pub(crate) mod consumer_settings;
+mod consumers;
 pub(crate) mod coordinator;
 mod faults;
-mod groups;
 mod links;
 pub(crate) mod producers;
 mod programs;
@@ -15,8 +15,6 @@ mod transactions;
 use std::ops::Range;
 use std::time::Duration;
 
-use milena_core::config::ClientConfig;
-use milena_core::consumer::{ConsumerConfig, OffsetReset};
 use milena_storage::FsyncPolicy;
 
 use crate::chance::Chance;
@@ -25,9 +23,12 @@ use crate::network::CLIENT_PORT;
 use crate::swarm::Swarm;
 
 pub use cluster::ClusterPlan;
+pub(crate) use consumers::SUBSCRIPTIONS;
+pub use consumers::{
+    CommitStyle, ConsumerPlan, ConsumersPlan, Habit, ReadStyle, SIDE_TOPIC, Selection, SideTopic,
+};
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
-pub use groups::{CommitStyle, GroupPlan, MemberMachinePlan};
 pub use producers::{Habits, Placement, ProducerPlan, RecordKinds, SendStyle};
 pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;
@@ -99,10 +100,8 @@ pub struct Plan {
     pub disk: Duration,
     /// The producers.
     pub producers: Vec<ProducerPlan>,
-    /// The consumers. Each one reads all partitions.
-    pub consumers: Vec<ConsumerPlan>,
-    /// The consumer group, if the run has one.
-    pub group: Option<GroupPlan>,
+    /// The programs that read the topic, alone or in a consumer group.
+    pub consumers: ConsumersPlan,
     /// The programs with transactions, if the run has some.
     pub transactions: Option<TransactionPlan>,
     /// The share group, if the run has one.
@@ -113,17 +112,6 @@ pub struct Plan {
     pub faults_for: Duration,
     /// How long producers continue after that.
     pub calm_for: Duration,
-}
-
-/// The parameters of a consumer.
-#[derive(Debug, Clone)]
-pub struct ConsumerPlan {
-    /// The consumer's configuration.
-    pub config: ConsumerConfig,
-    /// The maximum time that the application needs for the records of a partition.
-    pub pause: Duration,
-    /// The maximum time between two assignments during the faults.
-    pub reassigns_within: Duration,
 }
 
 impl Plan {
@@ -137,7 +125,7 @@ impl Plan {
         let mut plan = Self::with_consumers(swarm, workload, chance);
         match workload {
             Consumers => {}
-            Group => plan.add_group(chance),
+            Group => plan.add_group(),
             Transactions => plan.add_transactions(chance),
             ShareGroup => plan.add_share_group(chance),
         }
@@ -150,6 +138,10 @@ impl Plan {
             .any(|kind| matches!(kind, FaultKind::TopicRecreated | FaultKind::AddedPartitions))
         {
             plan.partitions_max += GROWS_BY;
+        }
+        if matches!(workload, Consumers | Group) {
+            let may_grow = plan.partitions_max > plan.partitions;
+            plan.consumers = ConsumersPlan::draw(&plan.swarm, workload == Group, plan.has_faults, may_grow);
         }
         plan
     }
@@ -182,8 +174,7 @@ impl Plan {
             latency: chance.pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
             disk: ms(chance.pick(&[0, 0, 1, 10])),
             producers: ProducerPlan::draw_all(&swarm, workload == Workload::Consumers),
-            consumers: vec![ConsumerPlan::random(brokers, chance)],
-            group: None,
+            consumers: ConsumersPlan::default(),
             transactions: None,
             share: None,
             defect: None,
@@ -227,26 +218,22 @@ impl Plan {
     pub fn consumer_ids(&self) -> Range<u32> {
         let count = |clients: usize| u32::try_from(clients).unwrap_or(0);
         let first = count(self.producers.len());
-        first..first + count(self.consumers.len())
+        first..first + count(self.consumers.machines.len())
     }
 
-    /// The ids of the group's machines. They follow the ids of the consumers.
+    /// The ids of the machines with transactions, and of the share group. They follow the ids of the consumers.
     #[must_use]
     pub fn member_ids(&self) -> Range<u32> {
-        let (first, count) =
-            (self.consumer_ids().end, self.group.as_ref().map_or(0, |group| group.machines.len()));
-        let count = count
-            + self.transactions.as_ref().map_or(0, TransactionPlan::machines)
+        let first = self.consumer_ids().end;
+        let count = self.transactions.as_ref().map_or(0, TransactionPlan::machines)
             + self.share.as_ref().map_or(0, |share| share.workers.len());
         first..first + u32::try_from(count).unwrap_or(0)
     }
 
-    /// Replaces the consumers with a group. The rest of the run becomes small, so that most of its work is that of the group.
-    pub fn add_group(&mut self, chance: &mut Chance) {
-        self.partitions = chance.pick(&[2, 3, 5]);
+    /// Makes room for the rebalances of a group.
+    fn add_group(&mut self) {
+        self.partitions = self.swarm.pick("group-partitions", &[2, 3, 5]);
         self.partitions_max = self.partitions;
-        self.consumers.clear();
-        self.group = Some(GroupPlan::random(3, chance));
         self.faults_for += secs(10);
     }
 
@@ -266,7 +253,6 @@ impl Plan {
 
     /// Makes the run short, with quick failovers and little input. So it has many faults for its cost.
     fn shorten_times(&mut self, chance: &mut Chance) {
-        self.consumers.clear();
         self.producers.truncate(1);
         self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
@@ -275,48 +261,8 @@ impl Plan {
     }
 }
 
-impl ConsumerPlan {
-    pub(crate) fn random(brokers: i32, chance: &mut Chance) -> Self {
-        // Most consumers read only from leaders.
-        let rack = if chance.one_in(4) { rack_of(chance.pick(&[1, 2, 3])) } else { String::new() };
-        let config = ConsumerConfig {
-            rack,
-            client: client("consumer".to_owned(), brokers, chance),
-            fetch_max_wait: ms(chance.pick(&[100, 500])),
-            fetch_max_bytes: chance.pick(&[8_000, 50 << 20]),
-            max_partition_fetch_bytes: chance.pick(&[2_048, 1 << 20]),
-            offset_reset: Some(chance.pick(&[
-                OffsetReset::Earliest,
-                OffsetReset::Earliest,
-                OffsetReset::None,
-            ])),
-            ..ConsumerConfig::default()
-        };
-        Self {
-            config,
-            pause: ms(chance.pick(&[0, 0, 20])),
-            reassigns_within: secs(chance.pick(&[5, 1_000, 1_000])),
-        }
-    }
-}
-
 /// The rack of a broker. Each broker has its own one.
 #[must_use]
 pub fn rack_of(broker: i32) -> String {
     format!("rack-{broker}")
-}
-
-/// The common settings of all clients.
-fn client(client_id: String, brokers: i32, chance: &mut Chance) -> ClientConfig {
-    ClientConfig {
-        bootstrap: (1..=brokers)
-            .chain([1 + SPARE_IDS])
-            .map(|id| (format!("broker-{id}"), CLIENT_PORT))
-            .collect(),
-        client_id,
-        request_timeout: ms(chance.pick(&[1_000, 3_000, 10_000])),
-        connection_setup_timeout: ms(chance.pick(&[500, 2_000, 10_000])),
-        metadata_max_age: secs(chance.pick(&[5, 300])),
-        ..ClientConfig::default()
-    }
 }

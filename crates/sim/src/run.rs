@@ -14,9 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::chance::Chance;
-use crate::client::start_consumer;
 use crate::defect::Defect;
-use crate::groups::member_machine;
 use crate::history::{FinalLog, Held, History, Logged, RecordId, StoredLog};
 use crate::monitor::watch_brokers;
 use crate::network::Network;
@@ -26,7 +24,7 @@ use crate::producers::machine as producer_machine;
 use crate::sim::{Host, Phase, Sim, Surroundings};
 use crate::swarm::{Forced, Swarm};
 use crate::trace::{Trace, TraceMode};
-use crate::{checkers, note, schedule, share_worker, transactions};
+use crate::{checkers, consumers, note, schedule, share_worker, transactions};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
@@ -151,13 +149,6 @@ impl Run {
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
-        sim.history().group.is_mixed = sim.plan.group.as_ref().is_some_and(|group| {
-            group.machines.windows(2).any(|pair| pair[0].config.protocol != pair[1].config.protocol)
-        });
-        for (id, plan) in sim.plan.member_ids().zip(sim.plan.group.iter().flat_map(|group| &group.machines)) {
-            let (machine, plan, chance) = (Arc::clone(&sim), plan.clone(), self.chance.fork());
-            self.others.spawn(member_machine::run(machine, id, plan, chance, until));
-        }
         transactions::start(&sim, &mut self.others, until);
         share_worker::start(&sim, &mut self.others, until);
         schedule::inject(&sim, until).await;
@@ -181,23 +172,19 @@ impl Run {
             self.wait_for_calm().await;
         }
         collect(&sim);
+        consumers::collect(&sim);
     }
 
     fn start_clients(&mut self) {
-        let mut id = 0;
-        for plan in &self.sim.plan.producers {
+        for (id, plan) in (0..).zip(&self.sim.plan.producers) {
             self.producers.spawn(producer_machine::run(Arc::clone(&self.sim), id, plan.clone()));
-            id += 1;
         }
-        for plan in &self.sim.plan.consumers {
-            start_consumer(&mut self.others, &self.sim, id, plan.clone(), self.chance.fork());
-            id += 1;
-        }
+        consumers::start(&self.sim, &mut self.others);
     }
 
     async fn wait_for_calm(&self) {
-        let until = Instant::now() + CALM_WITHIN;
-        while Instant::now() < until {
+        let until = Instant::now() + CALM_WITHIN + self.sim.plan.consumers.recovery_time;
+        while Instant::now() < until || consumers::is_catching_up(&self.sim) {
             if is_calm(&self.sim) {
                 self.sim.history().calm_at = Some(self.sim.now());
                 note!(self.sim.trace, "all is calm");
@@ -239,10 +226,6 @@ async fn tell_of_changes(sim: Arc<Sim>) {
 fn is_calm(sim: &Sim) -> bool {
     let state = sim.registry.cluster_state();
     let Some(topic) = state.topics.get(TOPIC) else { return false };
-    let mut read: BTreeMap<(u32, i32), i64> = BTreeMap::new();
-    for read_one in sim.history().read.iter().filter(|read| read.topic_id == topic.id) {
-        read.insert((read_one.consumer, read_one.partition), read_one.offset + 1);
-    }
     (0..).zip(&topic.partitions).all(|(number, partition)| {
         let views = partition.replicas.iter().map(|id| {
             let replicas = sim.host(*id).map(|host| host.replicas()).unwrap_or_default();
@@ -251,18 +234,13 @@ fn is_calm(sim: &Sim) -> bool {
         let views: Option<Vec<_>> = views.collect();
         let Some(views) = views else { return false };
         let Some(end) = views.first().map(|view| view.log_end_offset) else { return false };
-        let all_read = sim
-            .plan
-            .consumer_ids()
-            .all(|consumer| read.get(&(consumer, number)).copied().unwrap_or(0) == end);
         partition.leader >= 0
             && !partition.is_reassigning()
             && partition.isr.len() == partition.replicas.len()
             && views.iter().all(|view| (view.log_end_offset, view.high_watermark) == (end, end))
             && views.iter().all(|view| view.leader_epoch == partition.leader_epoch)
-            && all_read
-            && checkers::group::unsettled(&sim.history().group, number, end).is_none()
     }) && !has_strays(sim, topic)
+        && consumers::unsettled(sim).is_none()
 }
 
 /// Whether a broker has a log that it should not have.

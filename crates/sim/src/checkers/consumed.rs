@@ -1,41 +1,31 @@
-//! Checks that a consumer gets each record of its partitions once and in order, starting at the assigned offset.
-//!
-//! It reads a topic that was created again from its start. A position may only be lost with its topic.
+//! Checks the brokers' responses to fetches: they have the records of the log, they leave out none, and a leader knows each offset that was visible before.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use milena_protocol::Uuid;
+use milena_protocol::ErrorCode;
 
-use crate::history::{Assignment, History, Read, Refused, Served};
+use crate::history::{History, RecordId, Refused, Step, records_of};
+use crate::plan::TOPIC;
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = Vec::new();
-    let begins = |Assignment { consumer, number, offsets, .. }: &Assignment| {
-        offsets
-            .iter()
-            .map(|(partition, offset)| ((*consumer, *number, *partition), *offset))
-            .collect::<Vec<_>>()
-    };
-    let begins: BTreeMap<_, _> = history.consumer_assignments.iter().flat_map(begins).collect();
-    let mut progress: BTreeMap<(u32, u32, i32), Progress> = BTreeMap::new();
-    for read in &history.read {
-        let Read { consumer, assignment, topic_id, partition, offset, record, .. } = *read;
-        if !history.served.contains(&Served { topic_id, partition, offset, record }) {
-            violations.push(format!("invented: no broker has sent what was read: {read:?}"));
-        }
-        let key = (consumer, assignment, partition);
-        let begin = begins.get(&key).copied().unwrap_or(0);
-        let progress = progress.entry(key).or_default();
-        violations.extend(progress.read(topic_id, offset, begin).map(|what| format!("{what}: {read:?}")));
-    }
-    for abandoned in &history.abandoned {
-        if !abandoned.is_lost_position || history.deleted.is_empty() {
-            violations.push(format!("given up: {abandoned:?}"));
+    let mut violations = check_records(history);
+    for event in &history.consumers.events {
+        let Step::Passed { topic_id, offsets, is_hole: true } = &event.step else { continue };
+        let mut ids =
+            history.archive.topic_ids(event.partition.0).filter(|id| topic_id.is_zero() || id == topic_id);
+        if !ids.any(|id| {
+            offsets.clone().all(|offset| history.may_be_removed(id, event.partition.1, offset, event.at))
+        }) {
+            violations.push(format!("skipped by a broker: {event:?}"));
         }
     }
-    for refused in &history.refused {
-        let Refused { broker, topic_id, partition, leader_epoch, .. } = *refused;
-        if history.is_leader(broker, topic_id, partition, leader_epoch) {
+    let is_injected =
+        history.injected_errors.iter().any(|(.., code)| *code == ErrorCode::OFFSET_OUT_OF_RANGE);
+    for refused in history.refused.iter().filter(|_| !is_injected) {
+        let Refused { at, broker, topic_id, partition, leader_epoch, offset } = *refused;
+        let may_be_gone = history.may_be_removed(topic_id, partition, offset, at)
+            || history.lost_from(topic_id, partition).is_some_and(|lost| lost <= offset);
+        if history.is_leader(broker, topic_id, partition, leader_epoch) && !may_be_gone {
             violations.push(format!(
                 "refused: a leader does not know an offset that was visible before: {refused:?}"
             ));
@@ -44,33 +34,21 @@ pub(super) fn check(history: &History) -> Vec<String> {
     violations
 }
 
-/// The progress of a partition within one assignment.
-#[derive(Default)]
-struct Progress {
-    /// The ids of the topics with this name that were read, and the next offset in the last one.
-    topics: Vec<Uuid>,
-    next: i64,
-}
-
-impl Progress {
-    /// Adds a record. Returns the error in its position, if there is one.
-    fn read(&mut self, topic_id: Uuid, offset: i64, begin: i64) -> Option<String> {
-        let next = std::mem::replace(&mut self.next, offset + 1);
-        if self.topics.last() == Some(&topic_id) {
-            return match offset.cmp(&next) {
-                std::cmp::Ordering::Less => Some(format!("delivered again, {next} is next")),
-                std::cmp::Ordering::Equal => None,
-                std::cmp::Ordering::Greater => Some(format!("skipped, {next} is next")),
-            };
-        }
-        let is_back = self.topics.contains(&topic_id);
-        let is_first = self.topics.is_empty();
-        self.topics.push(topic_id);
-        match offset {
-            _ if is_back => Some("went back to a deleted topic".to_owned()),
-            0 => None,
-            offset if is_first && offset == begin => None,
-            _ => Some(format!("skipped the start, {begin} was assigned")),
+/// Each record that a consumer has got was committed at that offset.
+fn check_records(history: &History) -> Vec<String> {
+    let mut committed = BTreeSet::new();
+    for (&(topic_id, partition), log) in history.archive.logs.iter().filter(|(_, log)| log.topic == TOPIC) {
+        for record in log.batches.iter().chain(history.archive.lost(topic_id, partition)).flat_map(records_of)
+        {
+            let id = RecordId::of(record.key.as_deref(), record.value.as_deref());
+            committed.insert((topic_id, partition, record.offset, id));
         }
     }
+    let reads = history
+        .read
+        .iter()
+        .filter(|read| history.archive.logs.contains_key(&(read.topic_id, read.partition)));
+    let unknown = reads
+        .filter(|read| !committed.contains(&(read.topic_id, read.partition, read.offset, Some(read.record))));
+    unknown.map(|read| format!("read but not committed: {read:?}")).collect()
 }

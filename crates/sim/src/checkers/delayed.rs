@@ -36,12 +36,9 @@ pub(super) fn check(history: &History) -> Vec<String> {
     };
     for watermark in history.watermarks.iter().filter(|watermark| is_settled(watermark, history)) {
         let Watermark { at, partition, offset, .. } = *watermark;
-        for assignment in history.consumer_assignments.iter().filter(|assignment| assignment.number == 0) {
-            let consumer = assignment.consumer;
-            let mut assigned =
-                history.consumer_assignments.iter().filter(|assignment| assignment.consumer == consumer);
+        for (&consumer, &started_at) in &history.prompt_consumers {
             let mut sources = sources.get(&(consumer, partition)).into_iter().flatten();
-            if assigned.any(|assignment| is_near(at, assignment.at, assignment.at))
+            if is_near(at, started_at, started_at)
                 || is_disturbed(watermark.broker, at)
                 || sources.any(|broker| is_disturbed(*broker, at))
             {
@@ -65,6 +62,11 @@ fn is_settled(watermark: &Watermark, history: &History) -> bool {
     let is_of_partition = |leader: &&Leader| (leader.topic_id, leader.partition) == (topic_id, partition);
     let mut leaders = history.leaders.iter().filter(is_of_partition);
     offset > 0
+        // A reset of the position may pass the records.
+        && history.deleted.is_empty()
+        && !history.has_lost_any()
+        && !history.may_be_removed(topic_id, partition, 0, at + DELIVERY_TIMEOUT)
+        && !history.may_be_removed(topic_id, partition, offset - 1, at + DELIVERY_TIMEOUT)
         && topic_id == history.topic_id
         && at + DELIVERY_TIMEOUT < history.healed_at
         && !leaders.any(|leader| is_near(at, leader.at, leader.at))

@@ -4,8 +4,11 @@ pub mod acknowledged;
 #[cfg(test)]
 mod cluster_tests;
 pub mod consumed;
+#[cfg(test)]
+mod consumer_tests;
 pub mod delayed;
 pub mod durability;
+mod evidence;
 pub mod exactly_once;
 pub mod group;
 pub mod high_watermark;
@@ -14,6 +17,7 @@ pub mod leaders;
 pub mod liveness;
 mod markers;
 pub mod order;
+pub mod positions;
 #[cfg(test)]
 mod producer_tests;
 pub mod producers;
@@ -25,7 +29,7 @@ mod shortfall;
 mod tests;
 
 pub(crate) use self::shortfall::shortfalls;
-use crate::history::{FinalLog, History};
+use crate::history::History;
 
 /// All errors in a history.
 #[must_use]
@@ -34,6 +38,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(durability::check(history));
     violations.extend(acknowledged::check(history));
     violations.extend(consumed::check(history));
+    violations.extend(positions::check(history));
     violations.extend(delayed::check(history));
     violations.extend(exactly_once::check(history));
     violations.extend(group::check(history));
@@ -47,21 +52,4 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(producers::check(history));
     violations.extend(liveness::check(history));
     violations
-}
-
-/// The log of the partition's leader at the end of the run.
-fn leader_log(history: &History, partition: i32) -> Option<&FinalLog> {
-    let (leader, _) = history.in_sync.get(&partition)?;
-    log_of(history, *leader, partition)
-}
-
-/// A broker's log of a partition of the topic that exists at the end.
-fn log_of(history: &History, broker: i32, partition: i32) -> Option<&FinalLog> {
-    history.logs.get(&(broker, partition)).filter(|log| log.view.topic_id == history.topic_id)
-}
-
-/// The partitions whose leader's log is known, with this log.
-fn leader_logs(history: &History) -> impl Iterator<Item = (i32, &FinalLog)> {
-    let partitions = history.in_sync.keys();
-    partitions.filter_map(|partition| Some((*partition, leader_log(history, *partition)?)))
 }

@@ -7,8 +7,7 @@ use milena_protocol::Uuid;
 
 use super::check;
 use crate::history::{
-    Abandoned, Assignment, Disturbance, FinalLog, Held, History, Leader, Logged, Read, RecordId, Refused,
-    Served, Watermark,
+    Disturbance, FinalLog, Held, History, Leader, Logged, Read, RecordId, Refused, Watermark,
 };
 
 /// The topic that exists at the end.
@@ -57,7 +56,7 @@ fn watermark(broker: i32, seconds: u64, offset: i64) -> Watermark {
 }
 
 fn read(topic_id: Uuid, offset: i64, number: u64) -> Read {
-    Read { at: at(3), consumer: 1, assignment: 0, topic_id, partition: 0, offset, record: record(number) }
+    Read { at: at(3), consumer: 1, topic_id, partition: 0, offset, record: record(number) }
 }
 
 fn leader(topic_id: Uuid, broker: i32) -> Leader {
@@ -68,25 +67,11 @@ fn held(broker: i32, topic_id: Uuid) -> Held {
     Held { broker, topic_id: Some(topic_id), partition: 0 }
 }
 
-/// Consumer 1 reads records that a broker has sent.
-fn consume(history: &mut History, reads: impl IntoIterator<Item = Read>) {
-    for read in reads {
-        let Read { topic_id, partition, offset, record, .. } = read;
-        history.served.insert(Served { topic_id, partition, offset, record });
-        history.read.push(read);
-    }
-}
-
 /// A correct history: all records are acknowledged, read, and on two replicas. The last one is sent after all faults are healed.
 fn fine() -> History {
     let offset = |number: u64| i64::try_from(number).unwrap_or(0);
     let mut history = History {
-        consumer_assignments: vec![Assignment {
-            at: at(0),
-            consumer: 1,
-            number: 0,
-            offsets: [(0, 0)].into(),
-        }],
+        prompt_consumers: [(1, at(0))].into(),
         watermarks: vec![watermark(1, 1, 1), watermark(1, 2, 3)],
         consumer_watermarks: [(1, vec![watermark(1, 1, 1), watermark(1, 2, 3)])].into(),
         leaders: vec![leader(DELETED, 2), leader(TOPIC, 1)],
@@ -100,7 +85,7 @@ fn fine() -> History {
         calm_at: Some(at(30)),
         ..History::default()
     };
-    consume(&mut history, (0..3).map(|number| read(TOPIC, offset(number), number)));
+    history.read.extend((0..3).map(|number| read(TOPIC, offset(number), number)));
     history
 }
 
@@ -118,40 +103,9 @@ fn checker_accepts_a_correct_history() {
 }
 
 #[test]
-fn checker_finds_a_record_consumed_twice() {
-    finds("delivered again", |history| consume(history, [read(TOPIC, 2, 2)]));
-    finds("went back", |history| consume(history, [read(DELETED, 0, 0), read(TOPIC, 0, 0)]));
-    // It is allowed after a new assignment.
-    let mut history = fine();
-    history.consumer_assignments.push(Assignment {
-        at: at(9),
-        consumer: 1,
-        number: 1,
-        offsets: [(0, 2)].into(),
-    });
-    consume(&mut history, [Read { assignment: 1, ..read(TOPIC, 2, 2) }]);
-    assert_eq!(check(&mut history), Vec::<String>::new());
-}
-
-#[test]
-fn checker_finds_a_record_missing_in_a_consumer() {
-    finds("skipped, 1 is next", |history| {
-        history.read.remove(1);
-    });
-    finds("skipped the start", |history| {
-        history.read.remove(0);
-    });
-    finds("skipped the start", |history| consume(history, [read(DELETED, 1, 0)]));
-}
-
-#[test]
-fn checker_finds_a_consumed_record_without_a_response() {
-    finds("invented", |history| history.served.clear());
-}
-
-#[test]
 fn checker_finds_a_refused_offset_that_was_visible() {
-    let refused = |broker| Refused { broker, topic_id: TOPIC, partition: 0, leader_epoch: 0, offset: 1 };
+    let refused =
+        |broker| Refused { at: at(3), broker, topic_id: TOPIC, partition: 0, leader_epoch: 0, offset: 1 };
     finds("refused", |history| history.refused.push(refused(1)));
     // A follower may not have it.
     let mut history = fine();
@@ -175,7 +129,7 @@ fn checker_finds_a_late_record_without_a_fault() {
         },
         |history| history.disturbances.push(Disturbance { broker: 1, from: at(13), until: at(14) }),
         |history| history.leaders[1].at = at(11),
-        |history| history.consumer_assignments[0].at = at(11),
+        |history| history.prompt_consumers = [(1, at(11))].into(),
     ];
     for reason in reasons {
         let mut history = fine();
@@ -183,22 +137,6 @@ fn checker_finds_a_late_record_without_a_fault() {
         reason(&mut history);
         assert_eq!(check(&mut history), Vec::<String>::new());
     }
-}
-
-#[test]
-fn checker_finds_an_abandoned_partition() {
-    let error =
-        |is_lost_position| Abandoned { consumer: 1, partition: 0, error: "why".to_owned(), is_lost_position };
-    finds("given up", |history| history.abandoned.push(error(true)));
-    finds("given up", |history| {
-        history.deleted.insert(DELETED);
-        history.abandoned.push(error(false));
-    });
-    // A position in a deleted topic may be lost.
-    let mut history = fine();
-    history.deleted.insert(DELETED);
-    history.abandoned.push(error(true));
-    assert_eq!(check(&mut history), Vec::<String>::new());
 }
 
 #[test]

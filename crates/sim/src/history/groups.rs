@@ -1,75 +1,27 @@
-//! [`GroupHistory`]: the recorded events of the group. Times count from the start of the run.
+//! [`GroupHistory`]: the recorded events of a group's coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-/// The time for which an application has had a partition, according to its callbacks or its reader.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tenure {
-    /// The member's machine.
-    pub client: u32,
-    /// The partition.
-    pub partition: i32,
-    /// When the application got the partition.
-    pub from: Duration,
-    /// When it gave the partition up, or ended.
-    pub until: Option<Duration>,
-    /// The offsets that it has handled, with the times.
-    pub handled: Vec<(Duration, i64)>,
-}
+use super::consumers::ConsumerId;
 
-/// What a member has learned about a commit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitResponse {
-    /// The commit may take effect at any time, or never.
-    Unknown,
-    /// The coordinator has accepted it. The response arrived at this time.
-    Accepted(Duration),
-    /// The coordinator has written nothing.
-    Refused,
-}
-
-/// An offset in an OffsetCommit request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SentCommit {
-    /// When it was sent.
-    pub at: Duration,
-    /// The member's machine.
-    pub client: u32,
-    /// The generation or member epoch in the request.
-    pub generation: i32,
-    /// The partition.
-    pub partition: i32,
-    /// The offset.
-    pub offset: i64,
-    /// The response.
-    pub response: CommitResponse,
-}
-
-/// The recorded events of the group.
+/// The recorded events of a group's coordinator.
 #[derive(Debug, Clone, Default)]
 pub struct GroupHistory {
-    /// The machines of the members. Empty in a run without a group.
-    pub clients: BTreeSet<u32>,
-    /// All tenures, in the order of their beginnings.
-    pub tenures: Vec<Tenure>,
-    /// The assignments in the coordinator's responses: generation or member epoch, partition, and the member's machine.
-    pub assigned: BTreeSet<(i32, i32, u32)>,
-    /// Whether members use both protocols. A conversion of the group uses generations again, as in Kafka.
-    pub is_mixed: bool,
+    /// The assignments in the coordinator's responses: generation or member epoch, name or id of the topic, partition, and the member's machine.
+    pub assigned: BTreeSet<(i32, String, i32, u32)>,
+    /// Whether members have used the classic protocol (false), and KIP-848 (true). A conversion of the group uses generations again.
+    pub protocols: BTreeSet<bool>,
     /// How many JoinGroup requests without a member id have had no response, by machine.
     pub unanswered_joins: BTreeMap<u32, usize>,
-    /// All commits, in the order of sending.
-    pub commits: Vec<SentCommit>,
-    /// When a member has lost its partitions.
-    pub losses: Vec<Duration>,
-    /// What the applications got that they must never get.
-    pub errors: Vec<String>,
+    /// The consumers that have got an assignment in the newest classic generation, by machine.
+    pub synced: (i32, BTreeMap<u32, BTreeSet<ConsumerId>>),
 }
 
 impl GroupHistory {
-    /// The tenures of a machine that have not ended.
-    pub(crate) fn open_tenures(&mut self, client: u32) -> impl Iterator<Item = &mut Tenure> {
-        self.tenures.iter_mut().filter(move |tenure| tenure.client == client && tenure.until.is_none())
+    /// Whether a static member has started again, and the group has not rebalanced since. As in Kafka, the new instance then gets the old
+    /// assignment, even if the old instance was about to ask for another one.
+    #[must_use]
+    pub fn has_reused_assignment(&self) -> bool {
+        self.synced.1.values().any(|consumers| consumers.len() > 1)
     }
 }

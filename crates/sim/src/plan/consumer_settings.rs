@@ -7,7 +7,7 @@ const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
 
 /// The values with which a consumer can work in each world.
 pub(crate) const CONSUMER: &[Setting] = &[
-    Setting::range("fetch.min.bytes", 0, INT_MAX).percent(10),
+    Setting::range("fetch.min.bytes", 1, INT_MAX).percent(10),
     Setting::range("fetch.max.bytes", 0, INT_MAX).percent(40),
     Setting::range("max.partition.fetch.bytes", 0, INT_MAX).percent(40),
     Setting::one_of("max.poll.records", &["1", "2", "3", "10", "2147483647"]).percent(50),
@@ -34,6 +34,7 @@ const OFFSET_RESETS: &[&str] = &[
 
 /// The ends of the ranges. With them a consumer makes no progress, or it sends requests without a pause.
 pub(crate) const CONSUMER_EXTREME: &[Setting] = &[
+    Setting::one_of("fetch.min.bytes", &["0"]).percent(20),
     Setting::one_of("fetch.max.wait.ms", NONE_OR_FOR_EVER).percent(30),
     Setting::one_of("default.api.timeout.ms", NONE_OR_FOR_EVER).percent(30),
 ];

@@ -27,7 +27,7 @@ use self::socket::Sockets;
 use crate::chance::Chance;
 use crate::memory::{Account, Charged};
 use crate::note;
-use crate::sim::{Sim, client_clock_ms};
+use crate::sim::{Phase, Sim, client_clock_ms};
 
 /// The maximum number of turns of a process at the same virtual time. More mean that it is in an endless loop.
 const MAX_TURNS_PER_INSTANT: u32 = 100_000;
@@ -190,7 +190,7 @@ impl Kernel {
 
     fn may_run(&self, context: &Context<'_>) -> bool {
         let (mut state, now) = (self.state.lock(), self.sim.now());
-        if state.has_crashed {
+        if state.has_crashed || self.sim.phase() == Phase::Over {
             return false;
         }
         if state.freezes > 0 {

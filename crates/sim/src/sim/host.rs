@@ -118,8 +118,8 @@ impl Host {
         if let Some(share) = &plan.share {
             share.configure(&mut config);
         }
-        if let Some(group) = &plan.group {
-            group.configure(&mut config);
+        if let Some(coordinator) = &plan.consumers.coordinator {
+            coordinator.configure(&mut config);
         }
         plan.cluster.configure(&mut config);
         config.num_partitions = config.num_partitions.min(plan.partitions_max);

@@ -4,18 +4,20 @@
 //! track of the sessions.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::{FetchRequest, FetchResponse};
+use milena_protocol::records::RecordBatches;
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::record_ids;
-use crate::history::{History, Refused, Served, Watermark};
+use super::MAX_INFLATED;
+use super::grouped::GroupWitness;
+use crate::history::{Partition, Refused, Step, Watermark, fingerprint};
+use crate::plan::TOPIC;
 
-/// The topic id and the partition.
-type Partition = (Uuid, i32);
+/// The topic id, or the name in an old version, and the partition.
+type FetchedPartition = (Uuid, String, i32);
 
 /// The last request for a partition.
 #[derive(Clone, Copy)]
@@ -26,15 +28,15 @@ struct AskedPartition {
 
 /// A fetch request without a response yet.
 pub(super) struct AskedFetch {
-    partitions: BTreeMap<Partition, AskedPartition>,
+    partitions: BTreeMap<FetchedPartition, AskedPartition>,
+    is_read_committed: bool,
     /// The number of responses before the request was sent.
     responses_before: u64,
 }
 
-/// The connection and time of a response.
+/// Where a response comes from.
 #[derive(Clone, Copy)]
 pub(super) struct Source {
-    pub(super) at: Duration,
     pub(super) connection: ConnectionId,
     pub(super) broker: i32,
 }
@@ -43,12 +45,12 @@ pub(super) struct Source {
 #[derive(Default)]
 pub(super) struct FetchWitness {
     /// The partitions in each session of each broker.
-    sessions: BTreeMap<(i32, i32), BTreeMap<Partition, AskedPartition>>,
+    sessions: BTreeMap<(i32, i32), BTreeMap<FetchedPartition, AskedPartition>>,
     responses: u64,
     /// For each partition: the number of the last response, and its connection.
-    last: BTreeMap<Partition, (u64, ConnectionId)>,
+    last: BTreeMap<FetchedPartition, (u64, ConnectionId)>,
     /// The highest high watermark from a leader.
-    max_high_watermark: BTreeMap<Partition, i64>,
+    max_high_watermark: BTreeMap<(Uuid, i32), i64>,
 }
 
 impl FetchWitness {
@@ -59,45 +61,50 @@ impl FetchWitness {
             for data in &topic.partitions {
                 let asked =
                     AskedPartition { offset: data.fetch_offset, leader_epoch: data.current_leader_epoch };
-                partitions.insert((topic.topic_id, data.partition), asked);
+                partitions.insert((topic.topic_id, topic.topic.clone(), data.partition), asked);
             }
         }
         for topic in &request.forgotten_topics_data {
             for partition in &topic.partitions {
-                partitions.remove(&(topic.topic_id, *partition));
+                partitions.remove(&(topic.topic_id, topic.topic.clone(), *partition));
             }
         }
-        AskedFetch { partitions, responses_before: self.responses }
+        AskedFetch {
+            partitions,
+            is_read_committed: request.isolation_level == 1,
+            responses_before: self.responses,
+        }
     }
 
     pub(super) fn note_response(
         &mut self,
-        consumer: u32,
+        mut witness: GroupWitness<'_>,
         source: Source,
         asked: AskedFetch,
         response: FetchResponse,
-        history: &mut History,
     ) {
         self.responses += 1;
         for topic in response.responses {
+            let name = witness.topic(&topic.topic, topic.topic_id);
             for data in topic.partitions {
-                let partition = (topic.topic_id, data.partition_index);
-                let Some(known) = asked.partitions.get(&partition) else { continue };
+                let key = (topic.topic_id, topic.topic.clone(), data.partition_index);
+                let Some(known) = asked.partitions.get(&key) else { continue };
                 // Responses in flight on two connections at the same time have no order.
-                let last = self.last.insert(partition, (self.responses, source.connection));
+                let last = self.last.insert(key, (self.responses, source.connection));
                 let is_overtaken = last.is_some_and(|(number, connection)| {
                     connection != source.connection && number > asked.responses_before
                 });
-                if !is_overtaken {
-                    self.note_partition(consumer, source, partition, *known, &data, history);
+                if !is_overtaken && witness.history.archive.topic_ids(TOPIC).any(|id| id == topic.topic_id) {
+                    self.note_watermark(&mut witness, source.broker, topic.topic_id, *known, &data);
                 }
-                let records = data.records.map(record_ids).unwrap_or_default().into_iter();
-                history.served.extend(records.map(|(offset, record)| Served {
-                    topic_id: partition.0,
-                    partition: partition.1,
-                    offset,
-                    record,
-                }));
+                let partition = (name, data.partition_index);
+                match data.error_code {
+                    ErrorCode::NONE => {
+                        asked.note_records(&mut witness, partition, topic.topic_id, known.offset, data)
+                    }
+                    ErrorCode::OFFSET_OUT_OF_RANGE => witness.push(partition, Step::OutOfRange(known.offset)),
+                    _ => {}
+                }
             }
         }
         if response.error_code.is_ok() && response.session_id != 0 {
@@ -105,35 +112,86 @@ impl FetchWitness {
         }
     }
 
-    fn note_partition(
+    fn note_watermark(
         &mut self,
-        consumer: u32,
-        source: Source,
-        partition: Partition,
+        witness: &mut GroupWitness<'_>,
+        broker: i32,
+        topic_id: Uuid,
         asked: AskedPartition,
         data: &PartitionData,
-        history: &mut History,
     ) {
-        let (broker, AskedPartition { offset, leader_epoch }) = (source.broker, asked);
-        let max_high_watermark = self.max_high_watermark.entry(partition).or_insert(-1);
+        let (at, partition, AskedPartition { offset, leader_epoch }) =
+            (witness.sim.now(), data.partition_index, asked);
+        let max_high_watermark = self.max_high_watermark.entry((topic_id, partition)).or_insert(-1);
         match data.error_code {
             ErrorCode::NONE => {
                 *max_high_watermark = data.high_watermark.max(*max_high_watermark);
-                history.consumer_watermarks.entry(consumer).or_default().push(Watermark {
-                    at: source.at,
+                let watermark = Watermark {
+                    at,
                     broker,
                     start_count: 0,
-                    topic_id: partition.0,
-                    partition: partition.1,
+                    topic_id,
+                    partition,
                     leader_epoch,
                     offset: data.high_watermark,
-                });
+                };
+                witness.history.consumer_watermarks.entry(witness.client).or_default().push(watermark);
             }
             ErrorCode::OFFSET_OUT_OF_RANGE if offset <= *max_high_watermark => {
-                let (topic_id, partition) = partition;
-                history.refused.push(Refused { broker, topic_id, partition, leader_epoch, offset });
+                witness.history.refused.push(Refused {
+                    at,
+                    broker,
+                    topic_id,
+                    partition,
+                    leader_epoch,
+                    offset,
+                });
             }
             _ => {}
+        }
+    }
+}
+
+impl AskedFetch {
+    /// Notes the records from the offset `next` on, and the offsets between them.
+    fn note_records(
+        &self,
+        witness: &mut GroupWitness<'_>,
+        partition: Partition,
+        topic_id: Uuid,
+        mut next: i64,
+        data: PartitionData,
+    ) {
+        let Some(consumer) = witness.consumer else { return };
+        let mut pass = |witness: &mut GroupWitness<'_>, end: i64, step: i64, is_hole| {
+            if next < end {
+                witness.push(partition, Step::Passed { topic_id, offsets: next..end, is_hole });
+            }
+            next = next.max(end + step);
+        };
+        for batch in RecordBatches::new(data.records.unwrap_or_default()).flatten() {
+            let header = batch.header();
+            let mut size = batch.bytes().len();
+            // The checker of transactions decides which of their records are visible.
+            let is_optional =
+                batch.is_control() || self.is_read_committed && header.attributes.is_transactional();
+            if is_optional {
+                pass(witness, header.base_offset, 0, true);
+                pass(witness, header.next_offset(), 0, false);
+            }
+            for record in
+                batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !batch.is_control())
+            {
+                pass(witness, record.offset, 1, true);
+                size += record.value.as_ref().map_or(0, |value| value.len());
+                let content = fingerprint(record.timestamp, record.key.as_deref(), record.value.as_deref());
+                witness.history.consumers.consumers[consumer.0]
+                    .served
+                    .insert((partition, record.offset, content), topic_id);
+            }
+            pass(witness, header.next_offset(), 0, true);
+            let largest = &mut witness.history.consumers.consumers[consumer.0].largest_batch;
+            *largest = size.max(*largest);
         }
     }
 }

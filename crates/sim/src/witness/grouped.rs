@@ -1,109 +1,255 @@
-//! The commits of a member, and the assignments that it receives.
+//! The commits of a member, the assignments that it receives, and the offsets that a consumer looks up.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::{
-    ConsumerGroupHeartbeatResponse, ConsumerProtocolAssignment, JoinGroupRequest, OffsetCommitRequest,
-    OffsetCommitResponse, SyncGroupRequest, SyncGroupResponse,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ConsumerProtocolAssignment,
+    HeartbeatResponse, JoinGroupRequest, ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse, SyncGroupRequest,
+    SyncGroupResponse,
 };
-use milena_protocol::{ApiKey, Decoder, ErrorCode, Message};
+use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, Uuid};
 
 use super::decode;
-use crate::history::{CommitResponse, GroupHistory, SentCommit};
+use crate::history::{CommitResponse, ConsumerId, EventId, History, NO_PARTITION, Partition, Point, Step};
+use crate::plan::{SIDE_TOPIC, TOPIC};
+use crate::sim::Sim;
 
-/// A request to the coordinator without a response.
+/// A request without a response. An [`EventId`] is the first event after the request.
 pub(super) enum PendingGroupRequest {
-    /// The indexes of its offsets in the history.
-    Commit(Range<usize>),
+    /// The events of its offsets.
+    Commit(Range<EventId>),
     Sync {
         generation: i32,
     },
-    ConsumerHeartbeat,
+    Heartbeat(EventId),
+    ConsumerHeartbeat(EventId),
     /// A JoinGroup without a member id.
     FirstJoin,
+    OffsetFetch(EventId),
+    ListOffsets(ListOffsetsRequest),
+    OffsetForLeaderEpoch,
 }
 
 /// Records the frames of one client at one time.
 pub(super) struct GroupWitness<'a> {
+    pub(super) sim: &'a Sim,
     pub(super) client: u32,
-    pub(super) at: Duration,
-    pub(super) history: &'a mut GroupHistory,
+    /// None if the client is not one of the programs in `consumers`.
+    pub(super) consumer: Option<ConsumerId>,
+    pub(super) history: &'a mut History,
 }
 
 impl GroupWitness<'_> {
+    /// Returns the name of a topic that a message has by its name or by its id.
+    pub(super) fn topic(&mut self, name: &str, id: Uuid) -> &'static str {
+        let side_ids = &mut self.history.consumers.side_topic_ids;
+        if self.sim.plan.consumers.side_topic.is_some() {
+            side_ids.extend(self.sim.registry.cluster_state().topics.get(SIDE_TOPIC).map(|topic| topic.id));
+        }
+        if name == SIDE_TOPIC || side_ids.contains(&id) { SIDE_TOPIC } else { TOPIC }
+    }
+
+    pub(super) fn push(&mut self, partition: Partition, step: Step) {
+        if let Some(consumer) = self.consumer {
+            self.history.consumers.push(self.sim.now(), consumer, partition, step);
+        }
+    }
+
+    fn next_event(&self) -> EventId {
+        self.history.consumers.events.len()
+    }
+
     pub(super) fn note_request(
-        self,
+        mut self,
         api: ApiKey,
         version: i16,
         body: &mut Decoder,
     ) -> Option<PendingGroupRequest> {
-        let Self { client, at, history } = self;
+        let sent = self.next_event();
         Some(match api {
             ApiKey::OffsetCommit => {
-                let request = OffsetCommitRequest::decode(body, version).ok()?;
-                let (first, generation) = (history.commits.len(), request.generation_id_or_member_epoch);
-                for of in request.topics.iter().flat_map(|topic| &topic.partitions) {
-                    let (partition, offset, response) =
-                        (of.partition_index, of.committed_offset, CommitResponse::Unknown);
-                    history.commits.push(SentCommit { at, client, generation, partition, offset, response });
+                for topic in OffsetCommitRequest::decode(body, version).ok()?.topics {
+                    let name = self.topic(&topic.name, topic.topic_id);
+                    for of in topic.partitions {
+                        let point = Point { topic_id: topic.topic_id, offset: of.committed_offset };
+                        self.push((name, of.partition_index), Step::Commit(point, CommitResponse::Unknown));
+                    }
                 }
-                PendingGroupRequest::Commit(first..history.commits.len())
+                PendingGroupRequest::Commit(sent..self.next_event())
             }
-            ApiKey::SyncGroup => PendingGroupRequest::Sync {
-                generation: SyncGroupRequest::decode(body, version).ok()?.generation_id,
-            },
-            ApiKey::ConsumerGroupHeartbeat => PendingGroupRequest::ConsumerHeartbeat,
+            ApiKey::SyncGroup => {
+                self.history.group.protocols.insert(false);
+                PendingGroupRequest::Sync {
+                    generation: SyncGroupRequest::decode(body, version).ok()?.generation_id,
+                }
+            }
+            ApiKey::Heartbeat => PendingGroupRequest::Heartbeat(sent),
+            ApiKey::ConsumerGroupHeartbeat
+                if ConsumerGroupHeartbeatRequest::decode(body, version).ok()?.member_epoch >= 0 =>
+            {
+                self.history.group.protocols.insert(true);
+                PendingGroupRequest::ConsumerHeartbeat(sent)
+            }
+            ApiKey::ConsumerGroupHeartbeat | ApiKey::LeaveGroup => {
+                self.push(NO_PARTITION, Step::Leaves);
+                return None;
+            }
             ApiKey::JoinGroup if JoinGroupRequest::decode(body, version).ok()?.member_id.is_empty() => {
-                *history.unanswered_joins.entry(client).or_default() += 1;
+                *self.history.group.unanswered_joins.entry(self.client).or_default() += 1;
                 PendingGroupRequest::FirstJoin
             }
+            ApiKey::OffsetFetch => PendingGroupRequest::OffsetFetch(sent),
+            ApiKey::ListOffsets => {
+                PendingGroupRequest::ListOffsets(ListOffsetsRequest::decode(body, version).ok()?)
+            }
+            ApiKey::OffsetForLeaderEpoch => PendingGroupRequest::OffsetForLeaderEpoch,
             _ => return None,
         })
     }
 
-    pub(super) fn note_response(self, asked: PendingGroupRequest, version: i16, frame: &Bytes) -> Option<()> {
-        let (generation, partitions) = match asked {
+    pub(super) fn note_response(
+        mut self,
+        asked: PendingGroupRequest,
+        version: i16,
+        frame: &Bytes,
+    ) -> Option<()> {
+        match asked {
             PendingGroupRequest::FirstJoin => {
-                *self.history.unanswered_joins.get_mut(&self.client)? -= 1;
-                return None;
+                *self.history.group.unanswered_joins.get_mut(&self.client)? -= 1
             }
-            PendingGroupRequest::Commit(places) => {
-                let response: OffsetCommitResponse = decode(ApiKey::OffsetCommit, version, frame)?;
-                for commit in self.history.commits.get_mut(places)? {
-                    let mut responses = response.topics.iter().flat_map(|topic| &topic.partitions);
-                    commit.response =
-                        match responses.find(|of| of.partition_index == commit.partition)?.error_code {
-                            ErrorCode::NONE => CommitResponse::Accepted(self.at),
-                            code if code.is_retriable() => CommitResponse::Unknown,
-                            _ => CommitResponse::Refused,
-                        };
-                }
-                return None;
+            PendingGroupRequest::Commit(events) => {
+                self.note_commit(events, decode(ApiKey::OffsetCommit, version, frame)?)
             }
             PendingGroupRequest::Sync { generation } => {
                 let response: SyncGroupResponse = decode(ApiKey::SyncGroup, version, frame)?;
-                let mut decoder = Decoder::new(response.assignment);
+                let mut decoder =
+                    Decoder::new(Some(response.assignment).filter(|_| response.error_code.is_ok())?);
+                let (newest, synced) = &mut self.history.group.synced;
+                if std::mem::replace(newest, generation) != generation {
+                    synced.clear();
+                }
+                synced.entry(self.client).or_default().extend(self.consumer);
                 let version = decoder.i16("version").ok()?;
-                (
-                    generation,
-                    ConsumerProtocolAssignment::decode(&mut decoder, version)
-                        .ok()?
-                        .assigned_partitions
-                        .pop()?
-                        .partitions,
-                )
+                for topic in
+                    ConsumerProtocolAssignment::decode(&mut decoder, version).ok()?.assigned_partitions
+                {
+                    self.note_assignment(generation, &topic.topic, &topic.partitions);
+                }
             }
-            PendingGroupRequest::ConsumerHeartbeat => {
-                let response: ConsumerGroupHeartbeatResponse =
-                    decode(ApiKey::ConsumerGroupHeartbeat, version, frame)?;
-                (response.member_epoch, response.assignment?.topic_partitions.pop()?.partitions)
+            PendingGroupRequest::Heartbeat(sent) => {
+                if decode::<HeartbeatResponse>(ApiKey::Heartbeat, version, frame)?.error_code.is_ok() {
+                    self.push(NO_PARTITION, Step::Alive(sent));
+                }
             }
-        };
-        self.history
-            .assigned
-            .extend(partitions.into_iter().map(|partition| (generation, partition, self.client)));
+            PendingGroupRequest::ConsumerHeartbeat(sent) => {
+                let response =
+                    decode::<ConsumerGroupHeartbeatResponse>(ApiKey::ConsumerGroupHeartbeat, version, frame);
+                let response = response.filter(|response| response.error_code.is_ok())?;
+                self.push(NO_PARTITION, Step::Alive(sent));
+                for topic in response.assignment?.topic_partitions {
+                    self.note_assignment(
+                        response.member_epoch,
+                        &topic.topic_id.to_string(),
+                        &topic.partitions,
+                    );
+                }
+            }
+            PendingGroupRequest::OffsetFetch(sent) => {
+                self.note_committed(sent, decode(ApiKey::OffsetFetch, version, frame)?)
+            }
+            PendingGroupRequest::ListOffsets(request) => {
+                self.note_listed(&request, decode(ApiKey::ListOffsets, version, frame)?)
+            }
+            PendingGroupRequest::OffsetForLeaderEpoch => {
+                for topic in
+                    decode::<OffsetForLeaderEpochResponse>(ApiKey::OffsetForLeaderEpoch, version, frame)?
+                        .topics
+                {
+                    let name = self.topic(&topic.topic, Uuid::ZERO);
+                    for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
+                        self.push(
+                            (name, of.partition),
+                            Step::EpochEnd(if of.leader_epoch < 0 { -1 } else { of.end_offset }),
+                        );
+                    }
+                }
+            }
+        }
         Some(())
+    }
+
+    fn note_assignment(&mut self, generation: i32, topic: &str, partitions: &[i32]) {
+        let assigned =
+            partitions.iter().map(|partition| (generation, topic.to_owned(), *partition, self.client));
+        self.history.group.assigned.extend(assigned);
+    }
+
+    fn note_commit(&mut self, events: Range<EventId>, response: OffsetCommitResponse) {
+        let received = self.next_event();
+        for topic in response.topics {
+            let name = self.topic(&topic.name, topic.topic_id);
+            let history = &mut self.history.consumers;
+            for event in history.events.get_mut(events.clone()).unwrap_or_default() {
+                let of = topic.partitions.iter().find(|of| (name, of.partition_index) == event.partition);
+                let (Some(of), Step::Commit(point, response)) = (of, &mut event.step) else { continue };
+                *response = match of.error_code {
+                    ErrorCode::NONE => CommitResponse::Accepted(received),
+                    code if code.is_retriable()
+                        || code.is_unknown()
+                        || code == ErrorCode::UNKNOWN_SERVER_ERROR =>
+                    {
+                        continue;
+                    }
+                    _ => CommitResponse::Refused,
+                };
+                if let Some(owned) = history.consumers[event.consumer.0].owned.get_mut(&event.partition) {
+                    owned.is_uncommitted &= !of.error_code.is_ok()
+                        || owned.handled.is_some_and(|handled| handled.offset > point.offset);
+                }
+            }
+        }
+    }
+
+    fn note_committed(&mut self, sent: EventId, response: OffsetFetchResponse) {
+        for topic in response.topics.iter().filter(|_| response.error_code.is_ok()) {
+            let name = self.topic(&topic.name, Uuid::ZERO);
+            for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
+                self.push(
+                    (name, of.partition_index),
+                    Step::LookedUp(Point::anywhere(of.committed_offset), sent),
+                );
+            }
+        }
+        for topic in
+            response.groups.iter().filter(|group| group.error_code.is_ok()).flat_map(|group| &group.topics)
+        {
+            let name = self.topic(&topic.name, topic.topic_id);
+            for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
+                let point = Point { topic_id: topic.topic_id, offset: of.committed_offset };
+                self.push((name, of.partition_index), Step::LookedUp(point, sent));
+            }
+        }
+    }
+
+    fn note_listed(&mut self, request: &ListOffsetsRequest, response: ListOffsetsResponse) {
+        for topic in response.topics {
+            let name = self.topic(&topic.name, Uuid::ZERO);
+            for asked in request
+                .topics
+                .iter()
+                .filter(|asked| asked.name == topic.name)
+                .flat_map(|asked| &asked.partitions)
+            {
+                let of = topic.partitions.iter().find(|of| of.partition_index == asked.partition_index);
+                if let Some(of) = of.filter(|of| of.error_code.is_ok()) {
+                    self.push(
+                        (name, of.partition_index),
+                        Step::Listed { timestamp: asked.timestamp, offset: of.offset },
+                    );
+                }
+            }
+        }
     }
 }

@@ -12,16 +12,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_core::engine::Event;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
     FetchRequest, FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
     ShareAcknowledgeRequest, ShareFetchRequest,
 };
-use milena_protocol::records::RecordBatches;
 use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_response_header};
 
-use crate::history::RecordId;
+use crate::history::ConsumerId;
 use crate::sim::Sim;
 use acquired::AskedShareFetch;
 use fetched::{AskedFetch, FetchWitness};
@@ -45,10 +43,10 @@ pub(crate) struct Witness {
 
 enum Asked {
     Produce(Vec<Carried>),
-    Fetch(AskedFetch),
+    Fetch(Option<ConsumerId>, AskedFetch),
     ShareFetch(AskedShareFetch),
     Init(AskedInit),
-    Coordinator(PendingGroupRequest),
+    Coordinator(Option<ConsumerId>, PendingGroupRequest),
 }
 
 impl Witness {
@@ -67,6 +65,7 @@ impl Witness {
         let mut decoder = Decoder::new(frame.slice(4..));
         let Ok(head) = decode_request_head(&mut decoder) else { return };
         let version = head.api_version;
+        let consumer = head.client_id.as_deref().and_then(ConsumerId::parse);
         let asked = match head.api() {
             Some(ApiKey::Produce) => ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
                 if request.transactional_id.is_some() {
@@ -79,9 +78,9 @@ impl Witness {
                     &mut self.sim.history(),
                 ))
             }),
-            Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version)
-                .ok()
-                .map(|request| Asked::Fetch(self.fetches.note_request(self.broker(connection), &request))),
+            Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version).ok().map(|request| {
+                Asked::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
+            }),
             Some(api @ ApiKey::ShareFetch) => {
                 let broker = self.broker(connection);
                 let _no_fault_waits = self.sim.requests.send((api, broker));
@@ -106,21 +105,16 @@ impl Witness {
             }
             Some(api) => {
                 let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
-                let history = &mut self.sim.history().group;
-                let witness = GroupWitness { client: self.client, at: self.sim.now(), history };
-                witness.note_request(api, version, &mut decoder).map(Asked::Coordinator)
+                let history = &mut self.sim.history();
+                let witness = GroupWitness { sim: &self.sim, client: self.client, consumer, history };
+                witness
+                    .note_request(api, version, &mut decoder)
+                    .map(|asked| Asked::Coordinator(consumer, asked))
             }
             None => None,
         };
         if let Some(asked) = asked {
             self.asked.insert((connection, head.correlation_id), (version, asked));
-        }
-    }
-
-    /// Handles an event before the engine does.
-    pub(crate) fn handle_event(&mut self, event: &Event) {
-        if let Event::Received { connection, frame } = event {
-            self.receive(connection, frame);
         }
     }
 
@@ -130,9 +124,9 @@ impl Witness {
         let Some((version, asked)) = self.asked.remove(&(*connection, correlation_id)) else { return };
         let mut history = self.sim.history();
         match asked {
-            Asked::Coordinator(asked) => {
+            Asked::Coordinator(consumer, asked) => {
                 let witness =
-                    GroupWitness { client: self.client, at: self.sim.now(), history: &mut history.group };
+                    GroupWitness { sim: &self.sim, client: self.client, consumer, history: &mut history };
                 witness.note_response(asked, version, frame);
             }
             Asked::Produce(carried) => {
@@ -146,11 +140,13 @@ impl Witness {
                 }
             }
             Asked::Init(asked) => asked.note_response(&mut history),
-            Asked::Fetch(asked) => {
+            Asked::Fetch(consumer, asked) => {
                 if let Some(response) = decode::<FetchResponse>(ApiKey::Fetch, version, frame) {
                     let broker = self.brokers.get(connection).copied().unwrap_or(-1);
-                    let source = fetched::Source { at: self.sim.now(), connection: *connection, broker };
-                    self.fetches.note_response(self.client, source, asked, response, &mut history);
+                    let source = fetched::Source { connection: *connection, broker };
+                    let witness =
+                        GroupWitness { sim: &self.sim, client: self.client, consumer, history: &mut history };
+                    self.fetches.note_response(witness, source, asked, response);
                 }
             }
         }
@@ -165,16 +161,4 @@ fn decode<M: Message>(api: ApiKey, version: i16, frame: &Bytes) -> Option<M> {
     let mut decoder = Decoder::new(frame.clone());
     decode_response_header(&mut decoder, api, version).ok()?;
     M::decode(&mut decoder, version).ok()
-}
-
-/// The ids and offsets of the records in some batches.
-fn record_ids(batches: Bytes) -> Vec<(i64, RecordId)> {
-    let batches = RecordBatches::new(batches).flatten();
-    let records = batches
-        .flat_map(|batch| batch.records(MAX_INFLATED).into_iter().flatten().flatten().collect::<Vec<_>>());
-    records
-        .filter_map(|record| {
-            Some((record.offset, RecordId::of(record.key.as_deref(), record.value.as_deref())?))
-        })
-        .collect()
 }

@@ -55,7 +55,7 @@ fn partition_with_two_owners_is_found() {
 #[test]
 fn wrongly_stored_commit_is_found() {
     finds("workload=group", Defect::ShiftedCommit(-1), "wrong start");
-    finds("workload=group", Defect::ShiftedCommit(1), "never handled");
+    finds("workload=group", Defect::ShiftedCommit(1), "wrong start");
 }
 
 #[test]

@@ -1,0 +1,148 @@
+//! Tests the checkers of consumers with short histories of one partition.
+
+use std::time::Duration;
+
+use milena::ErrorKind;
+use milena::consumer::StartAt;
+use milena_protocol::Uuid;
+
+use super::{consumed, group, positions};
+use crate::history::Step::{Assigned, EpochEnd, GotReader, Handled, OutOfRange, Paused, Released, Sought};
+use crate::history::{CommitResponse, ConsumerId, ConsumerState, History, Point, Release, Step};
+
+const OLD: Uuid = Uuid([1; 16]);
+const NEW: Uuid = Uuid([2; 16]);
+const STORES: (&str, &str) = ("enable.auto.offset.store", "false");
+
+fn at(offset: i64) -> Point {
+    Point { topic_id: OLD, offset }
+}
+
+fn returned(offset: i64) -> Step {
+    Step::Returned(at(offset))
+}
+
+fn commit(offset: i64) -> Step {
+    Step::Commit(at(offset), CommitResponse::Accepted(0))
+}
+
+fn first(offset: i64) -> Step {
+    Step::Listed { timestamp: -2, offset }
+}
+
+/// A member starts at 0, gets two records and handles the first one. `steps` follow, of which `rival` are those of a second member.
+fn history(setting: (&'static str, &str), steps: &[Step], rival: std::ops::Range<usize>) -> History {
+    let settings = [("group.id", "g"), ("auto.offset.reset", "earliest"), setting];
+    let settings = settings.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+    let mut history = History::default();
+    history.archive.topics.push(("orders".to_owned(), OLD));
+    history.consumers.consumers = vec![ConsumerState { settings, ..ConsumerState::default() }; 2];
+    let start = [
+        Assigned(StartAt::Committed),
+        Step::LookedUp(at(-1), 1),
+        first(0),
+        returned(0),
+        returned(1),
+        Handled(3),
+    ];
+    for (id, step) in start.iter().chain(steps).enumerate() {
+        let consumer =
+            ConsumerId(usize::from(id.checked_sub(start.len()).is_some_and(|index| rival.contains(&index))));
+        let step = match step {
+            Step::Commit(point, CommitResponse::Accepted(_)) => {
+                Step::Commit(*point, CommitResponse::Accepted(id + 1))
+            }
+            Step::LookedUp(point, _) => Step::LookedUp(*point, id),
+            Step::Alive(_) => Step::Alive(id),
+            step => step.clone(),
+        };
+        history.consumers.push(Duration::ZERO, consumer, ("orders", 0), step);
+    }
+    history
+}
+
+/// The first violation, or an empty text.
+fn violation(history: &History) -> String {
+    [positions::check, group::check, consumed::check]
+        .iter()
+        .flat_map(|check| check(history))
+        .next()
+        .unwrap_or_default()
+}
+
+#[track_caller]
+fn check(setting: (&'static str, &str), steps: &[Step], expected: &str) {
+    let found = violation(&history(setting, steps, 0..0));
+    assert!(found.starts_with(expected) && found.is_empty() == expected.is_empty(), "{steps:?}: {found}");
+}
+
+#[test]
+fn record_must_be_the_next_one_or_have_a_reason() {
+    let passed = |is_hole| Step::Passed { topic_id: OLD, offsets: 2..3, is_hole };
+    for (steps, expected) in [
+        (vec![returned(2)], ""),
+        (vec![returned(3)], "skipped, 2 is next"),
+        (vec![returned(1)], "delivered again"),
+        (vec![passed(false), returned(3)], ""),
+        (vec![passed(true), returned(3)], "skipped by a broker"),
+        (vec![OutOfRange(2), first(7), returned(7)], ""),
+        (vec![OutOfRange(4), first(7), returned(7)], "skipped"),
+        (vec![EpochEnd(1), returned(1)], ""),
+        (vec![Sought(StartAt::Offset(9)), returned(9)], ""),
+        (vec![Sought(StartAt::Offset(9)), returned(2)], "wrong first record"),
+        (vec![Paused(true), returned(2)], "returned while paused"),
+        (vec![Released(Release::Revoked), returned(2)], "not assigned"),
+        (vec![Step::Position(3)], "skipped"),
+        (vec![Step::Failed(ErrorKind::OffsetOutOfRange, None, String::new())], "given up"),
+    ] {
+        check(STORES, &steps, expected);
+    }
+}
+
+#[test]
+fn commit_must_cover_only_handled_records() {
+    let confirmed = Step::Confirmed { called: 7, offset: 1 };
+    let again =
+        [Released(Release::Revoked), Assigned(StartAt::Committed), Step::LookedUp(at(-1), 0), first(0)];
+    for (steps, expected) in [
+        (vec![commit(1)], ""),
+        (vec![commit(2)], "committed before it was handled"),
+        (vec![Step::Commit(Point { topic_id: NEW, offset: 1 }, CommitResponse::Unknown)], "committed before"),
+        (vec![Sought(StartAt::Offset(9)), commit(9)], "committed before"),
+        ([&again[..], &[commit(1)]].concat(), "committed before"),
+        (vec![commit(1), commit(0)], "commit went back"),
+        (vec![commit(1), commit(1), confirmed.clone()], ""),
+        (vec![commit(1), confirmed], "made up"),
+        (vec![Step::Closed { called: 6 }], "closed without a commit"),
+    ] {
+        check(STORES, &steps, expected);
+    }
+    check(("enable.auto.offset.store", "true"), &[Sought(StartAt::Offset(9)), commit(9)], "");
+}
+
+#[test]
+fn new_reader_must_start_at_a_confirmed_commit() {
+    let steps =
+        |response| [Step::Commit(at(1), response), Released(Release::Dropped), GotReader, returned(1)];
+    check(("enable.auto.commit", "false"), &steps(CommitResponse::Accepted(0)), "");
+    check(("enable.auto.commit", "false"), &steps(CommitResponse::Refused), "wrong first record");
+}
+
+#[test]
+fn partition_must_have_one_owner_that_starts_at_the_commit() {
+    let found = |steps: &[Step], rival| violation(&history(STORES, steps, rival));
+    let takeover = |offset| {
+        [commit(1), Assigned(StartAt::Committed), Step::LookedUp(at(offset), 0), commit(offset), commit(1)]
+    };
+    assert_eq!(found(&takeover(1)[..4], 1..4), "");
+    assert!(found(&takeover(0)[..4], 1..4).starts_with("wrong start"));
+    assert!(found(&takeover(1), 1..4).starts_with("two owners at a time"));
+    let revoked = Released(Release::Revoked);
+    let both = [Assigned(StartAt::Committed), Step::Alive(0), revoked.clone(), revoked];
+    let mut history = history(STORES, &both, 0..3);
+    assert_eq!(violation(&history), "");
+    let alive =
+        crate::history::ConsumerEvent { consumer: ConsumerId(0), ..history.consumers.events[7].clone() };
+    history.consumers.events.insert(8, alive);
+    assert!(violation(&history).starts_with("two owners in callbacks"));
+}

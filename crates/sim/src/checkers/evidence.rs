@@ -1,0 +1,136 @@
+//! [`Evidence`]: the responses that allow a consumer to start at an offset, or to move its position without a record.
+
+use std::ops::Range;
+
+use milena::consumer::StartAt;
+use milena_protocol::Uuid;
+
+use crate::history::{EventId, Point, Step};
+
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+
+/// What brokers have sent to one consumer about one partition.
+#[derive(Default)]
+pub(super) struct Evidence<'a> {
+    /// auto.offset.reset.
+    reset: &'a str,
+    /// The offsets without a record for the consumer.
+    passed: Vec<(Uuid, Range<i64>)>,
+    responses: Vec<(EventId, &'a Step)>,
+}
+
+impl<'a> Evidence<'a> {
+    pub(super) fn new(reset: &'a str) -> Self {
+        Self { reset, ..Self::default() }
+    }
+
+    pub(super) fn add(&mut self, id: EventId, step: &'a Step) {
+        match step {
+            Step::Passed { topic_id, offsets, .. } => self.passed.push((*topic_id, offsets.clone())),
+            Step::OutOfRange(_) | Step::Listed { .. } | Step::EpochEnd(_) | Step::LookedUp(..) => {
+                self.responses.push((id, step));
+            }
+            _ => {}
+        }
+    }
+
+    fn since(&self, since: EventId) -> impl Iterator<Item = &'a Step> {
+        let first = self.responses.partition_point(|(id, _)| *id < since);
+        self.responses[first..].iter().map(|(_, step)| *step)
+    }
+
+    /// Whether no record lies between two offsets.
+    pub(super) fn leads_to(&self, from: Point, to: Point) -> bool {
+        let mut offset = from.offset;
+        while offset < to.offset {
+            let mut passed = self.passed.iter();
+            match passed.find(|(id, offsets)| to.may_be_in(*id) && offsets.contains(&offset)) {
+                Some((_, offsets)) => offset = offsets.end,
+                None => return false,
+            }
+        }
+        from.offset <= to.offset && from.may_be_in(to.topic_id)
+    }
+
+    /// Whether a broker has reported that a position is not in its log, or that the group has none.
+    pub(super) fn has_lost_position(&self) -> bool {
+        self.since(0).any(|step| match step {
+            Step::LookedUp(point, _) => point.offset < 0,
+            step => matches!(step, Step::OutOfRange(_) | Step::EpochEnd(_)),
+        })
+    }
+
+    fn listed(&self, since: EventId, is_asked: fn(i64) -> bool) -> impl Iterator<Item = i64> {
+        self.since(since).filter_map(move |step| match step {
+            Step::Listed { timestamp, offset } if is_asked(*timestamp) => Some(*offset),
+            _ => None,
+        })
+    }
+
+    /// The offsets that a start can mean, by the responses after `since`.
+    pub(super) fn resolve(&self, start: StartAt, since: EventId) -> Vec<Point> {
+        let firsts = || self.listed(since, |timestamp| timestamp == EARLIEST);
+        let ends = || self.listed(since, |timestamp| timestamp == LATEST);
+        let by_time = || self.listed(since, |timestamp| timestamp >= 0);
+        let offsets: Vec<i64> = match start {
+            StartAt::Offset(offset) => vec![offset],
+            StartAt::Beginning => firsts().collect(),
+            StartAt::End | StartAt::Tail(0) => ends().collect(),
+            StartAt::Tail(count) => {
+                ends().flat_map(|end| firsts().map(move |first| first.max(end - count))).collect()
+            }
+            StartAt::Timestamp(_) if by_time().any(|offset| offset < 0) => by_time().chain(ends()).collect(),
+            StartAt::Timestamp(_) => by_time().collect(),
+            _ => {
+                let committed = self.since(since).filter_map(|step| match step {
+                    Step::LookedUp(point, _) => Some(*point),
+                    _ => None,
+                });
+                let start = |point: Point| if point.offset < 0 { self.resets(since) } else { vec![point] };
+                return committed.flat_map(start).collect();
+            }
+        };
+        offsets.into_iter().filter(|offset| *offset >= 0).map(Point::anywhere).collect()
+    }
+
+    /// The offsets that auto.offset.reset can mean.
+    fn resets(&self, since: EventId) -> Vec<Point> {
+        match self.reset {
+            "none" => Vec::new(),
+            "earliest" => self.resolve(StartAt::Beginning, since),
+            "latest" => self.resolve(StartAt::End, since),
+            _ => self.resolve(StartAt::Timestamp(0), since),
+        }
+    }
+
+    /// Whether a consumer can come from one of the offsets `from` to the offset `to` without skipping a record that it could read.
+    pub(super) fn allows(&self, mut from: Vec<Point>, to: Point, since: EventId, is_new_topic: bool) -> bool {
+        let mut is_reset = is_new_topic;
+        if is_new_topic {
+            from.extend(self.resets(since));
+        }
+        for step in self.since(since).filter(|_| self.reset != "none") {
+            let is_lost = match *step {
+                Step::OutOfRange(offset) => {
+                    from.iter().any(|from| self.leads_to(*from, Point::anywhere(offset)))
+                }
+                Step::EpochEnd(end) if end < 0 => true,
+                // KIP-320: the new leader's log differs from there on.
+                Step::EpochEnd(end)
+                    if from
+                        .iter()
+                        .any(|from| from.offset > end || self.leads_to(*from, Point::anywhere(end + 1))) =>
+                {
+                    from.push(Point::anywhere(end));
+                    false
+                }
+                _ => false,
+            };
+            if is_lost && !std::mem::replace(&mut is_reset, true) {
+                from.extend(self.resets(since));
+            }
+        }
+        from.into_iter().any(|from| self.leads_to(from, to))
+    }
+}

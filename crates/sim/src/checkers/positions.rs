@@ -1,0 +1,285 @@
+//! Follows each partition of each consumer, and checks its records, its commits and its errors.
+//!
+//! A poll returns the next record, unless a response or a seek allows another one. A commit covers no record that the program has not
+//! handled since it got the partition. The checker trusts the responses: other checkers compare them with the logs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milena::ErrorKind;
+use milena::consumer::StartAt;
+use milena_protocol::{ErrorCode, Uuid};
+
+use super::evidence::Evidence;
+use crate::history::{
+    CommitResponse, ConsumerEvent, ConsumerState, EventId, History, NO_PARTITION, Point, Release, Step,
+};
+
+pub(super) fn check(history: &History) -> Vec<String> {
+    let mut tracks = BTreeMap::new();
+    let mut violations = history.consumers.violations.clone();
+    for (id, event) in history.consumers.events.iter().enumerate() {
+        let track =
+            tracks.entry((event.consumer, event.partition)).or_insert_with(|| Track::new(history, event));
+        if let Some(what) = track.apply(id, event) {
+            violations.push(format!("{what}: c{} {event:?}", track.consumer.machine));
+        }
+    }
+    violations
+}
+
+/// Where the next poll continues.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Cursor {
+    #[default]
+    Unassigned,
+    Start(StartAt),
+    /// A new reader starts at the group's offset, or at the last confirmed commit of the reader before it.
+    NewReader,
+    Next(Point),
+}
+
+/// What a consumer has done with a partition since it got it from its group.
+#[derive(Default)]
+struct Ownership {
+    since: EventId,
+    /// The offsets after the handled records.
+    handled: BTreeSet<Point>,
+    /// The accepted commits.
+    accepted: Vec<Point>,
+    /// Whether the position may have gone back.
+    has_jumped: bool,
+}
+
+/// One partition of one consumer.
+struct Track<'a> {
+    history: &'a History,
+    consumer: &'a ConsumerState,
+    evidence: Evidence<'a>,
+    cursor: Cursor,
+    /// The responses from this event on can move the cursor.
+    cursor_since: EventId,
+    is_paused: bool,
+    /// The topics whose records were returned, in order.
+    topic_ids: Vec<Uuid>,
+    seeks: Vec<StartAt>,
+    /// Whether each OffsetFetch shows a new assignment. A seek or a call of the program hides that.
+    shows_assignments: bool,
+    ownership: Ownership,
+}
+
+impl<'a> Track<'a> {
+    fn new(history: &'a History, event: &ConsumerEvent) -> Self {
+        let consumer = &history.consumers.consumers[event.consumer.0];
+        Self {
+            history,
+            consumer,
+            evidence: Evidence::new(consumer.offset_reset()),
+            cursor: Cursor::Unassigned,
+            cursor_since: 0,
+            is_paused: false,
+            topic_ids: Vec::new(),
+            seeks: Vec::new(),
+            shows_assignments: true,
+            ownership: Ownership::default(),
+        }
+    }
+
+    /// Follows an event. Returns what is wrong with it.
+    fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
+        self.evidence.add(id, &event.step);
+        match event.step {
+            Step::Assigned(start) => return self.assign(Cursor::Start(start), id),
+            Step::GotReader => return self.assign(Cursor::NewReader, self.ownership.since),
+            Step::Released(release) => {
+                (self.cursor, self.is_paused) = (Cursor::Unassigned, false);
+                self.ownership.has_jumped |= release == Release::Dropped;
+            }
+            Step::Sought(start) => {
+                (self.cursor, self.cursor_since) = (Cursor::Start(start), id);
+                (self.shows_assignments, self.ownership.has_jumped) = (false, true);
+                self.seeks.push(start);
+            }
+            Step::AsksForCommitted => (self.shows_assignments, self.ownership.has_jumped) = (false, true),
+            Step::Paused(is_paused) => self.is_paused = is_paused,
+            Step::Returned(point) => return self.read(point),
+            Step::Position(offset) => return self.check_position(Point::anywhere(offset)),
+            Step::Handled(returned) if returned >= self.ownership.since => {
+                if let Step::Returned(point) = self.history.consumers.events[returned].step {
+                    self.ownership.handled.insert(point.next());
+                }
+            }
+            Step::OutOfRange(_) => self.ownership.has_jumped = true,
+            Step::EpochEnd(end) => {
+                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end && !self.history.has_lost_any())
+            }
+            Step::LookedUp(..) if self.shows_assignments => {
+                self.ownership = Ownership { since: id, ..Ownership::default() };
+            }
+            Step::Commit(point, response) => return self.commit(point, response),
+            Step::Confirmed { called, offset } => return self.check_confirmed(event, called..id, offset),
+            Step::Closed { called } => return self.check_closed(event, called..id),
+            Step::Failed(kind, code, _) if !self.is_explained(kind, code) => {
+                return Some("given up".to_owned());
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn assign(&mut self, cursor: Cursor, since: EventId) -> Option<String> {
+        self.cursor_since = since;
+        (std::mem::replace(&mut self.cursor, cursor) != Cursor::Unassigned)
+            .then(|| "assigned twice".to_owned())
+    }
+
+    fn is_recreated(&self) -> bool {
+        !self.history.deleted.is_empty()
+    }
+
+    fn read(&mut self, point: Point) -> Option<String> {
+        let mut violation = self.check_position(point);
+        if !point.topic_id.is_zero() && self.topic_ids.last() != Some(&point.topic_id) {
+            if self.topic_ids.contains(&point.topic_id) {
+                violation = Some("went back to a deleted topic".to_owned());
+            }
+            self.topic_ids.push(point.topic_id);
+        }
+        self.cursor = Cursor::Next(point.next());
+        violation.or_else(|| self.is_paused.then(|| "returned while paused".to_owned()))
+    }
+
+    fn check_position(&self, point: Point) -> Option<String> {
+        let (from, is_new_topic) = match self.cursor {
+            Cursor::Unassigned => return Some("not assigned".to_owned()),
+            Cursor::Next(next) if next == point => return None,
+            Cursor::Next(next) => (vec![next], point.topic_id.is_zero() || next.topic_id != point.topic_id),
+            Cursor::Start(start) => (self.evidence.resolve(start, self.cursor_since), true),
+            Cursor::NewReader => {
+                let Ownership { handled, accepted, .. } = &self.ownership;
+                let handled = handled.iter().filter(|_| self.consumer.has_auto_commit());
+                let starts = self.evidence.resolve(StartAt::Committed, self.ownership.since);
+                (handled.chain(accepted).copied().chain(starts).chain(self.seek_targets()).collect(), true)
+            }
+        };
+        if self.evidence.allows(from, point, self.cursor_since, is_new_topic && self.is_recreated()) {
+            return None;
+        }
+        Some(match self.cursor {
+            Cursor::Next(next) if next.topic_id != point.topic_id => {
+                format!("skipped the start of a new topic, after {next:?}")
+            }
+            Cursor::Next(next) if next.offset > point.offset => {
+                format!("delivered again, {} is next", next.offset)
+            }
+            Cursor::Next(next) => format!("skipped, {} is next", next.offset),
+            cursor => format!("wrong first record, after {cursor:?}"),
+        })
+    }
+
+    fn seek_targets(&self) -> impl Iterator<Item = Point> {
+        self.seeks.iter().flat_map(|start| self.evidence.resolve(*start, self.ownership.since))
+    }
+
+    fn commit(&mut self, point: Point, response: CommitResponse) -> Option<String> {
+        if !self.ownership.handled.contains(&point) && !self.is_handled(point) {
+            return Some("committed before it was handled".to_owned());
+        }
+        let CommitResponse::Accepted(_) = response else { return None };
+        let before = self.ownership.accepted.last().copied().filter(|_| self.is_steady());
+        self.ownership.accepted.push(point);
+        let before = before
+            .filter(|before| before.offset > point.offset && !self.evidence.leads_to(point, *before))?;
+        Some(format!("commit went back from {}", before.offset))
+    }
+
+    /// Whether the program has handled the records before an offset, or has chosen to skip them.
+    fn is_handled(&self, point: Point) -> bool {
+        let Ownership { since, handled, .. } = &self.ownership;
+        let mut from = self.evidence.resolve(StartAt::Committed, *since);
+        from.extend(handled);
+        if self.evidence.allows(from.clone(), point, *since, self.is_recreated()) {
+            return true;
+        }
+        // A seek stores nothing, but a seek back takes back what was stored.
+        let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
+        let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated());
+        from.extend(resets.flat_map(|start| self.evidence.resolve(start, *since)));
+        let stored = from.iter().map(|from| from.offset).max().filter(|_| self.consumer.stores_offsets());
+        let is_skipped = |target: &Point| {
+            !self.consumer.stores_offsets()
+                || stored.is_some_and(|stored| {
+                    target.offset <= stored || self.evidence.leads_to(Point::anywhere(stored), *target)
+                })
+        };
+        self.evidence.allows(self.seek_targets().filter(is_skipped).collect(), point, *since, false)
+    }
+
+    /// Whether the position has only moved forward.
+    fn is_steady(&self) -> bool {
+        !self.ownership.has_jumped && !self.is_recreated()
+    }
+
+    /// The steps of this track in a range of the history.
+    fn steps(&self, of: &ConsumerEvent, ids: std::ops::Range<EventId>) -> impl Iterator<Item = &'a Step> {
+        let key = (of.consumer, of.partition);
+        let events = self.history.consumers.events[ids].iter();
+        events.filter(move |event| (event.consumer, event.partition) == key).map(|event| &event.step)
+    }
+
+    fn check_confirmed(
+        &self,
+        event: &ConsumerEvent,
+        call: std::ops::Range<EventId>,
+        offset: i64,
+    ) -> Option<String> {
+        // A position in a new topic does not count as stored.
+        let may_have_none = self.is_recreated() && self.consumer.stores_offsets();
+        let returned = call.end;
+        let is_covered = self.steps(event, call).any(|step| match step {
+            Step::Commit(point, CommitResponse::Accepted(at)) => {
+                *at <= returned && (point.offset >= offset || !self.is_steady())
+            }
+            _ => false,
+        });
+        (!is_covered && !may_have_none)
+            .then(|| "made up a commit that the coordinator has not accepted".to_owned())
+    }
+
+    fn check_closed(&self, event: &ConsumerEvent, call: std::ops::Range<EventId>) -> Option<String> {
+        let mut steps = self.steps(event, call);
+        if event.partition == NO_PARTITION {
+            return (!steps.any(|step| *step == Step::Leaves)).then(|| "closed without leaving".to_owned());
+        }
+        let is_committed = steps.any(|step| matches!(step, Step::Commit(..))) || self.is_recreated();
+        (!is_committed).then(|| "closed without a commit".to_owned())
+    }
+
+    /// Whether the world or the settings explain an error of a poll.
+    fn is_explained(&self, kind: ErrorKind, code: Option<ErrorCode>) -> bool {
+        let Self { history, consumer, .. } = self;
+        let is_static = consumer.setting("group.instance.id").is_some();
+        let is_expected = match (kind, code) {
+            (ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated, _) => {
+                consumer.offset_reset() == "none"
+                    && (self.evidence.has_lost_position() || self.is_recreated())
+            }
+            (ErrorKind::UnknownTopic, _) => consumer.setting("milena.missing.topic.timeout.ms").is_some(),
+            (ErrorKind::Unsupported, _) => history.consumers.has_old_brokers,
+            // The static member before this one has crashed, and its session has not ended yet.
+            (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
+            // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
+            (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
+                is_static && history.group.unanswered_joins.get(&consumer.machine) > Some(&0)
+            }
+            _ => false,
+        };
+        let mut injected = history.injected_errors.iter().filter(|(client, ..)| *client == consumer.machine);
+        is_expected
+            || injected.any(|(.., injected)| {
+                code == Some(*injected)
+                    || *injected == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
+            })
+            || consumer.is_extreme
+            || code.is_some_and(|code| history.consumers.expected_errors.contains(&code))
+    }
+}

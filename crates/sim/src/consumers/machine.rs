@@ -1,0 +1,175 @@
+//! A machine on which programs start, stall, lose their network, freeze, end and crash, until all faults are healed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use super::program::Program;
+use super::reading::Order;
+use super::settling::unsettled_partitions;
+use super::{member, standalone};
+use crate::chance::Chance;
+use crate::faults::blocked;
+use crate::network::MachineId;
+use crate::note;
+use crate::plan::{ConsumerPlan, Habit, ms, secs};
+use crate::process::Process;
+use crate::sim::{Phase, Sim};
+
+/// The habits that the machine starts at a random time.
+const DISTURBANCES: [Habit; 9] = [
+    Habit::Stalls,
+    Habit::Fails,
+    Habit::Stops,
+    Habit::IsCancelled,
+    Habit::Resubscribes,
+    Habit::LooksUp,
+    Habit::Freezes,
+    Habit::Crashes,
+    Habit::IsCutOff,
+];
+/// How long a consumer with extreme settings runs at most. It may send requests without a pause.
+const EXTREME_LIFETIME: Duration = Duration::from_secs(3);
+
+/// A running program.
+struct Running {
+    program: Arc<Program>,
+    process: Process,
+    orders: mpsc::UnboundedSender<Order>,
+    cancel: Option<oneshot::Sender<()>>,
+    chance: Chance,
+    /// When the faults end, since the start of the run.
+    until: Duration,
+}
+
+/// Runs one program after the other.
+pub(super) async fn run(sim: Arc<Sim>, machine: u32, plan: ConsumerPlan) {
+    let mut chance = sim.plan.swarm.chance(&format!("{}-machine", plan.name));
+    let (until, is_member) = (sim.now() + sim.plan.faults_for, sim.plan.consumers.coordinator.is_some());
+    let mut closes_last =
+        is_member && sim.plan.consumers.has(Habit::ClosesLast) && machine == sim.plan.consumer_ids().start;
+    sim.history().consumers.changing_machines += usize::from(closes_last);
+    if plan.is_prompt && sim.plan.consumers.habits.is_empty() {
+        sim.history().prompt_consumers.insert(machine, sim.now());
+    }
+    loop {
+        sim.history().consumers.changing_machines += 1;
+        let longest = secs(chance.pick(&[0, 1, 1, 8])).min(until.saturating_sub(sim.now()));
+        sleep(chance.time(ms(1), if is_member { longest } else { ms(1) })).await;
+        let extreme = plan.extreme.as_ref().filter(|_| sim.now() < until && chance.percent(60));
+        let program = Program::new(&sim, machine, &plan, extreme, chance.fork());
+        let mut running = Running::start(&program, is_member, chance.fork(), until);
+        if extreme.is_some() {
+            running.run_briefly().await;
+        }
+        sim.history().consumers.changing_machines -= 1;
+        if extreme.is_none() {
+            running.disturb().await;
+            if closes_last && running.close_when_calm().await {
+                closes_last = false;
+                sim.history().consumers.changing_machines -= 1;
+            }
+        }
+        running.process.ended().await;
+        // The end of the program also ends its other tasks, and a close in the background.
+        running.process.crash();
+        program.with_state(|state| (state.topics.clear(), state.owned.clear(), state.served.clear()));
+    }
+}
+
+impl Running {
+    fn start(program: &Arc<Program>, is_member: bool, chance: Chance, until: Duration) -> Self {
+        let ((orders, inbox), (cancel, cancelled)) = (mpsc::unbounded_channel(), oneshot::channel());
+        let (sim, own) = (&program.sim, Arc::clone(program));
+        let process = if is_member {
+            Process::start(sim, program.machine, member::run(own, inbox, cancelled))
+        } else {
+            Process::start(sim, program.machine, standalone::run(own, inbox, cancelled))
+        };
+        Self { program: Arc::clone(program), process, orders, cancel: Some(cancel), chance, until }
+    }
+
+    /// Waits for some time. Returns false if the process has ended.
+    async fn runs_for(&mut self, time: Duration) -> bool {
+        timeout(time, self.process.ended()).await.is_err()
+    }
+
+    fn order(&self, order: Order) {
+        let _has_ended = self.orders.send(order);
+    }
+
+    fn cancel(&mut self) {
+        let _has_ended = self.cancel.take().map(|cancel| cancel.send(()));
+    }
+
+    async fn run_briefly(&mut self) {
+        let lifetime = self.chance.time(ms(1), EXTREME_LIFETIME);
+        self.runs_for(lifetime).await;
+        self.cancel();
+        self.process.ended().await;
+    }
+
+    /// Disturbs the program until it has ended, or the faults end.
+    async fn disturb(&mut self) {
+        let sim = Arc::clone(&self.program.sim);
+        let habits: Vec<_> =
+            DISTURBANCES.into_iter().filter(|habit| sim.plan.consumers.has(*habit)).collect();
+        while !habits.is_empty() {
+            let longest = secs(self.chance.pick(&[1, 5, 15]));
+            let pause = self.chance.time(ms(1), longest);
+            if sim.now() + pause >= self.until || !self.runs_for(pause).await {
+                return;
+            }
+            let longest = secs(self.chance.pick(&[1, 12]));
+            let (habit, lasts) = (
+                self.chance.pick(&habits),
+                self.chance.time(ms(1), longest).min(self.until.saturating_sub(sim.now())),
+            );
+            note!(sim.trace, "fault: c{} {habit:?} for {lasts:?}", self.program.machine);
+            match habit {
+                Habit::Stalls => self.program.troubles.lock().stall = Some(lasts),
+                Habit::Fails => self.program.troubles.lock().fails = true,
+                Habit::Stops => self.order(Order::Stop),
+                Habit::IsCancelled => self.cancel(),
+                Habit::Resubscribes => self.order(Order::Resubscribe),
+                Habit::LooksUp => self.order(Order::LookUp),
+                Habit::Freezes => self.freeze(lasts).await,
+                Habit::IsCutOff => {
+                    let own = MachineId::Client(self.program.machine);
+                    let brokers = sim.hosts.iter().map(|host| MachineId::Broker(host.id));
+                    blocked(&sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
+                        .await;
+                }
+                _ => self.process.crash(),
+            }
+        }
+    }
+
+    async fn freeze(&mut self, lasts: Duration) {
+        self.program.troubles.lock().freezes += 1;
+        self.process.freeze();
+        sleep(lasts).await;
+        self.program.troubles.lock().freezes += 1;
+        self.process.resume();
+    }
+
+    /// Stops the program when its group has settled. Returns false if it has ended before.
+    async fn close_when_calm(&mut self) -> bool {
+        let sim = Arc::clone(&self.program.sim);
+        let mut calm_checks = 0;
+        // The member needs some heartbeats to notice that its coordinator has moved.
+        while calm_checks < 8 {
+            if !self.runs_for(ms(500)).await {
+                return false;
+            }
+            let is_calm = sim.phase() == Phase::Draining && unsettled_partitions(&sim).is_none();
+            calm_checks = if is_calm { calm_checks + 1 } else { 0 };
+        }
+        let is_in_group = !self.program.owned().is_empty();
+        self.order(if is_in_group { Order::StopCalmly } else { Order::Stop });
+        self.process.ended().await;
+        true
+    }
+}

@@ -1,0 +1,52 @@
+//! Programs that read with Milena's public API, alone or in a group.
+//!
+//! Start with `reading.rs`, the loop of all of them. `standalone.rs` and `member.rs` build their consumers and end them. A `Program`
+//! records each step for the checkers. Each machine runs one program after the other, and disturbs them.
+
+mod listener;
+mod machine;
+mod member;
+mod memory;
+mod operator;
+mod program;
+mod reading;
+mod settling;
+mod side_topic;
+mod standalone;
+
+use std::sync::Arc;
+
+use milena_protocol::ErrorCode;
+pub(crate) use settling::{collect, is_catching_up, unsettled};
+use tokio::task::JoinSet;
+
+use crate::plan::Protocols;
+use crate::sim::Sim;
+
+/// Starts the machines of the consumers. They run until the tasks are dropped.
+pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
+    let plan = &sim.plan.consumers;
+    if let Some(coordinator) = &plan.coordinator {
+        let is_set = |name| coordinator.settings.get(name).is_some();
+        let expected = &mut sim.history().consumers.expected_errors;
+        if is_set("group.max.size") || is_set("group.consumer.max.size") {
+            // The second one refuses the conversion of a group that is too large.
+            expected.extend([ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::GROUP_ID_NOT_FOUND]);
+        }
+        // Like Kafka's, a new coordinator knows only the assignor that the group uses.
+        if plan.machines.iter().any(|member| {
+            member.settings.get("partition.assignment.strategy").is_some_and(|list| list.contains(','))
+        }) {
+            expected.push(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        }
+        if is_set("group.consumer.migration.policy") && coordinator.protocols == Protocols::Mixed {
+            expected.extend([ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::INCONSISTENT_GROUP_PROTOCOL]);
+        }
+    }
+    for (machine, plan) in sim.plan.consumer_ids().zip(&plan.machines) {
+        tasks.spawn(machine::run(Arc::clone(sim), machine, plan.clone()));
+    }
+    if let Some(topic) = plan.side_topic {
+        tasks.spawn(side_topic::fill(Arc::clone(sim), topic));
+    }
+}

@@ -1,0 +1,251 @@
+//! [`Program`]: the state of a process with one consumer. It records each step for the checkers.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::consumer::StartAt;
+use milena::{ConsumerRecord, Error, TopicPartition};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::time::{sleep, timeout};
+
+use crate::chance::Chance;
+use crate::history::{
+    ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned, Partition, Point, Read, RecordId, Release, Step,
+    fingerprint,
+};
+use crate::memory::Charged;
+use crate::note;
+use crate::plan::{ConsumerPlan, Habit, SIDE_TOPIC, TOPIC, ms};
+use crate::sim::{Phase, Sim};
+use crate::swarm::Drawn;
+
+/// How much later than its deadline a call may return.
+const DEADLINE_SLACK: Duration = Duration::from_millis(100);
+
+/// What the machine has prepared for the program.
+#[derive(Debug, Default)]
+pub(super) struct Troubles {
+    /// The next handler or callback needs this time.
+    pub(super) stall: Option<Duration>,
+    /// Whether the next handler or callback fails.
+    pub(super) fails: bool,
+    /// How often the process has frozen or thawed.
+    pub(super) freezes: u32,
+}
+
+/// A record, and the event in which a poll has returned it.
+pub(super) type Polled = (ConsumerRecord, EventId);
+
+pub(super) struct Program {
+    pub(super) sim: Arc<Sim>,
+    pub(super) plan: ConsumerPlan,
+    pub(super) id: ConsumerId,
+    pub(super) machine: u32,
+    pub(super) settings: Drawn,
+    pub(super) troubles: Mutex<Troubles>,
+    chance: Mutex<Chance>,
+}
+
+impl Program {
+    pub(super) fn new(
+        sim: &Arc<Sim>,
+        machine: u32,
+        plan: &ConsumerPlan,
+        extreme: Option<&Drawn>,
+        chance: Chance,
+    ) -> Arc<Self> {
+        let consumers = &mut sim.history().consumers.consumers;
+        let (id, mut settings) = (ConsumerId(consumers.len()), extreme.unwrap_or(&plan.settings).clone());
+        settings.set("client.id", id.client_id());
+        consumers.push(ConsumerState {
+            machine,
+            settings: settings.iter().map(|(name, value)| (name, value.to_owned())).collect(),
+            is_extreme: extreme.is_some(),
+            topics: plan.topics.to_vec(),
+            ..ConsumerState::default()
+        });
+        note!(
+            sim.trace,
+            "c{machine} starts {id:?}{}",
+            if extreme.is_some() { " with extreme settings" } else { "" }
+        );
+        let (sim, plan, chance) = (Arc::clone(sim), plan.clone(), Mutex::new(chance));
+        Arc::new(Self { sim, plan, id, machine, settings, troubles: Mutex::default(), chance })
+    }
+
+    /// The settings for `from_properties`.
+    pub(super) fn properties(&self) -> Vec<(&str, String)> {
+        let settings = self.settings.iter().map(|(name, value)| (name, value.to_owned()));
+        settings.chain([("bootstrap.servers", self.sim.plan.bootstrap())]).collect()
+    }
+
+    pub(super) fn chance(&self) -> MutexGuard<'_, Chance> {
+        self.chance.lock()
+    }
+
+    /// A random time up to `longest`.
+    pub(super) fn up_to(&self, longest: Duration) -> Duration {
+        self.chance().time(Duration::ZERO, longest)
+    }
+
+    /// Whether the program follows a habit now, as it does once in `odds` times until all faults are healed.
+    pub(super) fn follows(&self, habit: Habit, odds: u64) -> bool {
+        self.sim.phase() == Phase::Running && self.sim.plan.consumers.has(habit) && self.chance().one_in(odds)
+    }
+
+    pub(super) fn with_state<T>(&self, access: impl FnOnce(&mut ConsumerState) -> T) -> T {
+        let _uncharged = Charged::to_nobody();
+        access(&mut self.sim.history().consumers.consumers[self.id.0])
+    }
+
+    pub(super) fn owned(&self) -> Vec<Partition> {
+        self.with_state(|state| state.owned.keys().copied().collect())
+    }
+
+    pub(super) fn next_event(&self) -> EventId {
+        self.sim.history().consumers.events.len()
+    }
+
+    pub(super) fn record(&self, partition: Partition, step: Step) -> EventId {
+        let _uncharged = Charged::to_nobody();
+        note!(self.sim.trace, "c{} {partition:?}: {step:?}", self.machine);
+        self.sim.history().consumers.push(self.sim.now(), self.id, partition, step)
+    }
+
+    pub(super) fn report(&self, violation: &str) {
+        let violation = format!("{violation}: c{} {:?} at {:?}", self.machine, self.id, self.sim.now());
+        self.sim.history().consumers.violations.push(violation);
+    }
+
+    /// Records an assignment or a seek.
+    pub(super) fn begin(&self, partition: Partition, step: Step) {
+        let since = self.record(partition, step);
+        self.with_state(|state| state.owned.insert(partition, Owned { since, ..Owned::default() }));
+    }
+
+    pub(super) fn release(&self, partition: Partition, release: Release) {
+        if self.with_state(|state| state.owned.remove(&partition)).is_some() {
+            self.record(partition, Step::Released(release));
+        }
+    }
+
+    /// Records a record that a poll has returned.
+    pub(super) fn receive(&self, record: ConsumerRecord) -> Polled {
+        let _uncharged = Charged::to_nobody();
+        let (partition, offset) = (partition_of(&record.topic, record.partition), record.offset);
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let content = fingerprint(record.timestamp, key, value);
+        let topic_id = self.with_state(|state| {
+            state.owned.entry(partition).and_modify(|owned| owned.position = None);
+            state.served.get(&(partition, offset, content)).copied()
+        });
+        match (topic_id, RecordId::of(key, value)) {
+            (None, _) => self
+                .report(&format!("invented a record that no broker has sent, at {offset} of {partition:?}")),
+            (Some(topic_id), Some(record)) if partition.0 == TOPIC && !topic_id.is_zero() => {
+                let read = Read {
+                    at: self.sim.now(),
+                    consumer: self.machine,
+                    topic_id,
+                    partition: partition.1,
+                    offset,
+                    record,
+                };
+                self.sim.history().read.push(read);
+            }
+            _ => {}
+        }
+        let returned =
+            self.record(partition, Step::Returned(Point { topic_id: topic_id.unwrap_or_default(), offset }));
+        (record, returned)
+    }
+
+    /// The work of a handler or of a callback. Returns whether it has succeeded.
+    pub(super) async fn work(&self) -> bool {
+        let stall = self.troubles.lock().stall.take();
+        let pause = stall.or_else(|| self.follows(Habit::WorksSlowly, 3).then(|| self.up_to(ms(100))));
+        if let Some(pause) = pause {
+            sleep(pause).await;
+        }
+        // Most failures come in the middle of a poll's records.
+        let fails =
+            self.troubles.lock().fails && self.sim.phase() == Phase::Running && self.chance().one_in(3);
+        self.troubles.lock().fails &= !fails;
+        !fails
+    }
+
+    /// Records that the work on a record has succeeded.
+    pub(super) fn finish(&self, (record, returned): &Polled) {
+        let partition = partition_of(&record.topic, record.partition);
+        self.record(partition, Step::Handled(*returned));
+        let history = &mut self.sim.history().consumers;
+        let state = &mut history.consumers[self.id.0];
+        let is_member = state.is_member();
+        if let Some(owned) = state.owned.get_mut(&partition).filter(|owned| owned.since < *returned)
+            && let Step::Returned(point) = history.events[*returned].step
+        {
+            (owned.handled, owned.is_uncommitted) = (Some(point.next()), is_member);
+        }
+    }
+
+    /// Records an error of a poll.
+    pub(super) fn note_error(&self, error: &Error) {
+        let partition = error_partition(error).unwrap_or(NO_PARTITION);
+        self.record(partition, Step::Failed(error.kind(), error.code(), error.to_string()));
+        if partition == NO_PARTITION {
+            self.with_state(|state| state.refused_at = Some(self.sim.now()));
+        }
+    }
+
+    /// Returns a start for a seek or an assignment. `position` is where the consumer is now.
+    pub(super) fn random_start(&self, position: Option<i64>) -> StartAt {
+        let mut chance = self.chance();
+        let offset = (position.unwrap_or(0) + chance.pick(&[-20, -3, -1, 0, 1, 3, 700])).max(0);
+        let timestamp = crate::sim::client_clock_ms(chance.time(ms(0), self.sim.now() * 2));
+        let tail = chance.pick(&[0, 2, 1_000]);
+        let offset = StartAt::Offset(offset);
+        chance.pick(&[
+            offset,
+            offset,
+            offset,
+            StartAt::Beginning,
+            StartAt::End,
+            StartAt::Tail(tail),
+            StartAt::Timestamp(timestamp),
+        ])
+    }
+
+    /// default.api.timeout.ms.
+    pub(super) fn api_timeout(&self) -> Duration {
+        ms(self.settings.number("default.api.timeout.ms").unwrap_or(60_000).unsigned_abs())
+    }
+
+    /// Awaits a call that must end within `limit`, unless the process freezes meanwhile.
+    pub(super) async fn within<T>(&self, name: &str, limit: Duration, call: impl Future<Output = T>) -> T {
+        let (mut call, mut wait) = (pin!(call), limit + DEADLINE_SLACK);
+        loop {
+            let freezes = self.troubles.lock().freezes;
+            if let Ok(result) = timeout(wait, call.as_mut()).await {
+                return result;
+            }
+            if self.troubles.lock().freezes == freezes {
+                self.report(&format!("missed deadline: `{name}` has not ended within {limit:?}"));
+                return call.await;
+            }
+            wait = DEADLINE_SLACK;
+        }
+    }
+}
+
+pub(super) fn partition_of(topic: &str, partition: i32) -> Partition {
+    (if topic == SIDE_TOPIC { SIDE_TOPIC } else { TOPIC }, partition)
+}
+
+pub(super) fn error_partition(error: &Error) -> Option<Partition> {
+    Some(partition_of(error.topic()?, error.partition()?))
+}
+
+pub(super) fn public((topic, partition): Partition) -> TopicPartition {
+    TopicPartition::new(topic, partition)
+}

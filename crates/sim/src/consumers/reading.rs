@@ -1,0 +1,319 @@
+//! [`Reading`]: the loop of all programs. It polls, handles the records, and commits them.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::consumer::{ConsumerStream, GroupControl, GroupStream, PartitionReader, StartAt};
+use milena::{Consumer, ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Result};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::memory;
+use super::operator::Control;
+use super::program::{Polled, Program, error_partition, partition_of};
+use crate::history::{EventId, Partition, Step};
+use crate::plan::{CommitStyle, Habit, ReadStyle, ms};
+use crate::sim::Phase;
+use crate::{note, process};
+
+/// A program without auto-commit commits when it has had no records for this time.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(700);
+/// The pause after an error of a poll.
+pub(super) const ERROR_BACKOFF: Duration = Duration::from_millis(200);
+/// How many records may wait for the worker.
+const WORKER_QUEUE: usize = 30;
+
+/// What the machine asks of the program between two polls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    Stop,
+    /// Like `Stop`, and all is well: the consumer must commit and leave.
+    StopCalmly,
+    Resubscribe,
+    LookUp,
+}
+
+/// Why the loop has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LoopEnd {
+    /// All polled records are handled, or wait for the worker.
+    Ordered(Order),
+    /// The program drops its stream, and makes a new one.
+    NewStream,
+    /// The poll has returned None.
+    NoMoreRecords,
+    /// A handler has failed, or the error of a poll was fatal.
+    Failed,
+}
+
+/// Where records come from.
+pub(super) enum Source<'a> {
+    Consumer(&'a mut Consumer),
+    ConsumerStream(ConsumerStream<'a>),
+    Member(&'a mut GroupConsumer),
+    MemberStream(GroupStream<'a>),
+    Reader(&'a mut PartitionReader),
+}
+
+impl Source<'_> {
+    async fn next(&mut self) -> Option<Vec<Result<ConsumerRecord>>> {
+        let all = |polled: Result<Option<ConsumerRecords>>| match polled {
+            Ok(records) => records.map(|records| records.iter().collect()),
+            Err(error) => Some(vec![Err(error)]),
+        };
+        match self {
+            Self::Consumer(consumer) => all(consumer.poll().await),
+            Self::Member(consumer) => all(consumer.poll().await),
+            Self::Reader(reader) => all(reader.poll().await),
+            Self::ConsumerStream(stream) => stream.next().await.map(|record| vec![record]),
+            Self::MemberStream(stream) => stream.next().await.map(|record| vec![record]),
+        }
+    }
+
+    fn reader(&self) -> Option<&PartitionReader> {
+        if let Self::Reader(reader) = self { Some(reader) } else { None }
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Reading {
+    pub(super) program: Arc<Program>,
+    pub(super) control: Control,
+    worker: Option<mpsc::Sender<Polled>>,
+    /// An early record of each partition. It outlasts its assignment.
+    kept: Arc<Mutex<BTreeMap<Partition, Polled>>>,
+}
+
+impl Reading {
+    /// Starts the other tasks of the program.
+    pub(super) fn start(program: &Arc<Program>, control: Control) -> Self {
+        process::spawn(control.clone().operate(Arc::clone(program)));
+        process::spawn(memory::watch(Arc::clone(program)));
+        let mut reading = Self { program: Arc::clone(program), control, worker: None, kept: Arc::default() };
+        if program.plan.has_worker {
+            let (worker, queue) = mpsc::channel(WORKER_QUEUE);
+            process::spawn(reading.clone().run_worker(queue));
+            reading.worker = Some(worker);
+        }
+        reading
+    }
+
+    fn group(&self) -> Option<&GroupControl> {
+        if let Control::Member(control) = &self.control { Some(control) } else { None }
+    }
+
+    /// Reads until an order comes, or something ends the loop.
+    pub(super) async fn run(
+        &self,
+        mut source: Source<'_>,
+        mut orders: Option<&mut mpsc::UnboundedReceiver<Order>>,
+    ) -> LoopEnd {
+        let program = &self.program;
+        loop {
+            let has_timeout = program.follows(Habit::DropsFutures, 1);
+            let commits_when_idle = self.worker.is_none() && self.must_commit();
+            let polled = tokio::select! {
+                biased;
+                order = next_order(&mut orders, self.worker.as_ref()) => return order.map_or(LoopEnd::Failed, LoopEnd::Ordered),
+                polled = source.next() => polled,
+                () = sleep(ms(1) + program.up_to(ms(200))), if has_timeout => match program.plan.style {
+                    ReadStyle::Stream if program.chance().one_in(4) => return LoopEnd::NewStream,
+                    _ => continue,
+                },
+                () = sleep(IDLE_TIMEOUT), if commits_when_idle => {
+                    if program.sim.phase() != Phase::Running {
+                        self.commit(source.reader()).await;
+                    }
+                    continue;
+                }
+            };
+            let Some(polled) = polled else { return LoopEnd::NoMoreRecords };
+            let polled: Vec<_> =
+                polled.into_iter().map(|record| record.map(|record| program.receive(record))).collect();
+            let mut last = None;
+            for record in polled {
+                let goes_on = match (record, &self.worker) {
+                    (Ok(record), Some(worker)) => worker.send(record).await.is_ok(),
+                    (Ok(record), None) => self.handle(last.insert(record)).await,
+                    (Err(error), _) => self.handle_error(&error).await,
+                };
+                if !goes_on {
+                    return LoopEnd::Failed;
+                }
+            }
+            if let Some((record, _)) = last {
+                self.commit_after(&record, source.reader()).await;
+            }
+        }
+    }
+
+    async fn run_worker(self, mut queue: mpsc::Receiver<Polled>) {
+        loop {
+            match timeout(IDLE_TIMEOUT, queue.recv()).await {
+                Ok(Some(record)) if self.handle(&record).await => self.commit_after(&record.0, None).await,
+                Ok(_) => return,
+                Err(_) if self.must_commit() && self.program.sim.phase() != Phase::Running => {
+                    self.commit(None).await
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Returns whether the work has succeeded.
+    async fn handle(&self, polled: &Polled) -> bool {
+        if !self.program.work().await {
+            self.program.sim.visit("a consumer's handler failed");
+            return false;
+        }
+        self.program.finish(polled);
+        if let Some(control) = self.group().filter(|_| self.stores_offsets()) {
+            control.store(&polled.0);
+        }
+        true
+    }
+
+    /// Follows the table of errors in docs/consume.md. Returns whether the program polls again.
+    async fn handle_error(&self, error: &Error) -> bool {
+        let stops = [
+            ErrorKind::OffsetOutOfRange,
+            ErrorKind::LogTruncated,
+            ErrorKind::Corrupt,
+            ErrorKind::UnknownTopic,
+        ];
+        if error.kind() != ErrorKind::Other && !is_without_partitions(error) {
+            self.program.note_error(error);
+        }
+        if let Some(partition) = error_partition(error).filter(|_| stops.contains(&error.kind())) {
+            let diverges_at = error.offset().filter(|_| error.kind() == ErrorKind::LogTruncated);
+            self.control.seek(
+                &self.program,
+                partition,
+                diverges_at.map_or(StartAt::Beginning, StartAt::Offset),
+            );
+            return true;
+        }
+        sleep(ERROR_BACKOFF).await;
+        !error.is_fatal()
+    }
+
+    fn stores_offsets(&self) -> bool {
+        self.program.with_state(|state| state.stores_offsets())
+    }
+
+    fn must_commit(&self) -> bool {
+        self.program.with_state(|state| {
+            !state.has_auto_commit() && state.owned.values().any(|owned| owned.is_uncommitted)
+        })
+    }
+
+    /// Commits in the program's style, after the work on a poll's last record.
+    async fn commit_after(&self, last: &ConsumerRecord, reader: Option<&PartitionReader>) {
+        let (program, Some(control)) = (&self.program, self.group()) else { return };
+        let partition = partition_of(&last.topic, last.partition);
+        self.use_kept_record(control, partition, last).await;
+        // A commit of each record would be too slow to catch up.
+        let is_single = program.plan.style == ReadStyle::Stream || program.plan.has_worker;
+        if control.lag(&super::program::public(partition)) > Some(10)
+            && !program.chance().one_in(if is_single { 10 } else { 3 })
+        {
+            return;
+        }
+        match program.plan.commits {
+            CommitStyle::Automatic | CommitStyle::WhenRevoked => {}
+            CommitStyle::Sync => self.commit(reader).await,
+            CommitStyle::Async => drop(control.commit_async()),
+            CommitStyle::Record => confirm(program, Some(partition), control.commit_record(last)).await,
+        }
+    }
+
+    /// Commits or stores a record of an earlier assignment. That must have no effect.
+    async fn use_kept_record(&self, control: &GroupControl, partition: Partition, last: &ConsumerRecord) {
+        let program = &self.program;
+        if !program.follows(Habit::KeepsRecords, 2) {
+            return;
+        }
+        let fresh = (last.clone(), program.next_event());
+        let Some((old, kept_at)) = self.kept.lock().insert(partition, fresh) else { return };
+        if is_outdated(program, partition, kept_at) {
+            program.sim.visit("a record of an earlier assignment was committed");
+            if self.stores_offsets() {
+                control.store(&old);
+            }
+            let _refused =
+                program.within("commit_record", program.api_timeout(), control.commit_record(&old)).await;
+        }
+    }
+
+    /// Commits all handled records, of one reader or of the whole consumer.
+    pub(super) async fn commit(&self, reader: Option<&PartitionReader>) {
+        match (reader, self.group()) {
+            (Some(reader), _) => {
+                let of = reader.topic_partition();
+                confirm(&self.program, Some(partition_of(&of.topic, of.partition)), reader.commit()).await;
+            }
+            (None, Some(control)) => confirm(&self.program, None, control.commit()).await,
+            (None, None) => {}
+        }
+    }
+}
+
+/// The next order. None if the worker has failed.
+async fn next_order(
+    orders: &mut Option<&mut mpsc::UnboundedReceiver<Order>>,
+    worker: Option<&mpsc::Sender<Polled>>,
+) -> Option<Order> {
+    let Some(orders) = orders else { return pending().await };
+    let Some(worker) = worker else { return orders.recv().await };
+    tokio::select! {
+        biased;
+        () = worker.closed() => None,
+        order = orders.recv() => order,
+    }
+}
+
+/// The error of a standalone consumer whose partitions have all failed. The errors of these partitions come before it.
+fn is_without_partitions(error: &Error) -> bool {
+    error.kind() == ErrorKind::Refused && error.code().is_none() && error.partition().is_none()
+}
+
+/// Whether the partition was revoked or lost since an event.
+fn is_outdated(program: &Program, partition: Partition, since: EventId) -> bool {
+    use crate::history::Release::{Lost, Revoked};
+    let history = program.sim.history();
+    let mut events = history.consumers.events[since..].iter();
+    events.any(|event| {
+        (event.consumer, event.partition) == (program.id, partition)
+            && matches!(event.step, Step::Released(Revoked | Lost))
+    })
+}
+
+/// Awaits a commit of the handled records of one partition, or of all. Records what its success means.
+pub(super) async fn confirm(
+    program: &Program,
+    of: Option<Partition>,
+    commit: impl Future<Output = Result<()>>,
+) {
+    let called = program.next_event();
+    let covered: Vec<_> = program.with_state(|state| {
+        let owned = state.owned.iter().filter(|(partition, _)| of.is_none_or(|of| of == **partition));
+        owned.filter_map(|(partition, owned)| Some((*partition, owned.handled?.offset))).collect()
+    });
+    let patience =
+        if program.follows(Habit::DropsFutures, 4) { program.up_to(ms(20)) } else { Duration::MAX };
+    match timeout(patience, program.within("commit", program.api_timeout(), commit)).await {
+        Ok(Ok(())) => {
+            for (partition, offset) in covered {
+                program.record(partition, Step::Confirmed { called, offset });
+            }
+        }
+        Ok(Err(error)) => {
+            program.sim.visit("a commit failed");
+            note!(program.sim.trace, "c{} cannot commit: {error}", program.machine);
+        }
+        Err(_) => program.sim.visit("a commit was dropped"),
+    }
+}

@@ -1,0 +1,115 @@
+//! The state at the end of a run: each partition has one owner, which has handled and committed all its records.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::history::{ConsumerId, ConsumerState, Partition, Point, Step};
+use crate::plan::{SIDE_TOPIC, TOPIC};
+use crate::sim::Sim;
+
+/// A member that its group has refused within this time has got an error that says why it does not work.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(8);
+
+/// A consumer that has handled a record within this time makes progress. Small fetches and narrow links can make it slow.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(12);
+/// Consumers that need longer repeat their records for ever.
+const RUN_TIME_MAX: Duration = Duration::from_secs(900);
+
+/// Whether the run must wait for consumers that are slow.
+pub(crate) fn is_catching_up(sim: &Sim) -> bool {
+    let history = sim.history();
+    let mut recent =
+        history.consumers.events.iter().rev().take_while(|event| event.at + PROGRESS_INTERVAL > sim.now());
+    sim.now() < RUN_TIME_MAX && recent.any(|event| matches!(event.step, Step::Handled(_)))
+}
+
+/// Returns why the consumers have not settled.
+pub(crate) fn unsettled(sim: &Sim) -> Option<String> {
+    let is_changing = sim.history().consumers.changing_machines > 0;
+    unsettled_partitions(sim)
+        .or_else(|| is_changing.then(|| "not running: a consumer does not start or end".to_owned()))
+}
+
+pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
+    if sim.plan.consumers.machines.is_empty() {
+        return None;
+    }
+    let ends = ends(sim);
+    let history = sim.history();
+    let is_refused = |consumer: &ConsumerState| {
+        consumer.owned.is_empty() && consumer.refused_at.is_some_and(|at| at + REFUSAL_INTERVAL > sim.now())
+    };
+    let consumers = history.consumers.consumers.iter();
+    let consumers: Vec<_> =
+        consumers.filter(|consumer| !consumer.topics.is_empty() && !is_refused(consumer)).collect();
+    let is_outdated = history.group.has_reused_assignment();
+    for (partition, end) in &ends {
+        let owners: Vec<_> = consumers
+            .iter()
+            .filter_map(|consumer| Some((consumer.machine, consumer.owned.get(partition)?)))
+            .collect();
+        let is_wanted = consumers.iter().any(|consumer| consumer.topics.contains(&partition.0));
+        if owners.len() != usize::from(is_wanted) && !(owners.is_empty() && is_outdated) {
+            return Some(format!("not balanced: {partition:?} has the owners {owners:?}"));
+        }
+        let Some((machine, owned)) = owners.first() else { continue };
+        let Some(end) = end.filter(|end| owned.position == Some(end.offset)) else {
+            return Some(format!(
+                "never handled: c{machine} has {owned:?} of {partition:?}, which ends at {end:?}"
+            ));
+        };
+        let is_in_log = owned
+            .handled
+            .is_some_and(|handled| handled.topic_id == end.topic_id && handled.offset <= end.offset);
+        if owned.is_uncommitted && is_in_log && history.lost_from(end.topic_id, partition.1).is_none() {
+            return Some(format!("never committed: c{machine} has {owned:?} of {partition:?}"));
+        }
+    }
+    let shares: BTreeSet<usize> = consumers.iter().map(|consumer| consumer.owned.len()).collect();
+    let is_even =
+        is_outdated || sim.plan.consumers.side_topic.is_some() || shares.last()? - shares.first()? <= 1;
+    (!is_even).then(|| format!("not balanced: members have {shares:?} partitions"))
+}
+
+/// The partitions that exist, with the high watermarks of their leaders.
+fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
+    let state = sim.registry.cluster_state();
+    let replicas: Vec<_> =
+        sim.hosts.iter().flat_map(|host| host.replicas().into_iter().map(|view| (host.id, view))).collect();
+    let mut ends = Vec::new();
+    for (name, topic) in
+        [TOPIC, SIDE_TOPIC].into_iter().filter_map(|name| Some((name, state.topics.get(name)?)))
+    {
+        for (number, partition) in (0..).zip(&topic.partitions) {
+            let leader = replicas.iter().find(|(id, view)| {
+                (*id, view.topic_id, view.partition) == (partition.leader, topic.id, number)
+            });
+            ends.push((
+                (name, number),
+                leader.map(|(_, view)| Point { topic_id: topic.id, offset: view.high_watermark }),
+            ));
+        }
+    }
+    ends
+}
+
+/// Records the final positions, or why the consumers have not settled.
+pub(crate) fn collect(sim: &Sim) {
+    let delays = ["link/", "wire/", "quota", "stale"];
+    if sim.plan.swarm.choices().keys().any(|name| delays.iter().any(|part| name.contains(part))) {
+        sim.history().prompt_consumers.clear();
+    }
+    sim.history().consumers.has_old_brokers =
+        sim.plan.swarm.choices().keys().any(|name| name.starts_with("versions"));
+    if let Some(reason) = unsettled(sim) {
+        return sim.history().consumers.violations.push(reason);
+    }
+    let history = &mut sim.history().consumers;
+    for index in 0..history.consumers.len() {
+        for (partition, owned) in history.consumers[index].owned.clone() {
+            if let Some(position) = owned.position {
+                history.push(sim.now(), ConsumerId(index), partition, Step::Position(position));
+            }
+        }
+    }
+}

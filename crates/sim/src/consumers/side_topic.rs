@@ -1,0 +1,81 @@
+//! The program that creates the second topic and writes to it.
+
+use std::sync::Arc;
+
+use milena::admin::NewTopic;
+use milena::{Admin, ErrorCode, Producer, Record, Result};
+use tokio::time::sleep;
+
+use crate::note;
+use crate::plan::{SIDE_TOPIC, SideTopic, ms, secs};
+use crate::process::Process;
+use crate::sim::{Phase, Sim};
+
+/// The id of its machine.
+const MACHINE: u32 = 90;
+/// The size of a record in the busy partition.
+const LARGE: usize = 16_000;
+/// How many of them the busy partition gets.
+const LARGE_RECORDS: usize = 400;
+
+pub(super) async fn fill(sim: Arc<Sim>, topic: SideTopic) {
+    let own = Arc::clone(&sim);
+    let process = Process::start(&sim, MACHINE, async move {
+        if let Err(error) = write(&own, topic).await {
+            note!(own.trace, "the side topic gets no more records: {error}");
+        }
+    });
+    process.ended().await;
+    process.crash();
+}
+
+async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Result<()> {
+    let mut chance = sim.plan.swarm.chance(SIDE_TOPIC);
+    // Consumers may subscribe before the topic exists.
+    let longest = secs(chance.pick(&[0, 0, 5]));
+    sleep(chance.time(ms(0), longest)).await;
+    let admin = Admin::new(sim.plan.bootstrap())?;
+    // Many replicas would make the run slow.
+    let replicas = if partitions > 4 || is_busy { 1 } else { sim.plan.brokers.len().min(3) };
+    let topic = match sim.plan.brokers.first().filter(|_| is_busy) {
+        // One response then has records of all partitions.
+        Some(broker) => {
+            NewTopic::new(SIDE_TOPIC).assignments((0..partitions).map(|_| vec![*broker]).collect())
+        }
+        None => NewTopic::new(SIDE_TOPIC)
+            .partitions(partitions)
+            .replication_factor(i16::try_from(replicas).unwrap_or(1)),
+    };
+    let topic = topic
+        .configs([
+            ("cleanup.policy", "delete"),
+            ("segment.bytes", "1048576"),
+            ("max.message.bytes", "1048576"),
+        ])
+        .config("min.insync.replicas", replicas.min(2).to_string());
+    while admin
+        .create_topic(topic.clone())
+        .await
+        .is_err_and(|error| error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS))
+    {
+        if sim.phase() != Phase::Running {
+            return Ok(());
+        }
+        sleep(ms(500)).await;
+    }
+    drop(admin);
+    let builder = Producer::builder(sim.plan.bootstrap()).set("allow.auto.create.topics", "false");
+    let producer = builder.set("delivery.timeout.ms", "4000").set("request.timeout.ms", "3000").build()?;
+    let (large, mut large_records) = ("x".repeat(LARGE), if is_busy { LARGE_RECORDS } else { 0 });
+    while sim.phase() == Phase::Running {
+        let partition =
+            i32::try_from(chance.range(is_busy.into(), (partitions - 1).unsigned_abs().into())).unwrap_or(0);
+        let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(partition).value("tiny")).await;
+        for _ in 0..large_records.min(3) {
+            let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(0).value(&large)).await;
+            large_records -= 1;
+        }
+        sleep(chance.time(ms(1), ms(if large_records > 0 { 100 } else { 600 }))).await;
+    }
+    producer.close(ms(0)).await
+}

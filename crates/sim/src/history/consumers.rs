@@ -1,0 +1,266 @@
+//! [`ConsumerHistory`]: what the programs with consumers have done, and what the brokers have sent to them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+use std::time::Duration;
+
+use milena::ErrorKind;
+use milena::consumer::StartAt;
+use milena_protocol::{ErrorCode, Uuid};
+
+/// A topic's name and a partition's number.
+pub type Partition = (&'static str, i32);
+
+/// The partition of an event that concerns the whole consumer.
+pub const NO_PARTITION: Partition = ("", -1);
+
+/// The index of a consumer in [`ConsumerHistory::consumers`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConsumerId(pub usize);
+
+impl ConsumerId {
+    const PREFIX: &str = "reader-";
+
+    /// The client.id, by which the witness knows the consumer's requests.
+    pub(crate) fn client_id(self) -> String {
+        format!("{}{}", Self::PREFIX, self.0)
+    }
+
+    pub(crate) fn parse(client_id: &str) -> Option<Self> {
+        client_id.strip_prefix(Self::PREFIX)?.parse().ok().map(Self)
+    }
+}
+
+/// The index of an event in [`ConsumerHistory::events`]. It orders events that have the same time.
+pub type EventId = usize;
+
+/// An offset in one of the topics that have had a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Point {
+    /// [`Uuid::ZERO`] if the offset can be of any topic with the name.
+    pub topic_id: Uuid,
+    /// The offset.
+    pub offset: i64,
+}
+
+impl Point {
+    /// An offset without a topic id.
+    #[must_use]
+    pub fn anywhere(offset: i64) -> Self {
+        Self { topic_id: Uuid::ZERO, offset }
+    }
+
+    /// The offset after this one.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self { offset: self.offset + 1, ..self }
+    }
+
+    /// Whether the offset can belong to this topic.
+    #[must_use]
+    pub fn may_be_in(self, topic_id: Uuid) -> bool {
+        self.topic_id.is_zero() || topic_id.is_zero() || self.topic_id == topic_id
+    }
+}
+
+/// How a program has given up a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Release {
+    /// Its `revoked` callback has ended.
+    Revoked,
+    /// Its `lost` callback has ended, or its reader has got no more records.
+    Lost,
+    /// It has dropped the reader or the assignment, or its `assigned` callback has failed.
+    Dropped,
+}
+
+/// What a member has learned about a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommitResponse {
+    /// The commit may take effect at any time, or never.
+    Unknown,
+    /// The coordinator has accepted it. The response arrived before this event.
+    Accepted(EventId),
+    /// The coordinator has written nothing.
+    Refused,
+}
+
+/// Something that a program has done, or that the witness has seen on its connections.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// The program has got the partition: from its own `assign`, or from its group.
+    Assigned(StartAt),
+    /// The program has got a reader for the partition.
+    GotReader,
+    /// The program no longer has the partition.
+    Released(Release),
+    /// A seek has returned `Ok`.
+    Sought(StartAt),
+    /// The program has paused or resumed the partition.
+    Paused(bool),
+    /// A poll has returned this record.
+    Returned(Point),
+    /// The work on the record of this [`Returned`](Self::Returned) event has succeeded.
+    Handled(EventId),
+    /// The position at the end of the run.
+    Position(i64),
+    /// The program asks for the committed offset.
+    AsksForCommitted,
+    /// A poll has returned this error.
+    Failed(ErrorKind, Option<ErrorCode>, String),
+    /// A commit has returned `Ok`. It was called before the event `called`, and must cover the records before `offset`.
+    Confirmed {
+        /// The first event after the call.
+        called: EventId,
+        /// The offset after the last handled record.
+        offset: i64,
+    },
+    /// A close with enough time in a healthy cluster has returned. It must have committed the partition, or left the group.
+    Closed {
+        /// The first event after the call.
+        called: EventId,
+    },
+    /// A fetch response has no records for the consumer at these offsets.
+    Passed {
+        /// The topic.
+        topic_id: Uuid,
+        /// The offsets.
+        offsets: Range<i64>,
+        /// Whether the log has nothing there, not even a marker or an aborted record.
+        is_hole: bool,
+    },
+    /// A fetch of this offset has got OFFSET_OUT_OF_RANGE.
+    OutOfRange(i64),
+    /// ListOffsets has returned an offset, or -1.
+    Listed {
+        /// The timestamp in the request.
+        timestamp: i64,
+        /// The offset in the response.
+        offset: i64,
+    },
+    /// OffsetForLeaderEpoch has returned this end, or -1.
+    EpochEnd(i64),
+    /// OffsetFetch has returned this offset, or -1. The request was sent before the event.
+    LookedUp(Point, EventId),
+    /// An OffsetCommit request has this offset.
+    Commit(Point, CommitResponse),
+    /// The coordinator has accepted a heartbeat that was sent before this event.
+    Alive(EventId),
+    /// A request leaves the group.
+    Leaves,
+}
+
+/// A step of a consumer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsumerEvent {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The consumer.
+    pub consumer: ConsumerId,
+    /// The partition, or [`NO_PARTITION`].
+    pub partition: Partition,
+    /// What has happened.
+    pub step: Step,
+}
+
+/// A partition that a program has now.
+#[derive(Debug, Clone, Default)]
+pub struct Owned {
+    /// The event of the assignment or of the last seek.
+    pub since: EventId,
+    /// The offset after the last handled record since then.
+    pub handled: Option<Point>,
+    /// Whether the coordinator has accepted no commit of `handled` yet.
+    pub is_uncommitted: bool,
+    /// The consumer's position. It is only known at the end of a run.
+    pub position: Option<i64>,
+}
+
+/// One consumer, from its start to the end of its process.
+#[derive(Debug, Clone, Default)]
+pub struct ConsumerState {
+    /// Its machine.
+    pub machine: u32,
+    /// Its settings.
+    pub settings: BTreeMap<&'static str, String>,
+    /// Whether a setting may keep it from all progress.
+    pub is_extreme: bool,
+    /// The topics that it reads. Empty when it has ended.
+    pub topics: Vec<&'static str>,
+    /// Its partitions.
+    pub owned: BTreeMap<Partition, Owned>,
+    /// When its group has last refused it with an error.
+    pub refused_at: Option<Duration>,
+    /// The size of the largest batch that it has got, after decompression.
+    pub largest_batch: usize,
+    /// The topic ids of the records that brokers have sent to it, by partition, offset and [`fingerprint`].
+    pub served: BTreeMap<(Partition, i64, u64), Uuid>,
+}
+
+impl ConsumerState {
+    /// The value of a setting, if it is set.
+    #[must_use]
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).map(String::as_str)
+    }
+
+    /// Whether it is a member of the group.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.settings.contains_key("group.id")
+    }
+
+    /// Whether enable.auto.commit is on.
+    #[must_use]
+    pub fn has_auto_commit(&self) -> bool {
+        self.is_member() && self.setting("enable.auto.commit") != Some("false")
+    }
+
+    /// Whether only stored offsets count as handled.
+    #[must_use]
+    pub fn stores_offsets(&self) -> bool {
+        self.setting("enable.auto.offset.store") == Some("false")
+    }
+
+    /// auto.offset.reset.
+    #[must_use]
+    pub fn offset_reset(&self) -> &str {
+        self.setting("auto.offset.reset").unwrap_or(if self.is_member() { "latest" } else { "none" })
+    }
+}
+
+/// The recorded events of all consumers and members.
+#[derive(Debug, Clone, Default)]
+pub struct ConsumerHistory {
+    /// The consumers, in the order of their starts.
+    pub consumers: Vec<ConsumerState>,
+    /// All events, in order.
+    pub events: Vec<ConsumerEvent>,
+    /// The ids that the side topic has had.
+    pub side_topic_ids: BTreeSet<Uuid>,
+    /// The errors that the brokers' settings explain.
+    pub expected_errors: Vec<ErrorCode>,
+    /// Whether brokers may lack a version that a consumer needs.
+    pub has_old_brokers: bool,
+    /// The number of machines that have no running consumer, or that will close theirs once more.
+    pub changing_machines: usize,
+    /// What the programs have noticed themselves, such as a call that misses its deadline.
+    pub violations: Vec<String>,
+}
+
+impl ConsumerHistory {
+    /// Adds an event.
+    pub fn push(&mut self, at: Duration, consumer: ConsumerId, partition: Partition, step: Step) -> EventId {
+        self.events.push(ConsumerEvent { at, consumer, partition, step });
+        self.events.len() - 1
+    }
+}
+
+/// A hash of a record's content.
+#[must_use]
+pub fn fingerprint(timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (timestamp, key, value).hash(&mut hasher);
+    hasher.finish()
+}

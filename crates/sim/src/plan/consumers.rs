@@ -1,0 +1,275 @@
+//! [`ConsumersPlan`]: the programs that read the topic, alone or in a group.
+
+use std::time::Duration;
+
+use super::clients::{self, CLIENT, EXTREME};
+use super::consumer_settings::{CONSUMER, CONSUMER_EXTREME, GROUP_EXTREME};
+use super::coordinator::{CoordinatorPlan, remove_other_protocol};
+use crate::swarm::{Drawn, Swarm};
+
+/// A second topic, for unequal subscriptions and for much data.
+pub const SIDE_TOPIC: &str = "events";
+const GROUP_ID: &str = "billing";
+/// metadata.max.age.ms in a world in which only a routine refresh shows new partitions.
+const REFRESH_INTERVAL_MAX: i64 = 10_000;
+/// How long a group may wait for a member with extreme settings.
+const EXTREME_RECOVERY: Duration = Duration::from_secs(60);
+
+/// How a program gets its records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadStyle {
+    /// With `poll`.
+    Poll,
+    /// With `stream`.
+    Stream,
+    /// With a task for each partition.
+    Readers,
+}
+
+/// How a member commits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommitStyle {
+    /// It relies on auto-commit.
+    Automatic,
+    /// With `commit` after a poll.
+    Sync,
+    /// With `commit_async` after a poll.
+    Async,
+    /// With `commit_record`.
+    Record,
+    /// When a partition is revoked.
+    WhenRevoked,
+}
+
+/// How a member names its topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Selection {
+    /// By their names.
+    Names,
+    /// By a pattern that the client matches.
+    Pattern,
+    /// By a pattern that the coordinator matches.
+    BrokerPattern,
+}
+
+/// Something that users' programs do, or that happens to them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Habit {
+    /// Handlers and callbacks take some time.
+    WorksSlowly,
+    /// Polls and commits have short timeouts, which drop their futures.
+    DropsFutures,
+    /// It commits and stores a record from an earlier assignment.
+    KeepsRecords,
+    /// It closes its consumer once more when all is well.
+    ClosesLast,
+    /// A handler or a callback stops, perhaps for longer than max.poll.interval.ms.
+    Stalls,
+    /// A handler or a callback returns an error.
+    Fails,
+    /// Its loop ends, and it closes its consumer.
+    Stops,
+    /// Its loop is dropped at any `await`. Then it closes or drops its consumer.
+    IsCancelled,
+    /// Another task seeks.
+    Seeks,
+    /// Another task pauses and resumes.
+    Pauses,
+    /// It changes its subscription or its assignment.
+    Resubscribes,
+    /// It asks for partitions and offsets.
+    LooksUp,
+    /// Its process freezes.
+    Freezes,
+    /// Its process crashes.
+    Crashes,
+    /// Its machine reaches no broker.
+    IsCutOff,
+}
+
+/// The habits with their names and their shares of the seeds.
+const HABITS: [(Habit, &str, u64); 12] = [
+    (Habit::WorksSlowly, "slow-handlers", 50),
+    (Habit::DropsFutures, "dropped-futures", 35),
+    (Habit::KeepsRecords, "kept-records", 35),
+    (Habit::ClosesLast, "last-close", 15),
+    (Habit::Stalls, "stalled-handlers", 40),
+    (Habit::Fails, "failing-handlers", 40),
+    (Habit::Stops, "stops", 35),
+    (Habit::IsCancelled, "cancelled-loops", 35),
+    (Habit::Seeks, "seeks", 25),
+    (Habit::Pauses, "pauses", 25),
+    (Habit::Resubscribes, "resubscriptions", 30),
+    (Habit::LooksUp, "look-ups", 10),
+];
+const FAULTS: [(Habit, &str, u64); 3] = [
+    (Habit::Freezes, "frozen-consumers", 30),
+    (Habit::Crashes, "crashed-consumers", 30),
+    (Habit::IsCutOff, "cut-off-consumers", 35),
+];
+
+/// A machine on which one consumer after the other runs.
+#[derive(Debug, Clone)]
+pub struct ConsumerPlan {
+    /// The name of its choices.
+    pub name: String,
+    /// The settings. Those of a member have a group.id.
+    pub settings: Drawn,
+    /// Settings with the ends of their ranges. Some consumers have them, and run only for a short time.
+    pub extreme: Option<Drawn>,
+    /// How the program gets its records.
+    pub style: ReadStyle,
+    /// How a member commits.
+    pub commits: CommitStyle,
+    /// Whether another task handles the records after the next poll, and stores their offsets.
+    pub has_worker: bool,
+    /// How a member names its topics.
+    pub selection: Selection,
+    /// The topics of its first subscription or assignment.
+    pub topics: &'static [&'static str],
+    /// Whether its settings let it get new records at once.
+    pub is_prompt: bool,
+}
+
+/// The second topic.
+#[derive(Debug, Clone, Copy)]
+pub struct SideTopic {
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// Whether its first partition gets megabytes, while the others get tiny records.
+    pub is_busy: bool,
+}
+
+/// The programs that read the topic.
+#[derive(Debug, Clone, Default)]
+pub struct ConsumersPlan {
+    /// Their machines.
+    pub machines: Vec<ConsumerPlan>,
+    /// The rules of their group, if they have one.
+    pub coordinator: Option<CoordinatorPlan>,
+    /// What they do besides reading.
+    pub habits: Vec<Habit>,
+    /// The second topic, if the run has one.
+    pub side_topic: Option<SideTopic>,
+    /// How long they may need to catch up when the cluster works again.
+    pub recovery_time: Duration,
+}
+
+/// The subscriptions in a run with two topics.
+pub(crate) const SUBSCRIPTIONS: [&[&str]; 3] = [&[super::TOPIC, SIDE_TOPIC], &[super::TOPIC], &[SIDE_TOPIC]];
+
+impl ConsumersPlan {
+    /// Draws standalone consumers or a group. `may_grow` is whether the topic can get more partitions.
+    pub(crate) fn draw(swarm: &Swarm, is_group: bool, has_faults: bool, may_grow: bool) -> Self {
+        let habits = HABITS.iter().chain(FAULTS.iter().filter(|_| has_faults));
+        let has_habits = swarm.has("habits", if is_group { 95 } else { 60 });
+        let habits = habits.filter(|(_, name, percent)| has_habits && swarm.has(name, *percent));
+        let side_topic = swarm.has("side-topic", if is_group { 25 } else { 8 }).then(|| SideTopic {
+            partitions: swarm.pick("side-topic-partitions", &[2, 2, 3, 3, 4, 7, 21]),
+            is_busy: swarm.has("busy-partition", 25),
+        });
+        let mut plan = Self {
+            coordinator: is_group.then(|| CoordinatorPlan::draw(swarm)),
+            habits: habits.map(|(habit, ..)| *habit).collect(),
+            side_topic,
+            ..Self::default()
+        };
+        let count = if is_group { swarm.pick("members", &[1, 2, 2, 2, 3, 3, 3, 4, 5]) } else { 1 };
+        for index in 0..count {
+            let mut machine = plan.draw_machine(swarm, index);
+            let settings = &mut machine.settings;
+            let mut recovery_time = match &plan.coordinator {
+                Some(coordinator) => coordinator.recovery_time(settings),
+                None => clients::recovery_time(settings),
+            };
+            if is_group && (may_grow || side_topic.is_some()) {
+                let age =
+                    settings.number("metadata.max.age.ms").unwrap_or(i64::MAX).min(REFRESH_INTERVAL_MAX);
+                settings.set("metadata.max.age.ms", age);
+                recovery_time += Duration::from_millis(age.unsigned_abs());
+            }
+            recovery_time += machine.extreme.as_ref().map_or(Duration::ZERO, |_| EXTREME_RECOVERY);
+            plan.recovery_time = plan.recovery_time.max(recovery_time);
+            plan.machines.push(machine);
+        }
+        plan
+    }
+
+    fn draw_machine(&self, swarm: &Swarm, index: u32) -> ConsumerPlan {
+        use CommitStyle::{Async, Automatic, Record, Sync, WhenRevoked};
+        use ReadStyle::{Poll, Readers, Stream};
+        let name = format!("{}-{index}", if self.coordinator.is_some() { "member" } else { "consumer" });
+        let choice = |what: &str| format!("{name}-{what}");
+        let mut machine = ConsumerPlan {
+            name: name.clone(),
+            settings: Drawn::default(),
+            extreme: None,
+            style: Poll,
+            commits: Automatic,
+            has_worker: false,
+            is_prompt: false,
+            selection: Selection::Names,
+            topics: self
+                .side_topic
+                .map_or(SUBSCRIPTIONS[1], |_| SUBSCRIPTIONS[swarm.pick(&choice("topics"), &[0, 0, 1, 2])]),
+        };
+        let (settings, is_busy) = (&mut machine.settings, self.side_topic.is_some_and(|topic| topic.is_busy));
+        if let Some(coordinator) = &self.coordinator {
+            *settings = coordinator.member_settings(swarm, &name);
+            settings.set("group.id", GROUP_ID);
+            machine.style = swarm.pick(
+                &choice("style"),
+                &[Poll, Poll, Stream, Readers, if is_busy { Readers } else { Stream }, Readers],
+            );
+            machine.commits =
+                swarm.pick(&choice("commits"), &[Automatic, Automatic, Sync, Async, Record, WhenRevoked]);
+            if machine.commits == Automatic {
+                settings.remove("enable.auto.commit");
+            } else if settings.get("enable.auto.commit").is_none() {
+                settings.set("enable.auto.commit", false);
+            }
+            if swarm.has(&choice("stores"), 20) {
+                settings.set("enable.auto.offset.store", false);
+            }
+            let stores = settings.get("enable.auto.offset.store") == Some("false");
+            machine.has_worker = stores && machine.style != Readers && swarm.has(&choice("worker"), 60);
+            if swarm.has(&choice("pattern"), 25) {
+                let by_broker = settings.get("group.protocol") == Some("consumer")
+                    && swarm.has(&choice("broker-pattern"), 50);
+                machine.selection = if by_broker { Selection::BrokerPattern } else { Selection::Pattern };
+            }
+        } else {
+            [CLIENT, CONSUMER].iter().for_each(|table| settings.extend(swarm.settings(&name, table)));
+            machine.style = swarm.pick(&choice("style"), &[Poll, Poll, Stream]);
+        }
+        if is_busy {
+            // The limits for memory must be far below the size of the topic.
+            settings.set("fetch.max.bytes", swarm.pick(&choice("small-fetches"), &[20_000, 50_000]));
+            settings.remove("fetch.min.bytes");
+            settings.remove("max.partition.fetch.bytes");
+        }
+        let extreme = choice("extreme");
+        machine.extreme = swarm.has(&extreme, 5).then(|| {
+            let mut settings = machine.settings.clone();
+            let tables =
+                [EXTREME, CONSUMER_EXTREME, if self.coordinator.is_some() { GROUP_EXTREME } else { &[] }];
+            tables.iter().for_each(|table| settings.extend(swarm.settings(&extreme, table)));
+            remove_other_protocol(&mut settings);
+            settings
+        });
+        let delays = ["fetch.min.bytes", "fetch.max.wait.ms", "backoff", "suspicion", "missing.topic"];
+        let is_delayed =
+            machine.settings.iter().any(|(name, _)| delays.iter().any(|part| name.contains(part)));
+        machine.is_prompt = !is_delayed
+            && self.coordinator.is_none()
+            && self.side_topic.is_none()
+            && machine.extreme.is_none();
+        machine
+    }
+
+    /// Whether the programs have a habit.
+    #[must_use]
+    pub fn has(&self, habit: Habit) -> bool {
+        self.habits.contains(&habit)
+    }
+}
