@@ -105,7 +105,7 @@ const COMPACTION: &str = "compaction";
 const FEATURES: [Feature; 7] = [
     Feature {
         name: "retention",
-        percent: 0,
+        percent: 15,
         of_brokers: &[Setting::range("log.retention.check.interval.ms", 20, 5_000).percent(100)],
         of_logs: &[
             Setting::range("retention.ms", 0, 30_000).percent(90),
@@ -115,7 +115,7 @@ const FEATURES: [Feature; 7] = [
     },
     Feature {
         name: COMPACTION,
-        percent: 0,
+        percent: 8,
         of_brokers: &[Setting::range("log.cleaner.backoff.ms", 100, 3_000).percent(100)],
         of_logs: &[
             Setting::one_of("cleanup.policy", &["compact", "compact,delete"]).percent(100),
@@ -128,14 +128,14 @@ const FEATURES: [Feature; 7] = [
     },
     Feature {
         name: "size-limits",
-        percent: 0,
+        percent: 12,
         // The controller's requests must fit.
         of_brokers: &[Setting::range("socket.request.max.bytes", 8_192, 2 << 20).percent(30)],
         of_logs: &[Setting::range("max.message.bytes", 200, 200_000).percent(100)],
     },
     Feature {
         name: "timestamp-limits",
-        percent: 0,
+        percent: 6,
         of_brokers: &[],
         of_logs: &[
             Setting::range("message.timestamp.before.max.ms", 0, 86_400_000).percent(80),
@@ -144,7 +144,7 @@ const FEATURES: [Feature; 7] = [
     },
     Feature {
         name: "producer-expiry",
-        percent: 0,
+        percent: 12,
         of_brokers: &[
             Setting::range("producer.id.expiration.ms", 1, 10_000).percent(90),
             Setting::range("producer.id.expiration.check.interval.ms", 20, 3_000).percent(100),
@@ -153,7 +153,7 @@ const FEATURES: [Feature; 7] = [
     },
     Feature {
         name: "offset-expiry",
-        percent: 0,
+        percent: 4,
         of_brokers: &[
             Setting::range("offsets.retention.minutes", 1, 2).percent(100),
             Setting::range("offsets.retention.check.interval.ms", 100, 5_000).percent(100),
@@ -162,7 +162,7 @@ const FEATURES: [Feature; 7] = [
     },
     Feature {
         name: "unclean-election",
-        percent: 0,
+        percent: 6,
         of_brokers: &[],
         of_logs: &[Setting::one_of("unclean.leader.election.enable", &["true"]).percent(100)],
     },
@@ -194,7 +194,7 @@ impl ClusterPlan {
             replication_factor: swarm.pick("replication-factor", &[3, 3, 3, 3, 1, 2, 2, 5]).min(broker_count),
             broker_settings: swarm.settings("broker", BROKER),
             topic_settings: Drawn::default(),
-            loses_unsynced_data: swarm.has("power-cuts-without-fsync", 0),
+            loses_unsynced_data: swarm.has("power-cuts-without-fsync", 30),
             is_preempted: swarm.has("preemption", 50),
             fetch_memory: swarm
                 .has("little-fetch-memory", 5)
