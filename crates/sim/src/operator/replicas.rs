@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use milena_protocol::messages::ElectLeadersRequest;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{ask, controller, live_brokers, send};
 use crate::chance::Chance;
 use crate::faults::{Stop, stop};
 use crate::note;
+use crate::plan::ms;
 use crate::sim::Sim;
 
 /// A topic, a partition, and the replicas that it must get.
@@ -105,7 +106,7 @@ pub(crate) async fn replace_all(sim: &Arc<Sim>, until: Instant) -> bool {
             sim.visit("cluster: all brokers were replaced");
             return true;
         }
-        tokio::time::sleep(crate::plan::ms(400)).await;
+        sleep(ms(400)).await;
     }
     false
 }

@@ -35,13 +35,11 @@ async fn alter(sim: &Sim, resource: Resource, names: Vec<&str>, values: &Drawn) 
         name: name.to_owned(),
         config_operation: if values.get(name).is_some() { SET } else { DELETE },
         value: values.get(name).map(str::to_owned),
-        ..Default::default()
     };
     let resources = vec![AlterConfigsResource {
         resource_type: resource.0,
         resource_name: resource.1.to_owned(),
         configs: names.into_iter().map(change).collect(),
-        ..Default::default()
     }];
     let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
     let response = send(sim, controller(sim), 1, &request).await.and_then(|mut all| all.responses.pop());
@@ -85,11 +83,9 @@ pub(crate) async fn set_quotas(sim: &Sim, values: &Drawn) -> bool {
             key: key.to_owned(),
             value: values.number(key).unwrap_or(0) as f64,
             remove: values.get(key).is_none(),
-            ..Default::default()
         };
-        let entity =
-            EntityData { entity_type: entity_type.to_owned(), entity_name: None, ..Default::default() };
-        EntryData { entity: vec![entity], ops: keys.map(operation).collect(), ..Default::default() }
+        let entity = EntityData { entity_type: entity_type.to_owned(), entity_name: None };
+        EntryData { entity: vec![entity], ops: keys.map(operation).collect() }
     };
     let entries = vec![entry("client-id", false), entry("ip", true)];
     let response =

@@ -73,8 +73,7 @@ pub(crate) async fn add_partition(sim: &Sim) {
     if count > sim.plan.partitions_max {
         return sleep(CALL_INTERVAL).await;
     }
-    let topic =
-        CreatePartitionsTopic { name: TOPIC.to_owned(), count, assignments: None, ..Default::default() };
+    let topic = CreatePartitionsTopic { name: TOPIC.to_owned(), count, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1_000, ..Default::default() };
     let response = send(sim, controller(sim), 3, &request).await;
     note!(sim.trace, "the topic gets {count} partitions: {response:?}");
@@ -88,9 +87,9 @@ pub(crate) async fn delete_records(sim: &Sim, chance: &mut Chance) {
     let partition_index = i32::try_from(index).unwrap_or(0);
     let end = sim.history().archive.end_offset(topic.id, partition_index);
     let offset = end - i64::try_from(chance.pick(&[0, 1, 5, 50])).unwrap_or(0).min(end);
-    let partitions = vec![DeleteRecordsPartition { partition_index, offset, ..Default::default() }];
-    let topics = vec![DeleteRecordsTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }];
-    let request = DeleteRecordsRequest { topics, timeout_ms: 1_000, ..Default::default() };
+    let partitions = vec![DeleteRecordsPartition { partition_index, offset }];
+    let topics = vec![DeleteRecordsTopic { name: TOPIC.to_owned(), partitions }];
+    let request = DeleteRecordsRequest { topics, timeout_ms: 1_000 };
     let response = send(sim, topic.partitions[index].leader, 2, &request).await;
     note!(sim.trace, "the records of {partition_index} below {offset} are deleted: {response:?}");
     // The request has only the name, so it may have hit another topic with this name.

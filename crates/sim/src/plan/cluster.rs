@@ -268,6 +268,7 @@ impl ClusterPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::{coordinator, share_groups, transactions};
     use crate::swarm::assert_complete;
 
     #[test]
@@ -278,11 +279,10 @@ mod tests {
 
     #[test]
     fn each_setting_of_a_broker_is_drawn() {
-        let others = [BROKER, CONNECTION_LIMITS, REPLICATION_THROTTLES];
+        let of_workloads =
+            [coordinator::BROKER_SETTINGS, share_groups::BROKER_SETTINGS, transactions::BROKER_SETTINGS];
+        let others = [BROKER, CONNECTION_LIMITS, REPLICATION_THROTTLES].into_iter().chain(of_workloads);
         let tables: Vec<_> = FEATURES.iter().map(|feature| feature.of_brokers).chain(others).collect();
-        let of_workloads = ["group.", "share.", "transaction", "add.partitions.", "errors.deadletterqueue."];
-        let mut names = setting_names().0;
-        names.retain(|name| !of_workloads.iter().any(|prefix| name.starts_with(prefix)));
-        assert_complete(names, &tables);
+        assert_complete(setting_names().0, &tables);
     }
 }
