@@ -118,7 +118,7 @@ pub struct Watermark {
     pub at: Duration,
     /// The broker.
     pub broker: i32,
-    /// How often the broker had started.
+    /// How often the broker had started. For a consumer's watermark: a number for its process.
     pub start_count: u32,
     /// The topic id.
     pub topic_id: Uuid,

@@ -77,6 +77,12 @@ pub(crate) fn draw(swarm: &Swarm, name: &str, tables: &[&[Setting]]) -> Drawn {
     if swarm.has(&extreme, 4) {
         drawn.extend(swarm.settings(&extreme, EXTREME));
     }
+    // Without a new bootstrap, a client that has missed the replacement knows no broker that exists.
+    if drawn.get("metadata.recovery.strategy") == Some("none")
+        && swarm.choices().contains_key("fault/all-replaced")
+    {
+        drawn.remove("metadata.recovery.strategy");
+    }
     drawn.set("client.id", name);
     drawn
 }

@@ -51,6 +51,8 @@ pub(super) struct FetchWitness {
     last: BTreeMap<FetchedPartition, (u64, ConnectionId)>,
     /// The highest high watermark from a leader.
     max_high_watermark: BTreeMap<(Uuid, i32), i64>,
+    /// Distinguishes the processes of one machine: a frozen one reads its responses after those of its successor.
+    process_number: Option<u32>,
 }
 
 impl FetchWitness {
@@ -126,16 +128,17 @@ impl FetchWitness {
         match data.error_code {
             ErrorCode::NONE => {
                 *max_high_watermark = data.high_watermark.max(*max_high_watermark);
+                let seen = witness.history.consumer_watermarks.entry(witness.client).or_default();
                 let watermark = Watermark {
                     at,
                     broker,
-                    start_count: 0,
+                    start_count: *self.process_number.get_or_insert(u32::try_from(seen.len()).unwrap_or(0)),
                     topic_id,
                     partition,
                     leader_epoch,
                     offset: data.high_watermark,
                 };
-                witness.history.consumer_watermarks.entry(witness.client).or_default().push(watermark);
+                seen.push(watermark);
             }
             ErrorCode::OFFSET_OUT_OF_RANGE if offset <= *max_high_watermark => {
                 witness.history.refused.push(Refused {
