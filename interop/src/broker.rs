@@ -99,6 +99,19 @@ impl Broker {
         kill_process(self.pid, signal).with_context(|| format!("cannot send {signal:?} to the broker"))
     }
 
+    /// Shuts the broker down (SIGTERM) and waits until it has ended. The data stays.
+    pub(crate) fn stop(self, timeout: Duration) -> Result<()> {
+        self.signal(Signal::TERM)?;
+        let waited = self.state.1.wait_timeout_while(self.state(), timeout, |state| !state.ended);
+        let has_ended = waited.unwrap_or_else(PoisonError::into_inner).0.ended;
+        ensure!(
+            has_ended,
+            "the broker did not stop within {timeout:?}. Its output:\n{}",
+            self.state().output()
+        );
+        self.kill()
+    }
+
     /// Kills the process and waits until it has ended. The data stays.
     pub(crate) fn kill(mut self) -> Result<()> {
         let mut lifeline = self.lifeline.take().context("the broker has no guard")?;

@@ -22,7 +22,7 @@ pub enum Client {
     KafkaJs,
     /// Go.
     FranzGo,
-    /// C, in the Python package `confluent-kafka`. Its program is only a member for the long tests `mixed-group` and `exactly-once`.
+    /// C, in the Python package `confluent-kafka`. It has programs only for the long tests.
     Librdkafka,
 }
 

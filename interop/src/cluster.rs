@@ -144,6 +144,15 @@ impl RealKafka {
         broker.with_context(|| format!("broker {id} was killed already"))?.kill()
     }
 
+    /// Stops broker `id` with a controlled shutdown (SIGTERM) and waits until it has ended. The data stays.
+    ///
+    /// # Errors
+    /// If the broker is not running, or does not end.
+    pub fn stop(&self, id: usize) -> Result<()> {
+        let broker = self.node(id).broker().take();
+        broker.with_context(|| format!("broker {id} is not running"))?.stop(START_TIMEOUT)
+    }
+
     /// Starts broker `id` again with its data and address. Waits until it serves requests.
     ///
     /// # Errors

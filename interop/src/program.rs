@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{BufRead as _, BufReader, Read, Write as _};
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -102,6 +102,16 @@ impl Program {
         Ok(self.lines.try_iter().collect())
     }
 
+    /// Passes the lines that the program has printed since the last call to `on_line`. Does not wait. Returns false at the end of the output.
+    pub fn drain_lines(&mut self, mut on_line: impl FnMut(String)) -> bool {
+        loop {
+            match self.lines.try_recv() {
+                Ok(line) => on_line(line),
+                Err(end) => return end == TryRecvError::Empty,
+            }
+        }
+    }
+
     /// Reads lines until `wanted` returns true for one. Returns this line.
     ///
     /// # Errors
@@ -156,10 +166,30 @@ impl Program {
         self.end_with(Signal::KILL)
     }
 
-    fn end_with(mut self, signal: Signal) -> Result<Vec<String>> {
+    /// Freezes the program (SIGSTOP).
+    ///
+    /// # Errors
+    /// If the program has ended.
+    pub fn pause(&self) -> Result<()> {
+        self.signal(Signal::STOP)
+    }
+
+    /// Resumes a paused program (SIGCONT).
+    ///
+    /// # Errors
+    /// If the program has ended.
+    pub fn resume(&self) -> Result<()> {
+        self.signal(Signal::CONT)
+    }
+
+    fn signal(&self, signal: Signal) -> Result<()> {
         let pid =
             i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).context("invalid process id")?;
-        kill_process(pid, signal).with_context(|| format!("cannot stop {}", self.name))?;
+        kill_process(pid, signal).with_context(|| format!("cannot send {signal:?} to {}", self.name))
+    }
+
+    fn end_with(mut self, signal: Signal) -> Result<Vec<String>> {
+        self.signal(signal)?;
         let mut rest = Vec::new();
         while let Some(line) = self.next_line()? {
             rest.push(line);

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
 
 use crate::process::{self, Output};
 use crate::{Program, jars, jvm, skip};
@@ -69,12 +70,46 @@ pub fn start_with_streams(class: &str, arguments: &[&str]) -> Result<Program> {
     Program::start(java(&format!("{}+streams", jars::VERSION), class, arguments)?)
 }
 
+/// A Java program that is compiled once. It starts much faster than its source file.
+#[derive(Debug)]
+pub struct CompiledClass {
+    name: String,
+    folder: TempDir,
+}
+
+impl CompiledClass {
+    /// Compiles a source file with Kafka's classes.
+    ///
+    /// # Errors
+    /// If the file has errors, or Java has no compiler.
+    pub fn compile(source: &Path) -> Result<Self> {
+        let name = source.file_stem().context("the source has no name")?.to_string_lossy().into_owned();
+        let folder = tempfile::tempdir().context("cannot create a folder for the classes")?;
+        let (source, classes) = (source.to_string_lossy(), folder.path().to_string_lossy());
+        output("com.sun.tools.javac.Main", &["-proc:none", "-d", &classes, &source])?;
+        Ok(Self { name, folder })
+    }
+
+    /// Starts the program, with input and output while it runs.
+    ///
+    /// # Errors
+    /// If the program cannot be started.
+    pub fn start(&self, arguments: &[&str]) -> Result<Program> {
+        // The class archive is valid only if the jars come first.
+        let classpath = format!("{}:{}", jars::classpath(jars::VERSION)?, self.folder.path().display());
+        Program::start(java_with_classpath(jars::VERSION, &classpath, &self.name, arguments))
+    }
+}
+
 fn java(version: &str, class: &str, arguments: &[&str]) -> Result<Command> {
+    Ok(java_with_classpath(version, &jars::classpath(version)?, class, arguments))
+}
+
+fn java_with_classpath(version: &str, classpath: &str, class: &str, arguments: &[&str]) -> Command {
     let mut java = Command::new("java");
     java.arg("-Xmx256m").args(jvm::quick_start(version));
-    java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &jars::classpath(version)?, class])
-        .args(arguments);
-    Ok(java)
+    java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, class]).args(arguments);
+    java
 }
 
 /// Runs a Java source file with Kafka's classes.

@@ -1,6 +1,7 @@
 """librdkafka as a member of a group: client.py member BOOTSTRAP TOPIC GROUP PROTOCOL.
 
-src/bin/interop/mixed_group/history.rs describes the output. The program ends with its input. `client.py copy` runs copier.py.
+src/bin/interop/mixed_group/history.rs describes the output. The program ends with its input.
+`client.py copy` runs copier.py, and `client.py hard-worlds` runs hard_worlds.py.
 """
 
 import os
@@ -11,6 +12,9 @@ import threading
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
+if sys.argv[1] == "hard-worlds":
+    runpy.run_path(os.path.join(os.path.dirname(__file__), "hard_worlds.py"))
+    sys.exit()
 threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0)), daemon=True).start()
 if sys.argv[1] == "copy":
     runpy.run_path(os.path.join(os.path.dirname(__file__), "copier.py"))

@@ -4,10 +4,10 @@
 
 mod chaos;
 mod exactly_once;
+mod hard_worlds;
 mod mirror_kills;
 mod mixed_group;
 mod real_kafka;
-mod send_on_demand;
 mod share_group;
 mod support;
 
@@ -19,13 +19,13 @@ fn main() -> Result<()> {
     match arguments.as_slice() {
         ["chaos", arguments @ ..] => chaos::run(arguments).map_err(Error::from_boxed),
         ["exactly-once", arguments @ ..] => exactly_once::run(arguments),
+        ["hard-worlds", arguments @ ..] => hard_worlds::run(arguments),
         ["mirror-kills", arguments @ ..] => mirror_kills::run(arguments),
         ["mixed-group", arguments @ ..] => mixed_group::run(arguments),
         ["real-kafka", arguments @ ..] => real_kafka::run(arguments),
-        ["send-on-demand", arguments @ ..] => send_on_demand::run(arguments),
         ["share-group", arguments @ ..] => share_group::run(arguments),
         _ => bail!(
-            "name a subcommand: chaos, exactly-once, mirror-kills, mixed-group, real-kafka, send-on-demand or share-group"
+            "name a subcommand: chaos, exactly-once, hard-worlds, mirror-kills, mixed-group, real-kafka or share-group"
         ),
     }
 }

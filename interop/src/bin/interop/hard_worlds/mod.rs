@@ -1,0 +1,226 @@
+//! `cargo run -p milena-interop -- hard-worlds [NAME...]`: plays hard worlds on a real Kafka. Milena runs beside Java's client, and the
+//! rdkafka package beside librdkafka, with the same settings. Prints a table, and fails where ours is worse. `--help` has the options.
+//!
+//! Start with `catalog`, which has the worlds. `play` leads one client through one world, and librdkafka then reads the log. `history`
+//! counts the defects, and `verdict` compares them. docs/dev/hard-worlds.md has the table of the last run.
+
+mod catalog;
+mod client;
+mod cluster;
+mod history;
+mod play;
+mod programs;
+mod proxy;
+mod verdict;
+mod world;
+
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::Parser;
+use tokio::runtime::Handle;
+
+use self::client::{Contestant, Launcher, PAIRS};
+use self::cluster::{Cluster, FaultBarrier};
+use self::history::Figures;
+use self::play::{Surroundings, WorldRun};
+use self::verdict::{FigurePair, Promises, Verdict};
+use self::world::{Venue, World};
+
+/// Compares our clients with Java's client and librdkafka in hard worlds.
+#[derive(Parser)]
+struct Options {
+    /// Compares only this client.
+    #[arg(long, value_parser = ["milena", "drop-in"])]
+    only: Option<String>,
+    /// The number of comparisons that run at the same time. Each has up to eight processes, which mostly wait.
+    #[arg(long, default_value = "8")]
+    jobs: NonZeroUsize,
+    /// Plays only the worlds with one of these texts in their name. A text with `^` before it excludes worlds.
+    names: Vec<String>,
+}
+
+/// One of our clients and the client that it is compared with, in one world.
+struct Contest<'a> {
+    world: &'a World,
+    clients: [Contestant; 2],
+    tries: Vec<FigurePair>,
+    /// The test itself has failed.
+    error: Option<anyhow::Error>,
+}
+
+pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+    if let ["--program", client, arguments @ ..] = arguments {
+        return programs::run(client, arguments);
+    }
+    let Options { only, jobs, names } = Options::parse_from(["hard-worlds"].iter().chain(arguments));
+    let mut worlds = catalog::worlds();
+    let (excluded, included): (Vec<_>, Vec<_>) = names.iter().partition(|name| name.starts_with('^'));
+    worlds.retain(|world| included.is_empty() || included.iter().any(|name| world.name.contains(*name)));
+    worlds.retain(|world| !excluded.iter().any(|name| world.name.contains(&name[1..])));
+    let pairs = PAIRS.into_iter().filter(|[ours, _]| only.as_ref().is_none_or(|name| name == ours.name()));
+    let contests = worlds.iter().flat_map(|world| {
+        pairs.clone().map(move |clients| Contest { world, clients, tries: Vec::new(), error: None })
+    });
+    let mut contests: Vec<_> = contests.collect();
+    ensure!(!contests.is_empty(), "no world and client match {arguments:?}");
+    play_all(&mut contests, jobs.get())?;
+
+    println!(
+        "\n| world |{}",
+        pairs.map(|[ours, theirs]| format!(" {} | {} |", ours.name(), theirs.name())).collect::<String>()
+    );
+    let rows: Vec<_> = contests.chunk_by(|one, other| one.world.name == other.world.name).collect();
+    println!("|---|{}", "---|---|".repeat(rows[0].len()));
+    for row in rows {
+        println!("| {} |{}", row[0].world.name, row.iter().map(Contest::cells).collect::<String>());
+    }
+    let failures: Vec<String> = contests.iter().filter_map(Contest::failure).collect();
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    println!("\n{} worlds, and none in which ours is worse", worlds.len());
+    Ok(())
+}
+
+fn play_all(contests: &mut [Contest<'_>], jobs: usize) -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let launcher = Launcher::new()?;
+    let venues: BTreeSet<Venue> = contests.iter().map(|contest| contest.world.venue).collect();
+    let venues = Vec::from_iter(venues);
+    for venues in venues.chunk_by(|one, other| one.without_fault() == other.without_fault()) {
+        let cluster = Cluster::start(venues[0], runtime.handle().clone())?;
+        for &venue in venues {
+            loop {
+                let open =
+                    contests.iter_mut().filter(|contest| contest.world.venue == venue && contest.needs_try());
+                // All contests of a round must meet its fault.
+                let open: Vec<_> =
+                    open.take(if matches!(venue, Venue::Faulty(_)) { jobs } else { usize::MAX }).collect();
+                if open.is_empty() {
+                    break;
+                }
+                let barrier = &FaultBarrier::default();
+                play_round(
+                    open,
+                    jobs,
+                    venue,
+                    Surroundings { cluster: &cluster, launcher: &launcher, barrier },
+                    runtime.handle(),
+                )?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Plays one try of each contest.
+fn play_round(
+    contests: Vec<&mut Contest<'_>>,
+    jobs: usize,
+    venue: Venue,
+    surroundings: Surroundings<'_>,
+    runtime: &Handle,
+) -> Result<()> {
+    let runs = 2 * contests.len();
+    let queue = Mutex::new(contests.into_iter());
+    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
+    thread::scope(|scope| {
+        for _ in 0..jobs {
+            scope.spawn(|| {
+                while let Some(contest) = next() {
+                    contest.error = contest.play_try(surroundings, runtime).err();
+                    contest.error.iter().for_each(|error| eprintln!("{}: {error:#}", contest.world.name));
+                }
+            });
+        }
+        match venue {
+            Venue::Faulty(fault) => surroundings.cluster.play_fault(fault, surroundings.barrier, runs),
+            Venue::ThreeBrokers | Venue::OneBroker | Venue::Strict => Ok(()),
+        }
+    })
+}
+
+impl Contest<'_> {
+    /// Both clients run at the same time, so that a busy machine slows down both.
+    fn play_try(&mut self, surroundings: Surroundings<'_>, runtime: &Handle) -> Result<()> {
+        let world = self.world;
+        let play = |client: Contestant| {
+            let _context = runtime.enter();
+            let result = WorldRun::play(world, client, surroundings).context(client.name())?;
+            let remark = result.remark.map(|remark| format!(" ({remark})")).unwrap_or_default();
+            let (figures, kilobytes) = (describe(&result.figures), result.figures.kilobytes);
+            eprintln!(
+                "{:40} {:10} {} records, {kilobytes} kB, {figures}{remark}",
+                world.name,
+                client.name(),
+                result.records
+            );
+            anyhow::Ok(result.figures)
+        };
+        let [ours, theirs] = thread::scope(|scope| {
+            let runs = self.clients.map(|client| scope.spawn(move || play(client)));
+            runs.map(|run| run.join().expect("a run does not panic"))
+        });
+        self.tries.push([ours?, theirs?]);
+        if let Verdict::Worse(names) | Verdict::NeedsAnotherTry(names) = self.verdict() {
+            eprintln!(
+                "{:40} {:10} worse in try {}: {}",
+                world.name,
+                self.clients[0].name(),
+                self.tries.len(),
+                names.join(", ")
+            );
+        }
+        Ok(())
+    }
+
+    fn verdict(&self) -> Verdict {
+        Verdict::of(&self.tries, Promises::of(self.world, !self.clients[0].has_librdkafka_settings()))
+    }
+
+    fn needs_try(&self) -> bool {
+        self.error.is_none()
+            && (self.tries.is_empty() || matches!(self.verdict(), Verdict::NeedsAnotherTry(_)))
+    }
+
+    fn failure(&self) -> Option<String> {
+        let (world, [ours, theirs]) = (&self.world.name, self.clients.map(Contestant::name));
+        match (&self.error, self.verdict()) {
+            (Some(error), _) => Some(format!("{world} could not be played: {error:#}")),
+            (None, Verdict::Worse(names)) => {
+                Some(format!("{world}: {ours} is worse than {theirs}: {}", names.join(", ")))
+            }
+            // Such a world compares nothing, for example because both programs refuse a setting.
+            (None, _) if self.tries.iter().flatten().all(|figures| figures.stalled > 0) => {
+                Some(format!("{world}: both {ours} and {theirs} have stalled"))
+            }
+            (None, _) => None,
+        }
+    }
+
+    /// The figures of the last try, as two cells of a Markdown table.
+    fn cells(&self) -> String {
+        let Some([ours, theirs]) = self.tries.last() else { return " error | error |".to_owned() };
+        let mark = if self.failure().is_some() { "**FAILED** " } else { "" };
+        let tries = if self.tries.len() > 1 { format!(" (try {})", self.tries.len()) } else { String::new() };
+        format!(" {mark}{}{tries} | {} |", describe(ours), describe(theirs))
+    }
+}
+
+fn describe(figures: &Figures) -> String {
+    let Figures { lost, doubled, reordered, phantom, failed, restarts, stalled, seconds, .. } = *figures;
+    let defects = [
+        (lost, "lost"),
+        (doubled, "doubled"),
+        (reordered, "reordered"),
+        (phantom, "phantom"),
+        (failed, "failed"),
+        (restarts, "fatal"),
+        (stalled, "stall"),
+    ];
+    let defects =
+        defects.iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!(", {count} {name}"));
+    format!("{seconds} s{}", defects.collect::<String>())
+}
