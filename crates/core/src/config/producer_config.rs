@@ -113,6 +113,9 @@ settings! {
         /// Whether batches leave a former leader, and records a partition without a usable one. Only tests turn it off.
         #[doc(hidden)]
         pub moves_records: bool = true,
+        /// Whether a batch that is too large is split also if later batches can overtake its pieces. Java does that, librdkafka does not.
+        #[doc(hidden)]
+        pub splits_out_of_order: bool = true,
     }
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.

@@ -54,6 +54,7 @@ impl NativeClientConfig {
                 .max(BUFFER_MIN)
                 .max(config.max_request_size);
             config.suspect_memory_percent = 100;
+            config.splits_out_of_order = false;
             if let (codec @ ("gzip" | "lz4" | "zstd"), level @ 1..) =
                 (self.text("compression.type"), self.number("compression.level"))
             {

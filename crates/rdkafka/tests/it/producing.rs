@@ -87,6 +87,29 @@ fn rdkafka_08_batch_limits_are_upper_limits() {
 }
 
 #[test]
+fn accumulator_69_large_batch_is_split_only_in_order() {
+    let cluster = TestCluster::new(1, 1);
+    for (idempotence, error) in [("false", Some(Code::MessageSizeTooLarge)), ("true", None)] {
+        let settings =
+            [("enable.idempotence", idempotence), ("batch.num.messages", "2"), ("linger.ms", "200000")];
+        let producer = cluster.producer(&settings);
+        cluster
+            .0
+            .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE]);
+        // The third record closes the batch of the first two.
+        for value in ["a", "b", "c"] {
+            producer.send(record(value)).unwrap();
+        }
+        // A flush could send the first record alone.
+        assert_eventually(|| {
+            producer.poll(SHORT);
+            producer.context().errors().len() >= 2
+        });
+        assert_eq!(producer.context().errors()[..2], [error, error]);
+    }
+}
+
+#[test]
 fn rdkafka_09_purged_record_is_reported_and_never_sent() {
     let cluster = TestCluster::new(1, 1);
     let producer = cluster.producer(&[("linger.ms", "200000")]);

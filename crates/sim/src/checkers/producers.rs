@@ -151,7 +151,9 @@ impl<'a> Conditions<'a> {
     pub(super) fn explains(&self, sent: &Sent, failure: &Failure) -> bool {
         let (promises, content) = (&self.machine.promises, &sent.content);
         // The valid records of a refused batch fail too if they cannot be sent again.
-        let is_batch_mate = failure.is_retriable && (promises.retries < 100 || failure.maybe_written);
+        let keeps_order = promises.is_idempotent || promises.max_in_flight == 1;
+        let is_batch_mate =
+            failure.is_retriable && (promises.retries < 100 || failure.maybe_written || !keeps_order);
         match (failure.kind, failure.code) {
             (ErrorKind::RecordTooLarge, None) => {
                 on_the_wire(content.size) > promises.max_request_size.min(promises.buffer_memory)

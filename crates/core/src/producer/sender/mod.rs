@@ -48,6 +48,9 @@ const SPARE_BUFFERS_IDLE: Duration = Duration::from_secs(10);
 struct Settings {
     acks: Acks,
     idempotent: bool,
+    /// Whether no later batch can overtake records that are sent again (accumulator_69).
+    keeps_order: bool,
+    splits_large_batches: bool,
     linger: Duration,
     batch_size: usize,
     max_request_size: usize,
@@ -137,10 +140,13 @@ impl Sender {
     /// Creates a sender for the batches of `accumulator`.
     pub fn new(config: &ProducerConfig, accumulator: Arc<RecordAccumulator>) -> Self {
         let client = &config.client;
+        let keeps_order = config.idempotence || client.max_in_flight == 1;
         Self {
             settings: Settings {
                 acks: config.acks,
                 idempotent: config.idempotence,
+                keeps_order,
+                splits_large_batches: keeps_order || config.splits_out_of_order,
                 linger: config.linger,
                 batch_size: config.batch_size,
                 max_request_size: config.max_request_size,

@@ -383,6 +383,7 @@ impl Sender {
         }
         // A transaction fails with its first invalid record. A batch in doubt must keep its sequence numbers.
         if !state.is_transactional()
+            && self.settings.keeps_order
             && !batch.may_be_written
             && self.may_retry(batch)
             && let Outcome::Refused { code, records } = refusal(batch, response)
@@ -392,7 +393,9 @@ impl Sender {
         }
         match code {
             // A batch grows beyond batch.size, so it may also exceed the topic's segment.bytes.
-            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE if batch.can_split() => {
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE
+                if batch.can_split() && self.settings.splits_large_batches =>
+            {
                 Verdict::Split
             }
             // Otherwise one invalid record fails its whole batch. That must not be more than batch.size of other records.

@@ -100,7 +100,9 @@ fn accumulator_67_only_invalid_records_fail() {
     for (idempotence, compression) in
         [(true, Compression::None), (true, Compression::Lz4), (false, Compression::None)]
     {
-        let mut test = Test::warm(ProducerConfig { idempotence, compression, ..config() }, 1, &[1]);
+        let mut config = ProducerConfig { idempotence, compression, ..config() };
+        config.client.max_in_flight = if idempotence { 5 } else { 1 };
+        let mut test = Test::warm(config, 1, &[1]);
         let is_valid = |n: &usize| n % 70 != 3;
         let value = |n: usize| if is_valid(&n) { format!("{n:<300}") } else { INVALID_VALUE.to_owned() };
         let sent = (0..200).map(|n| test.send(0, &value(n))).collect();
@@ -113,7 +115,7 @@ fn accumulator_67_only_invalid_records_fail() {
             }
         }
         assert_eq!(log.len(), 197);
-        assert!(!idempotence || log.into_iter().eq((0..200).filter(is_valid).map(value)), "in order");
+        assert!(log.into_iter().eq((0..200).filter(is_valid).map(value)), "in order");
         assert_eq!(test.shared.unread_failures(), None);
         test.settle();
     }
@@ -131,6 +133,21 @@ fn accumulator_67_batch_that_may_be_written_is_not_rebuilt() {
     test.logs.borrow_mut().validates = true;
     assert_eq!(successes(&mut test, sent), [false, false]);
     assert_eq!(test.values(0), ["a", INVALID_VALUE]);
+}
+
+#[test]
+fn accumulator_69_refused_batch_fails_if_it_can_be_overtaken() {
+    for second in [INVALID_VALUE.to_owned(), "b".repeat(600)] {
+        let config = ProducerConfig { idempotence: false, splits_out_of_order: false, ..config() };
+        let mut test = Test::warm(config, 1, &[1]);
+        test.logs.borrow_mut().max_batch = 500;
+        let topic = test.topic();
+        let mut sent = Vec::from(["a", &second].map(|value| test.send_to(&topic, 0, value)));
+        test.harness.poll();
+        sent.push(test.send_now(0, "c"));
+        assert_eq!(successes(&mut test, sent), [false, false, true]);
+        assert_eq!(test.values(0), ["c"]);
+    }
 }
 
 #[test]
