@@ -160,11 +160,12 @@ impl TransactionCalls {
 
     /// Aborts the transaction, now or when its commit has failed. Returns whether the abort has begun.
     pub(super) fn abandon(&mut self) -> bool {
+        let mut failed_commit = None;
         match &self.phase {
             TransactionPhase::AbortableError(failure)
                 if self.unfinished_call() == Some(TransactionCall::Commit) =>
             {
-                (self.unreported, self.unfinished) = (Some(failure.clone()), None);
+                (self.unreported, failed_commit) = (Some(failure.clone()), self.unfinished.take());
             }
             TransactionPhase::InTransaction
             | TransactionPhase::Preparing
@@ -174,7 +175,12 @@ impl TransactionCalls {
                 return false;
             }
         }
-        self.start(TransactionCall::Abort).is_ok()
+        let has_begun = self.start(TransactionCall::Abort).is_ok();
+        // The application may be waiting for the commit. Its max.block.ms covers the abort too.
+        if let (Some(commit), Some(abort)) = (failed_commit, &mut self.unfinished) {
+            (abort.deadline, abort.interruption) = (commit.deadline, commit.interruption);
+        }
+        has_begun
     }
 
     /// Takes the result of the call, if the application's wait is over.

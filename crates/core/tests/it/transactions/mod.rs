@@ -212,6 +212,18 @@ fn transactions_09_repeated_commit_waits_for_its_abort() {
 }
 
 #[test]
+fn transactions_09_failed_commit_and_abort_share_a_timeout() {
+    let mut test = TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
+    for _ in 0..3 {
+        test.inject(EndTxn, Refuse(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+    }
+    test.inject(EndTxn, Refuse(ErrorCode::TRANSACTION_ABORTABLE));
+    test.inject(EndTxn, Slow(ms(700)));
+    assert_fails(test.call(TransactionHandle::commit_or_abort), "max.block.ms");
+    assert_fails(test.call(TransactionHandle::commit_or_abort), "TRANSACTION_ABORTABLE");
+}
+
+#[test]
 fn transactions_10_close_aborts_unless_its_timeout_is_zero() {
     for (timeout, expected) in [(secs(1), &[false][..]), (ms(0), &[])] {
         let mut test = TransactionTest::ready(2).with_record(0);
