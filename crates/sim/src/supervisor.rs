@@ -184,9 +184,8 @@ impl Program {
         self.note(format_args!("error: {error}"));
         let (at, text) = (self.sim.now(), error.to_string());
         if self.sim.phase() > Phase::Running {
-            let drawn = self.plan.producer.iter().chain(self.plan.consumer.iter()).map(|(name, _)| name);
             let mut blamed = self.blamed.lock();
-            blamed.extend(drawn.filter(|name| ProgramPlan::is_limit(name) && text.contains(name)));
+            blamed.extend(self.plan.limits_in(&text));
             if blamed.len() >= ERRORS_BEFORE_CORRECTION as usize {
                 self.is_stopping.store(true, Ordering::Relaxed);
             }
@@ -227,6 +226,11 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
 ) {
     let mut chance = sim.plan.swarm.chance(&plan.name);
     let mut zombies = JoinSet::new();
+    if sim.plan.spare_ids > 0 {
+        // A client that never uses its bootstrap addresses again cannot find a cluster whose brokers are all replaced.
+        plan.producer.remove("metadata.recovery.strategy");
+        plan.consumer.remove("metadata.recovery.strategy");
+    }
     loop {
         let longest = ms(chance.pick(&[10, 500, 3_000]));
         sleep(chance.time(ms(1), longest)).await;
@@ -256,7 +260,7 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
         if sim.history().instances[program.instance].is_done {
             return;
         }
-        program.blamed.lock().iter().for_each(|name| plan.raise_limit(name));
+        program.blamed.lock().iter().for_each(|name| plan.correct_limit(name));
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::clients::{self, CLIENT};
 use crate::swarm::Drawn;
 
-/// The settings that can be too low for the work of a program, with values that are enough. Errors name these settings.
+/// The settings that can prevent the work of a program, with values that allow it. Errors name these settings.
 const LIMITS: [(&str, i64); 5] = [
     ("transaction.timeout.ms", 60_000),
     ("max.block.ms", 60_000),
@@ -46,14 +46,21 @@ impl ProgramPlan {
         }
     }
 
-    pub(crate) fn is_limit(name: &str) -> bool {
-        LIMITS.iter().any(|(limit, _)| *limit == name)
+    /// Returns the drawn limits that the text of an error points to.
+    pub(crate) fn limits_in(&self, error: &str) -> Vec<&'static str> {
+        let is_named =
+            |name: &str| error.contains(name) || (name == "max.block.ms" && error.contains("metadata after"));
+        LIMITS
+            .into_iter()
+            .map(|(name, _)| name)
+            .filter(|name| self.producer.get(name).is_some() && is_named(name))
+            .collect()
     }
 
-    /// Raises a limit of the producer, as its operator would.
-    pub(crate) fn raise_limit(&mut self, name: &str) {
+    /// Corrects a limit of the producer, as its operator would.
+    pub(crate) fn correct_limit(&mut self, name: &str) {
         for (limit, enough) in LIMITS.into_iter().filter(|(limit, _)| *limit == name) {
-            self.producer.set(limit, enough.max(self.producer.number(limit).unwrap_or(0)));
+            self.producer.set(limit, enough);
         }
     }
 }
