@@ -4,6 +4,7 @@ use clap::Parser;
 
 mod behaviours;
 mod codegen;
+mod mutants;
 mod public_api;
 mod source;
 mod tidy;
@@ -18,6 +19,8 @@ enum Command {
     Codegen(codegen::Args),
     /// Prints the behaviours in docs/dev/behaviours.md with their tests. Fails if a behaviour has no test.
     Behaviours,
+    /// Plants random defects in the code that keeps records safe, and prints those that no test finds. Needs cargo-mutants.
+    Mutants(mutants::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
     /// crates, import cycles, C code in the default build.
     Tidy,
@@ -28,6 +31,7 @@ fn main() -> std::process::ExitCode {
         Command::Api => public_api::run(),
         Command::Codegen(args) => codegen::run(&args),
         Command::Behaviours => behaviours::run(),
+        Command::Mutants(args) => mutants::run(&args),
         Command::Tidy => tidy::run(),
     };
     match outcome {
