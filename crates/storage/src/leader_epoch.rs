@@ -258,12 +258,26 @@ mod tests {
         let mut cache = filled();
         cache.assign(7, 20);
         assert_eq!(pairs(&cache), [(2, 10), (7, 20)]);
+        cache.assign(7, 15);
+        assert_eq!(pairs(&cache), [(2, 10), (7, 15)]);
+        cache.assign_recovered(3, 12, 15);
+        assert_eq!(pairs(&cache), [(2, 10), (3, 12)], "the last offset of the batch counts");
+        cache.assign_recovered(2, 11, 12);
+        assert_eq!(pairs(&cache), [(2, 10)]);
     }
 
     #[test]
     fn corrupt_file_is_an_empty_cache() {
         let fs = MemoryFileSystem::shared();
-        for text in ["1\n0\n", "0\n2\n1 1\n", "0\n2\n5 1\n4 9\n", "0\n1\nx y\n", ""] {
+        for text in [
+            "1\n0\n",
+            "0\n2\n1 1\n",
+            "0\n2\n5 1\n4 9\n",
+            "0\n2\n4 1\n4 9\n",
+            "0\n2\n4 9\n5 9\n",
+            "0\n1\nx y\n",
+            "",
+        ] {
             write_file_atomically(&*fs, Path::new(LEADER_EPOCH_FILE), text.as_bytes()).unwrap_or_default();
             assert_eq!(pairs(&open(&fs).1), []);
         }

@@ -5,6 +5,7 @@
 mod append_read;
 mod compaction;
 mod leader_epochs;
+mod limits;
 mod log_manager;
 mod power_cuts;
 mod producer_sequences;

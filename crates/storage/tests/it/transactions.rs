@@ -98,6 +98,36 @@ fn transactions_40_marker_voids_a_verification() {
 }
 
 #[test]
+fn transactions_40_truncation_voids_a_verification() {
+    let mut log = log_of(&disk(), "a a+ b b b");
+    for end in [4, 3] {
+        let check = Some(TransactionCheck::NoMarkerSince(log.begin_verification(0, 0, 1)));
+        log.truncate_to(end, NOW).unwrap();
+        assert_eq!(try_append(&mut log, data(0, 0, 1), check), Err(ErrorKind::InvalidTxnState));
+    }
+}
+
+#[test]
+fn only_a_new_transaction_needs_the_coordinator() {
+    for (is_open, expected) in [(true, [false, false, true]), (false, [false, true, true])] {
+        let mut log = open(&disk(), options(compacted()));
+        try_append(&mut log, if is_open { data(0, 1, 0) } else { marker(0, 1, true, 0) }, None).unwrap();
+        assert_eq!([0, 1, 2].map(|epoch| log.begin_verification(0, epoch, 0).needs_coordinator), expected);
+        assert!(log.begin_verification(7, 0, 0).needs_coordinator, "an unknown producer");
+    }
+}
+
+#[test]
+fn later_batch_waits_for_an_unverified_first_one() {
+    let mut log = open(&disk(), options(compacted()));
+    for (producer, sequence) in [(0, 5), (1, 0), (0, 6)] {
+        log.begin_verification(producer, 0, sequence);
+    }
+    assert_eq!(try_append(&mut log, data(0, 0, 6), None), Err(ErrorKind::OutOfOrderSequence));
+    assert_eq!([5, 6].map(|sequence| try_append(&mut log, data(0, 0, sequence), None)), [Ok(()); 2]);
+}
+
+#[test]
 fn transactions_41_epochs_of_a_marker_are_checked() {
     let mut log = log_of(&disk(), "a");
     let mut end = |epoch, coordinator| {
