@@ -111,6 +111,23 @@ fn open_log(fs: &SharedFileSystem, config: &LogConfig, recovery_point: i64) -> R
     Log::open(fs.clone(), Path::new("data"), topic_partition(), options, NOW)
 }
 
+/// The power cut keeps nothing that was not synced, so it also shows a missing sync of the directory.
+#[test]
+fn log_31_first_record_of_a_new_segment_survives() {
+    let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());
+    let fs: SharedFileSystem = Arc::new(faulty.clone());
+    fs.create_dir_all(Path::new("data")).unwrap();
+    fs.sync_dir(Path::new("")).unwrap();
+    let config = small_segments(100);
+    let mut log = open_log(&fs, &config, 0).unwrap();
+    for _ in 0..3 {
+        append(&mut log, &Batch::of(&["v"])).unwrap();
+    }
+    assert_eq!(log.segment_base_offsets(), [0, 1, 2]);
+    faulty.restart(CrashPlan::DropUnsynced).unwrap();
+    assert_eq!(read_all(&open_log(&fs, &config, 0).unwrap(), 333).len(), 3);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 

@@ -148,3 +148,12 @@ fn follower_log_can_restart_at_any_offset() {
     assert_eq!(append(&mut log, &Batch::of(&["a"])).unwrap().first_offset, 1000);
     assert_eq!(read_all(&log, 10), [(1000, "a".to_owned())]);
 }
+
+#[test]
+fn deleted_log_leaves_no_files_and_takes_no_appends() {
+    let fs = disk();
+    let mut log = ten_segments(&fs, LogConfig::default());
+    log.delete().unwrap();
+    assert!(fs.list(Path::new("data")).unwrap().is_empty());
+    assert!(append(&mut log, &Batch::of(&["a"])).is_err());
+}
