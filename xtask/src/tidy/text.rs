@@ -111,8 +111,9 @@ fn is_generated(name: &str, text: &str) -> bool {
 }
 
 fn is_test_file(name: &str) -> bool {
-    // The faults of `chaos` last for a time.
-    let is_interop = name.starts_with("interop/") && !name.contains("/chaos/");
+    // The faults of `chaos` and `hard-worlds` last for a time.
+    let has_timed_faults = name.contains("/chaos/") || name.contains("/hard_worlds/");
+    let is_interop = name.starts_with("interop/") && !has_timed_faults;
     name.contains("/tests/") || name.ends_with("tests.rs") || is_interop
 }
 
