@@ -38,6 +38,20 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
     if let Err(task) = complete_operations(sim).await {
         sim.history().broken.push(format!("operator stuck: the healed cluster cannot {task}"));
     }
+    // Without the check of KIP-1242, a client keeps a connection that leads to another broker.
+    let choices = sim.plan.swarm.choices();
+    let is_unchecked = |(name, value): (&String, &String)| {
+        name.ends_with("/metadata.cluster.check.enable") && value == "false"
+    };
+    if choices.contains_key("wire/swapped") && choices.iter().any(is_unchecked) {
+        break_client_connections(sim);
+    }
+}
+
+fn break_client_connections(sim: &Sim) {
+    for client in sim.client_machines() {
+        sim.hosts.iter().for_each(|host| sim.network.break_all(client, host.machine()));
+    }
 }
 
 async fn complete_operations(sim: &Arc<Sim>) -> Result<(), &'static str> {
@@ -66,9 +80,7 @@ async fn lift_limits(sim: &Sim) -> bool {
     let is_lifted = settings::set_quotas(sim, &none).await
         && settings::set_on_brokers(sim, &[CONNECTION_LIMITS, REPLICATION_THROTTLES].concat(), &none).await;
     // One large request can mute its connection for hours.
-    for client in sim.client_machines() {
-        sim.hosts.iter().for_each(|host| sim.network.break_all(client, host.machine()));
-    }
+    break_client_connections(sim);
     is_lifted
 }
 
