@@ -76,7 +76,7 @@ fn checker_finds_differing_replicas() {
 fn checker_finds_wrong_compaction() {
     let after = |kept| found(&[("cleanup.policy", "compact")], kept, |_| ());
     assert_eq!([after(&[2, 3]), after(&[2])], [NONE, NONE]);
-    assert_eq!(after(&[0, 3]), ["compacted too much"]);
+    assert_eq!(after(&[3]), ["compacted too much"]);
     assert_eq!(after(&[1, 2]), ["deleted key is back"]);
 }
 
