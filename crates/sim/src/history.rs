@@ -24,8 +24,8 @@ pub use consumers::{
 };
 pub use groups::GroupHistory;
 pub use producers::{
-    Content, Failure, HeldMemory, Outcome, Overrun, ProducerHistory, ProducerPromises, ProducerWorld, Queued,
-    Sent,
+    Content, Exchange, ExchangeKind, Failure, HeldMemory, Outcome, Overrun, ProducerHistory,
+    ProducerPromises, ProducerWorld, Queued, Sent,
 };
 pub use programs::{FirstInit, InputId, Instance, ProgramError};
 pub use promises::{ClusterHistory, StoredLog};

@@ -22,6 +22,7 @@ pub mod positions;
 mod producer_tests;
 pub mod producers;
 pub mod program_errors;
+pub mod refreshes;
 pub mod replicas;
 pub mod share_group;
 mod shortfall;
@@ -50,6 +51,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(incarnations::check(history));
     violations.extend(replicas::check(history));
     violations.extend(producers::check(history));
+    violations.extend(refreshes::check(history));
     violations.extend(liveness::check(history));
     violations
 }

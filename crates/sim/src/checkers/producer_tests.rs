@@ -5,8 +5,10 @@ use milena::ErrorKind;
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
-use super::{acknowledged, order, producers};
-use crate::history::{Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent};
+use super::{acknowledged, order, producers, refreshes};
+use crate::history::{
+    Exchange, ExchangeKind, Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent,
+};
 use crate::plan::{TOPIC, secs};
 
 const TOPIC_ID: Uuid = Uuid([2; 16]);
@@ -73,6 +75,31 @@ fn end_late(history: &mut History) {
     machine(history).overruns.push(Overrun { call: "send", deadline: secs(3), ended_at: secs(5) });
 }
 
+/// Repeats these messages with broker 1, after the last record.
+fn repeat(history: &mut History, kinds: &[ExchangeKind]) {
+    let exchanges =
+        kinds.iter().cycle().take(60).map(|kind| Exchange { at: secs(5), broker: 1, kind: kind.clone() });
+    machine(history).exchanges.extend(exchanges);
+}
+
+fn refresh_after_refusals(history: &mut History, brokers: Vec<i32>) {
+    repeat(
+        history,
+        &[
+            ExchangeKind::Refusal,
+            ExchangeKind::Refresh { may_create: false },
+            ExchangeKind::Metadata { brokers },
+        ],
+    );
+}
+
+fn create_when_idle(history: &mut History) {
+    repeat(
+        history,
+        &[ExchangeKind::Refresh { may_create: true }, ExchangeKind::Metadata { brokers: vec![1] }],
+    );
+}
+
 #[test]
 fn checkers_of_producers_find_exactly_the_error() {
     type Case = (&'static [u64], fn(&mut History), &'static str);
@@ -126,12 +153,16 @@ fn checkers_of_producers_find_exactly_the_error() {
         (ALL, |history| machine(history).memory.at_end = 1 << 20, "memory is not freed"),
         (ALL, |history| machine(history).unknown_topics.push((secs(5), secs(3))), "a forgotten topic"),
         (ALL, |history| machine(history).has_recovered = false, "silent"),
+        (ALL, create_when_idle, "an idle producer creates the topic"),
+        (ALL, |history| refresh_after_refusals(history, vec![1, 2]), "all refreshes go to a refusing broker"),
+        (ALL, |history| refresh_after_refusals(history, vec![1]), ""),
     ];
     for (index, (log, change, expected)) in cases.iter().enumerate() {
         let mut history = history(log);
         change(&mut history);
-        let violations =
-            [acknowledged::check(&history), order::check(&history), producers::check(&history)].concat();
+        let violations = [acknowledged::check, order::check, producers::check, refreshes::check]
+            .map(|check| check(&history))
+            .concat();
         let kinds: Vec<_> = violations.iter().filter_map(|violation| violation.split(':').next()).collect();
         assert_eq!(kinds.concat(), *expected, "case {index}: {violations:?}");
     }

@@ -16,8 +16,10 @@ use crate::plan::TOPIC;
 const LATENESS_MAX: Duration = Duration::from_millis(20);
 /// The time in which a healthy cluster acknowledges the largest burst.
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
-/// The memory of a producer without its batches: queues, metrics, metadata and connections.
-const CLIENT_MEMORY: usize = 300 << 10;
+/// The memory of a producer without its batches and connections: queues, metrics and metadata.
+const CLIENT_MEMORY: usize = 200 << 10;
+/// The receive buffers for one broker.
+const BROKER_MEMORY: usize = 160 << 10;
 /// The memory of a record's `Delivery`, if the record has a batch of its own.
 const DELIVERY_MEMORY: usize = 400;
 /// The tables that the codecs keep for each thread.
@@ -55,6 +57,8 @@ pub(super) struct Conditions<'a> {
     pub(super) machine: &'a ProducerHistory,
     /// Whether no request of Kafka's producer would time out or lose its connection.
     pub(super) is_undisturbed: bool,
+    /// Whether no request of Kafka's producer would be so large that it ends its connection.
+    fits_connection: bool,
     /// Whether a broker may refuse a batch of Kafka's producer.
     may_be_refused: bool,
     /// Whether a leader may have lacked the producer's sequence numbers.
@@ -122,13 +126,15 @@ impl<'a> Conditions<'a> {
             machine.was_frozen(sent.at, ended_at)
         });
         let has_old_records = queued().any(|sent| sent.content.timestamp.is_some());
+        let fits_connection = request.saturating_add(200) <= world.request_limit;
         Self {
             machine,
+            fits_connection,
             is_undisturbed: !world.has_faults
                 && !world.is_slow
                 && !was_interrupted
                 && promises.recovery_time.is_some()
-                && request.saturating_add(200) <= world.request_limit
+                && fits_connection
                 && (!world.closes_idle_connections || promises.is_idempotent),
             may_be_refused: on_the_wire(promises.batch_size) > topic.batch_bytes
                 || queued().any(|sent| topic.may_refuse(sent)),
@@ -185,7 +191,7 @@ impl<'a> Conditions<'a> {
         history: &History,
     ) -> Option<&'static str> {
         let ProducerHistory { promises, world, freezes, .. } = self.machine;
-        let recovery_time = RECOVERY + promises.recovery_time?;
+        let recovery_time = RECOVERY + promises.recovery_time.filter(|_| self.fits_connection)?;
         let has_time = failure.kind != ErrorKind::Timeout || promises.time_to_deliver >= HEALTHY_DELIVERY;
         if self.is_undisturbed && has_time {
             return Some("failed without a fault");
@@ -230,8 +236,8 @@ pub(super) fn check(history: &History) -> Vec<String> {
             violations.push(format!("{kind}: {id:?}: {sent:?}"));
         }
     }
-    for (id, machine) in &history.producers {
-        let found = check_limits(machine).into_iter().chain(check_progress(machine, history));
+    for (id, conditions) in &conditions {
+        let found = check_limits(conditions.machine).into_iter().chain(check_progress(conditions, history));
         violations.extend(found.map(|(kind, details)| format!("{kind}: producer {id}: {details}")));
     }
     violations
@@ -242,7 +248,10 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     let ProducerHistory { promises, memory, .. } = machine;
     let codecs = if promises.is_compressed { CODEC_MEMORY } else { 0 };
     // A split or a codec copies a batch.
-    let of_client = promises.buffer_memory.saturating_mul(2).saturating_add(CLIENT_MEMORY);
+    let of_client = promises
+        .buffer_memory
+        .saturating_mul(2)
+        .saturating_add(CLIENT_MEMORY + machine.world.brokers * BROKER_MEMORY);
     let of_deliveries = usize::try_from(machine.queued).unwrap_or(0) * DELIVERY_MEMORY;
     let of_all = of_client.saturating_mul(machine.clients as usize).saturating_add(of_deliveries + codecs);
     let batch_limit = if promises.is_idempotent { usize::MAX } else { promises.batch_size };
@@ -257,7 +266,8 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
 }
 
 /// Checks that calls end in time, and that the producer works again.
-fn check_progress(machine: &ProducerHistory, history: &History) -> Vec<(&'static str, String)> {
+fn check_progress(conditions: &Conditions<'_>, history: &History) -> Vec<(&'static str, String)> {
+    let machine = conditions.machine;
     let mut violations = Vec::new();
     for overrun @ Overrun { deadline, ended_at, .. } in &machine.overruns {
         let allowed = machine.freezes.iter().fold(*deadline + LATENESS_MAX, |allowed, freeze| {
@@ -275,6 +285,7 @@ fn check_progress(machine: &ProducerHistory, history: &History) -> Vec<(&'static
     }
     if promises.recovery_time.is_some()
         && promises.time_to_deliver >= Duration::from_secs(1)
+        && conditions.fits_connection
         && !machine.has_recovered
     {
         violations.push(("silent", "it does not reach all partitions though all is well".to_owned()));

@@ -136,6 +136,8 @@ pub struct ProducerPromises {
 /// The properties of the world that a producer's promises depend on.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProducerWorld {
+    /// The number of machines with brokers.
+    pub brokers: usize,
     /// Whether the run has any fault.
     pub has_faults: bool,
     /// Whether a response may contain an error that the broker has not returned, or outdated metadata.
@@ -159,6 +161,34 @@ pub struct Overrun {
     pub deadline: Duration,
     /// When the call ended.
     pub ended_at: Duration,
+}
+
+/// A message between a producer and a broker that concerns its metadata.
+#[derive(Debug, Clone)]
+pub struct Exchange {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The broker.
+    pub broker: i32,
+    /// The message.
+    pub kind: ExchangeKind,
+}
+
+/// The kinds of an [`Exchange`].
+#[derive(Debug, Clone)]
+pub enum ExchangeKind {
+    /// A metadata request.
+    Refresh {
+        /// Whether the broker may create the topic.
+        may_create: bool,
+    },
+    /// A metadata response.
+    Metadata {
+        /// The brokers in it.
+        brokers: Vec<i32>,
+    },
+    /// A produce response with an error that outdated metadata can cause.
+    Refusal,
 }
 
 /// Bytes that a process has allocated and not freed.
@@ -189,6 +219,8 @@ pub struct ProducerHistory {
     pub overruns: Vec<Overrun>,
     /// When a call was refused for lack of metadata, and how long before that the producer had queued a record.
     pub unknown_topics: Vec<(Duration, Duration)>,
+    /// Its messages that concern the metadata, oldest first.
+    pub exchanges: Vec<Exchange>,
     /// The size of its largest request with several records.
     pub largest_request: usize,
     /// The size of its largest batch with several records.

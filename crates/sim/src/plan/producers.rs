@@ -59,6 +59,9 @@ const ENDS: &[Setting] = &[
 /// Enough for each plain record.
 const SIZE_MIN: i64 = 512;
 
+/// Enough for healthy followers.
+const REPLICATION_TIME: Duration = Duration::from_millis(500);
+
 /// How a task sends its records and gets their results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendStyle {
@@ -214,6 +217,7 @@ impl ProducerPlan {
         let config = &self.config;
         let size = config.max_request_size.min(config.buffer_memory);
         !clients::is_extreme(&self.settings)
+            && (config.replication_timeout.is_zero() || config.replication_timeout >= REPLICATION_TIME)
             && size as u64 >= SIZE_MIN.unsigned_abs()
             && (config.linger.as_millis() as u64) < INT_MAX.unsigned_abs()
     }

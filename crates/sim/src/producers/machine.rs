@@ -9,13 +9,14 @@ use tokio::time::{sleep, timeout};
 use super::ledger::Ledger;
 use super::program;
 use crate::history::{ProducerHistory, ProducerPromises, ProducerWorld};
-use crate::plan::{ProducerPlan, ms, secs};
+use crate::plan::{FaultKind, ProducerPlan, ms, secs};
 use crate::process::Process;
 use crate::sim::{Phase, Sim};
 
 /// Runs the program until it has ended after the faults.
 pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
-    let machine = ProducerHistory { promises: promises(&plan), world: world(&sim), ..Default::default() };
+    let machine =
+        ProducerHistory { promises: promises(&plan, &sim), world: world(&sim), ..Default::default() };
     sim.history().producers.insert(id, machine);
     let mut chance = sim.plan.swarm.chance(&format!("{}/machine", plan.name));
     let ledger = Ledger { sim: Arc::clone(&sim), id, plan: Arc::new(plan) };
@@ -47,8 +48,15 @@ pub(crate) fn end_timeout(plan: &ProducerPlan) -> Duration {
     program::proof_time(plan) + program::close_timeout(plan) * 3 + secs(30)
 }
 
-fn promises(plan: &ProducerPlan) -> ProducerPromises {
+fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
     let config = &plan.config;
+    // Without a rebootstrap, a client knows only the brokers of its last metadata.
+    let may_lose_cluster = !config.client.rebootstrap
+        && sim
+            .plan
+            .faults
+            .iter()
+            .any(|kind| matches!(kind, FaultKind::AllReplaced | FaultKind::WipedCluster));
     ProducerPromises {
         acks: config.acks.to_wire(),
         is_idempotent: config.idempotence,
@@ -60,7 +68,7 @@ fn promises(plan: &ProducerPlan) -> ProducerPromises {
         buffer_memory: config.buffer_memory,
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
         metadata_max_idle: config.client.metadata_max_idle,
-        recovery_time: plan.can_work().then(|| plan.recovery_time()),
+        recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
     }
 }
 
@@ -68,6 +76,7 @@ fn world(sim: &Sim) -> ProducerWorld {
     let of_brokers = |name| sim.plan.cluster.broker_settings.number(name);
     let request_limit = of_brokers("socket.request.max.bytes").and_then(|limit| usize::try_from(limit).ok());
     ProducerWorld {
+        brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
         has_false_responses: crate::process::has_false_responses(&sim.plan),
         is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),

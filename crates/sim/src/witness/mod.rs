@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
-    FetchRequest, FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
+    FetchRequest, FetchResponse, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
     ShareAcknowledgeRequest, ShareFetchRequest,
 };
 use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_response_header};
@@ -43,6 +43,7 @@ pub(crate) struct Witness {
 
 enum Asked {
     Produce(Vec<Carried>),
+    Metadata,
     Fetch(Option<ConsumerId>, AskedFetch),
     ShareFetch(AskedShareFetch),
     Init(AskedInit),
@@ -78,6 +79,11 @@ impl Witness {
                     &mut self.sim.history(),
                 ))
             }),
+            Some(ApiKey::Metadata) if self.sim.history().producers.contains_key(&self.client) => {
+                let request = MetadataRequest::decode(&mut decoder, version).unwrap_or_default();
+                produced::note_refresh(self.peer(connection), &request, version, &mut self.sim.history());
+                Some(Asked::Metadata)
+            }
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version).ok().map(|request| {
                 Asked::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
             }),
@@ -131,7 +137,12 @@ impl Witness {
             }
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
-                    produced::note_response(&carried, &response, &mut history);
+                    produced::note_response(self.peer(*connection), &carried, &response, &mut history);
+                }
+            }
+            Asked::Metadata => {
+                if let Some(response) = decode(ApiKey::Metadata, version, frame) {
+                    produced::note_metadata(self.peer(*connection), &response, &mut history);
                 }
             }
             Asked::ShareFetch(asked) => {
@@ -150,6 +161,10 @@ impl Witness {
                 }
             }
         }
+    }
+
+    fn peer(&self, connection: ConnectionId) -> produced::Peer {
+        produced::Peer { client: self.client, broker: self.broker(connection), at: self.sim.now() }
     }
 
     fn broker(&self, connection: ConnectionId) -> i32 {
