@@ -195,7 +195,7 @@ impl ProducerPlan {
                 key_percent: swarm.pick(&choice("key-percent"), &[100, 100, 95, 50, 0, 0]),
                 padding: swarm.pick(&choice("padding"), &[80, 80, 80, 250, 1_000]),
                 has_headers: has("headers", 25),
-                has_empty_values: has("empty-values", 0),
+                has_empty_values: has("empty-values", 15),
                 has_large_records: has("large-records", 25),
                 has_own_timestamps: has("timestamps", 20),
             },
