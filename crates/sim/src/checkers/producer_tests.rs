@@ -9,7 +9,7 @@ use super::{acknowledged, order, producers, refreshes};
 use crate::history::{
     Exchange, ExchangeKind, Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent,
 };
-use crate::plan::{TOPIC, secs};
+use crate::plan::{TOPIC, ms, secs};
 
 const TOPIC_ID: Uuid = Uuid([2; 16]);
 
@@ -77,8 +77,11 @@ fn end_late(history: &mut History) {
 
 /// Repeats these messages with broker 1, after the last record.
 fn repeat(history: &mut History, kinds: &[ExchangeKind]) {
-    let exchanges =
-        kinds.iter().cycle().take(60).map(|kind| Exchange { at: secs(5), broker: 1, kind: kind.clone() });
+    let exchanges = (50..90).zip(kinds.iter().cycle()).map(|(tenths, kind)| Exchange {
+        at: ms(tenths * 100),
+        broker: 1,
+        kind: kind.clone(),
+    });
     machine(history).exchanges.extend(exchanges);
 }
 

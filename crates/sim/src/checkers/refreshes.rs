@@ -7,7 +7,9 @@ use crate::history::{Exchange, ExchangeKind, History, ProducerHistory};
 /// A wish to create the topic ends with a response. A creation needs two requests, and each of them may be hedged.
 const RESPONSES_UNTIL_IDLE: usize = 4;
 /// The number of refreshes in a row that may go to a broker which refuses the records.
-const USELESS_REFRESHES_MAX: usize = 10;
+const USELESS_REFRESHES_MAX: usize = 4;
+/// More of them are allowed for this time, in which a connection to another broker opens.
+const CONNECT_TIME: Duration = Duration::from_secs(3);
 /// How long a client may avoid a broker after its fault.
 const SETTLING_TIME: Duration = Duration::from_secs(30);
 
@@ -62,13 +64,19 @@ fn find_useless_refreshes<'a>(machine: &'a ProducerHistory, history: &History) -
             ExchangeKind::Refusal => refuser = Some(exchange.broker),
             ExchangeKind::Metadata { brokers } => known = brokers,
             ExchangeKind::Refresh { .. } => {
-                useless.retain(|earlier| earlier.broker == exchange.broker);
+                let is_same_streak =
+                    |last: &&Exchange| last.broker == exchange.broker && exchange.at < last.at + CONNECT_TIME;
+                if !useless.last().is_some_and(is_same_streak) {
+                    useless.clear();
+                }
                 if refuser.take() == Some(exchange.broker) {
                     useless.push(exchange);
                 }
             }
         }
-        if let Some(first) = useless.iter().nth_back(USELESS_REFRESHES_MAX)
+        if let [first, .., last] = useless[..]
+            && useless.len() > USELESS_REFRESHES_MAX
+            && last.at > first.at + CONNECT_TIME
             && known.iter().any(|other| *other != first.broker && is_healthy(*other, first.at, exchange.at))
         {
             return Some(exchange);
