@@ -172,6 +172,9 @@ impl ProducerPlan {
         let name = format!("producer-{index}");
         let choice = |what: &str| format!("{name}/{what}");
         let has = |what, percent| swarm.has(&choice(what), percent);
+        // A broker forgets only an idle producer, and that matters most if it then refuses a batch.
+        let (idles, large) =
+            if swarm.choices().contains_key("producer-expiry") { (80, 70) } else { (30, 25) };
         let mut settings = clients::draw(swarm, &name, &[PRODUCER]);
         settings.extend(swarm.settings(&choice("ends"), ENDS));
         repair(&mut settings);
@@ -196,12 +199,12 @@ impl ProducerPlan {
                 padding: swarm.pick(&choice("padding"), &[80, 80, 80, 250, 1_000]),
                 has_headers: has("headers", 25),
                 has_empty_values: has("empty-values", 15),
-                has_large_records: has("large-records", 25),
+                has_large_records: has("large-records", large),
                 has_own_timestamps: has("timestamps", 20),
             },
             habits: Habits {
                 flood: if has("floods", 50) { flood } else { 0 },
-                idles: has("idles", 30),
+                idles: has("idles", idles),
                 cancels: has("cancels", 25),
                 rebuilds: has("rebuilds", 25),
                 freezes: has("freezes", 15),

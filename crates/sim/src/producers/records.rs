@@ -55,14 +55,18 @@ impl Draft {
 pub(super) struct RecordSource {
     ledger: Ledger,
     chance: Chance,
-    /// How many more records may have about the size of a limit.
-    large_left: u32,
+    /// Whether one of the next records has about the size of a limit.
+    is_large_due: bool,
 }
 
 impl RecordSource {
     pub(super) fn new(ledger: Ledger, chance: Chance) -> Self {
-        let large_left = if ledger.plan.records.has_large_records { 4 } else { 0 };
-        Self { ledger, chance, large_left }
+        Self { ledger, chance, is_large_due: false }
+    }
+
+    /// Makes one of the next records large, if the plan has such records.
+    pub(super) fn add_large_record(&mut self) {
+        self.is_large_due = self.ledger.plan.records.has_large_records;
     }
 
     /// A small record with a key, which each topic accepts.
@@ -97,8 +101,8 @@ impl RecordSource {
         if kinds.has_empty_values && self.chance.one_in(5) {
             draft.key = Some(draft.id.to_string().into_bytes());
             draft.value = self.chance.one_in(2).then(Vec::new);
-        } else if self.large_left > 0 && self.chance.one_in(12) {
-            self.large_left -= 1;
+        } else if self.is_large_due && self.chance.one_in(2) {
+            self.is_large_due = false;
             let padding = self.large_size();
             draft.value = Some(self.value(draft.id, padding));
         } else if kinds.padding > PLAIN_PADDING {

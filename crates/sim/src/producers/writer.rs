@@ -68,10 +68,14 @@ impl Writer {
                 && session.ledger.update_machine(|machine| machine.created) < FLOODS_UNTIL;
             let count = match may_flood && self.chance.one_in(if was_idle { 2 } else { 10 }) {
                 true => self.chance.range(plan.habits.flood / 2, plan.habits.flood),
+                false if was_idle => self.chance.range(1, plan.burst * 3),
                 false => self.chance.range(1, plan.burst),
             };
+            if was_idle || self.chance.one_in(15) {
+                self.records.add_large_record();
+            }
             self.send_burst(count, is_wild).await;
-            was_idle = is_wild && plan.habits.idles && self.chance.one_in(8);
+            was_idle = is_wild && plan.habits.idles && self.chance.one_in(5);
             let pause = match (was_idle, is_wild) {
                 (true, _) => self.chance.time(ms(300), secs(8)),
                 (false, true) => self.chance.time(ms(1), plan.pause * u32::try_from(plan.tasks).unwrap_or(1)),
