@@ -7,16 +7,26 @@ use milena::ErrorKind;
 
 use super::order;
 use super::producers::{Conditions, places};
-use crate::history::{History, Outcome};
+use crate::history::{Failure, History, Outcome};
 
 /// One example for each such producer.
 pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     let conditions = Conditions::of_all(history);
     let committed: BTreeSet<_> = places(history).map(|place| place.record).collect();
     let mut found = BTreeMap::from_iter(order::find(history, |_| true, |_, _| true));
+    // Which request gets an injected error depends on the number of earlier requests, so it is luck that no schedule changes.
+    let is_injected = |producer, failure: &Failure| {
+        history
+            .injected_errors
+            .iter()
+            .any(|(client, _, code)| *client == producer && failure.code == Some(*code))
+    };
     for (id, sent) in history.sent.iter().rev() {
         let is_short = match sent.outcome.as_ref().map(|(_, outcome)| outcome) {
             Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::BufferFull => true,
+            Some(Outcome::Failed(failure)) if !failure.is_retriable && is_injected(id.producer, failure) => {
+                false
+            }
             Some(Outcome::Failed(failure)) => {
                 conditions.get(&id.producer).is_some_and(|conditions| !conditions.explains(sent, failure))
             }
