@@ -41,6 +41,9 @@ use crate::network::NodeId;
 use crate::signal::Signal;
 use crate::time::Instant;
 
+/// The minimum of metadata.max.idle.ms, as in Kafka. A use is recorded only once per second, so less would expire a busy topic.
+const MAX_IDLE_MIN: Duration = Duration::from_secs(5);
+
 /// The minimum time between two log messages about the same problem.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -114,7 +117,7 @@ impl Metadata {
             topics: MetadataTopics::Wanted,
             wanted: WantedTopics::default(),
             allow_auto_create: config.allow_auto_create_topics.unwrap_or(true),
-            max_idle: config.metadata_max_idle,
+            max_idle: config.metadata_max_idle.max(MAX_IDLE_MIN),
             refresh: RefreshSchedule::new(config, seed, now),
             trust: ResponseTrust::default(),
             bootstrap,
