@@ -13,7 +13,7 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(8);
 /// A consumer that has handled a record within this time makes progress. Small fetches and narrow links can make it slow.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(12);
 /// Consumers that need longer repeat their records for ever.
-const RUN_TIME_MAX: Duration = Duration::from_secs(900);
+const RUN_TIME_MAX: Duration = Duration::from_secs(3_000);
 
 /// Whether the run must wait for consumers that are slow.
 pub(crate) fn is_catching_up(sim: &Sim) -> bool {

@@ -248,6 +248,13 @@ impl ConsumersPlan {
             settings.remove("fetch.min.bytes");
             settings.remove("max.partition.fetch.bytes");
         }
+        let is_small = |name| settings.number(name).is_some_and(|bytes| bytes < 1_000);
+        if settings.get("fetch.min.bytes").is_some()
+            && (is_small("fetch.max.bytes") || is_small("max.partition.fetch.bytes"))
+        {
+            // Each fetch waits for its full time, and returns one batch.
+            settings.set("fetch.max.wait.ms", 100);
+        }
         let extreme = choice("extreme");
         machine.extreme = swarm.has(&extreme, 5).then(|| {
             let mut settings = machine.settings.clone();
