@@ -228,7 +228,9 @@ impl Fetcher {
         follower: NodeId,
         turn: &mut Turn<'_, ConsumerState>,
     ) {
-        let valid_until = turn.now + self.config.client.metadata_max_age;
+        // The follower may hold the fetch in flight, and then the next one. A response after the return to the leader is dropped.
+        let two_fetches = (self.config.fetch_max_wait + self.config.client.request_timeout) * 2;
+        let valid_until = turn.now + self.config.client.metadata_max_age.max(two_fetches);
         let info = turn.client.metadata.cluster().partition(&partition.topic, partition.partition);
         if is_online(info, follower) && !turn.client.network.is_suspected(follower) {
             turn.state.subscription.read_from_follower(partition, follower, valid_until);

@@ -505,6 +505,17 @@ fn consumer_29_named_replica_is_read_until_metadata_max_age() {
     assert_eq!(asked_leaders(&consumer), 4, "each leader is asked once more");
 }
 
+#[test]
+fn consumer_29_replica_has_time_for_its_response() {
+    let mut consumer = Consumer::new(&[1], &[("client.rack", "r"), ("metadata.max.age.ms", "200")]);
+    consumer.cluster().partition("t", 0).replicas.push(3);
+    consumer.logs().close_replica = Some(3);
+    consumer.assign(&[(0, 0)]);
+    consumer.run(secs(5));
+    let asked = consumer.harness.peer.asked(ApiKey::Fetch);
+    assert_eq!(asked.iter().filter(|asked| asked.broker == 1).count(), 1, "the leader is asked once");
+}
+
 /// If fetches contained the rack, the leaders would name the silent replica again.
 #[test]
 fn consumer_36_silent_read_replica_is_left_for_the_leader() {
