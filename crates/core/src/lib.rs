@@ -27,5 +27,6 @@ pub mod producer;
 pub mod record;
 pub mod requests;
 pub mod signal;
+mod sync;
 pub mod time;
 pub mod work;

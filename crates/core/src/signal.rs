@@ -1,9 +1,8 @@
 //! Lets callers' threads wake the driver, without an async runtime.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
-use atomic_waker::AtomicWaker;
+use crate::sync::{AtomicBool, AtomicWaker, Ordering};
 
 /// A flag: many threads call [`notify`](Signal::notify), and the driver polls it. Several notifications may be merged into one.
 #[derive(Debug, Default)]

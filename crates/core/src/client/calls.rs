@@ -3,16 +3,13 @@
 //! A manager needs no code for the end of the client. When it is dropped, all its calls fail, and so do later ones.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
-
-use futures_channel::oneshot;
-use parking_lot::Mutex;
 
 use crate::engine::DRIVER_LOST;
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::signal::Signal;
+use crate::sync::{AtomicUsize, Mutex, OnceLock, Ordering, oneshot};
 
 pub(crate) fn queue_full(limit: usize) -> Error {
     let text = format!("{limit} requests are waiting already");

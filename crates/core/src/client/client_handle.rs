@@ -4,16 +4,12 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
-
-use atomic_waker::AtomicWaker;
-
-use parking_lot::Mutex;
 
 use crate::metadata::MetadataHandle;
 use crate::metrics::ClientMetrics;
 use crate::signal::Signal;
+use crate::sync::{AtomicBool, AtomicU64, AtomicWaker, Mutex, Ordering};
 use crate::time::Instant;
 
 /// The value of `close_at` before the client is closed.

@@ -7,7 +7,7 @@ mod topic_map;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use milena_protocol::{HostPort, Uuid};
 
@@ -15,6 +15,7 @@ pub(crate) use topic::touch;
 pub use topic::{PartitionInfo, TopicInfo, TopicPartition};
 use topic_map::TopicMap;
 
+use crate::sync::OnceLock;
 use crate::work;
 
 /// The id of a broker. Addresses from bootstrap.servers have negative ids (−1, −2, …), because their broker ids are not known yet.

@@ -2,13 +2,13 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use milena_protocol::Uuid;
 
 use super::NodeId;
 use crate::invariant::bug;
+use crate::sync::{AtomicU64, OnceLock, Ordering};
 use crate::time::Instant;
 use crate::work;
 

@@ -13,11 +13,11 @@ use milena_protocol::messages::fetch_response::{AbortedTransaction, PartitionDat
 use milena_protocol::records::{
     AnyRecordBatch, AnyRecordBatches, AnyRecords, ControlType, RecordBatch, RecordsError,
 };
-use parking_lot::Mutex;
 
 use super::{ConsumerConfig, FetchId, FetchPosition, FetchStart};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
+use crate::sync::Mutex;
 
 /// The maximum size of a decompressed batch in bytes.
 pub const DECOMPRESSED_MAX: usize = 256 << 20;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use milena_collections::SortedSet;
 use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
@@ -12,6 +11,7 @@ use super::doubt::{Doubts, ResponseSource};
 use super::{RefreshReason, WantedTopics};
 use crate::cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo};
 use crate::network::NodeId;
+use crate::sync::AtomicU64;
 
 /// From this Metadata version on the leader epochs in responses are reliable (KAFKA-9212).
 const RELIABLE_EPOCHS_FROM: i16 = 9;

@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use arc_swap::{ArcSwap, Guard};
-use event_listener::{Event, EventListener};
+use arc_swap::Guard;
 use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
-use parking_lot::Mutex;
 
 use super::{RefreshReason, RefreshReport};
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::Cluster;
 use crate::signal::Signal;
+use crate::sync::{ArcSwap, Event, EventListener, Mutex};
 use crate::time::Instant;
 
 /// The maximum number of stored refresh reports. The oldest is dropped first.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use event_listener::EventListener;
 use milena_protocol::ErrorCode;
 
 use super::{MetadataHandle, MetadataView};
 use crate::authentication::AuthenticationFailure;
 use crate::error::{Error, ErrorKind, Fault};
+use crate::sync::EventListener;
 use crate::time::Instant;
 
 /// The reason why a topic's metadata is not available.

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::RefreshReason;
 use crate::cluster::touch;
+use crate::sync::{AtomicU64, Ordering};
 use crate::time::Instant;
 
 /// A topic that needs a metadata response.

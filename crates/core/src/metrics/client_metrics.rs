@@ -2,18 +2,18 @@
 
 use std::fmt;
 use std::ops::DerefMut;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use milena_collections::SortedMap;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_protocol::ApiKey;
-use parking_lot::Mutex;
 
 use super::catalog::{MetricRow, MetricScope, MetricsRole};
 use super::sensor::{SampleClock, SensorId, SensorSet, SensorWriter, Stat};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::config::ClientConfig;
+use crate::sync::{Mutex, OnceLock};
 use crate::time::{Instant, WallClock};
 
 /// The metrics of a broker or a topic are removed after this time without use.

@@ -8,13 +8,12 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use milena_collections::SortedMap;
-use parking_lot::Mutex;
 
 use crate::invariant::bug;
+use crate::sync::{AtomicUsize, Mutex, MutexGuard, Ordering};
 
 /// The unused buffers may take 1/4 of buffer.memory, so that they do not keep much memory after a burst of large batches.
 const SPARE_SHARE: usize = 4;
@@ -236,7 +235,7 @@ impl BufferPool {
     }
 
     /// Assigns free memory to the next waiters. Wakes them after releasing the lock.
-    fn grant_to_waiters(&self, mut state: parking_lot::MutexGuard<'_, PoolState>) {
+    fn grant_to_waiters(&self, mut state: MutexGuard<'_, PoolState>) {
         if state.waiters.is_empty() && state.parked.is_empty() {
             return;
         }

@@ -2,14 +2,12 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
-use parking_lot::Mutex;
 
 use super::ProduceError;
 use super::unseen_failures::{Undelivered, UnseenFailures};
@@ -17,6 +15,7 @@ use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 use crate::metrics::{ClientMetrics, SensorId};
 use crate::record::RecordMetadata;
+use crate::sync::{AtomicI32, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering};
 
 /// The result of a batch.
 #[derive(Clone, Debug)]

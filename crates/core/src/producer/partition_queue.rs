@@ -4,17 +4,16 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use milena_protocol::records::BATCH_HEADER_LEN;
-use parking_lot::{Mutex, MutexGuard};
 
 use super::BuiltInPartitioner;
 use super::buffer_pool::{BufferPool, QueueId};
 use super::open_batch::OpenBatch;
 use super::size_limits::{BatchLimit, Room};
 use crate::record::Record;
+use crate::sync::{AtomicBool, AtomicU64, AtomicUsize, Mutex, MutexGuard, Ordering};
 use crate::time::Instant;
 
 /// How long the batches of a partition stay smaller after a MESSAGE_TOO_LARGE. Then full-size batches are tried again, at

@@ -2,13 +2,11 @@
 //! KIP-794).
 
 use std::sync::Weak;
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
-
-use arc_swap::ArcSwapOption;
 
 use crate::cluster::TopicInfo;
 use crate::config::KeyPartitioner;
 use crate::metadata::MetadataHandle;
+use crate::sync::{ArcSwapOption, AtomicI32, AtomicU64, Ordering};
 
 /// The murmur2 hash of Kafka's partitioner (`Utils.murmur2`), with the same results as in Java.
 pub fn murmur2(data: &[u8]) -> i32 {

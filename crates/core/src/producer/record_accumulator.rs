@@ -9,12 +9,10 @@
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use milena_protocol::records::BATCH_HEADER_LEN;
-use parking_lot::Mutex;
 
 use super::buffer_pool::{BufferPool, MemoryWait, QueueId, Reservation};
 use super::completion::{AllComplete, IncompleteBatches, Outcome};
@@ -30,6 +28,7 @@ use crate::invariant::bug;
 use crate::metrics::ClientMetrics;
 use crate::record::Record;
 use crate::signal::Signal;
+use crate::sync::{AtomicBool, AtomicUsize, Mutex, Ordering};
 use crate::time::Instant;
 
 /// The result of [`RecordAccumulator::append`].

@@ -1,7 +1,7 @@
 //! The queues of all partitions that a producer has sent to, by topic.
 
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 
@@ -12,6 +12,7 @@ use super::partitioner::PartitionPolicy;
 use super::size_limits::SizeLimits;
 use crate::cluster::TopicInfo;
 use crate::config::ProducerConfig;
+use crate::sync::OnceLock;
 
 /// All queues of one accumulator.
 #[derive(Debug)]

@@ -1,15 +1,14 @@
 //! [`UnseenFailures`]: failed records whose error no caller has read.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use milena_collections::SortedMap;
-use parking_lot::Mutex;
 
 use super::ProduceError;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::error::Error;
+use crate::sync::{AtomicBool, Mutex, Ordering};
 use crate::time::Instant;
 
 /// The pause between two warnings about the same topic.

@@ -16,16 +16,15 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::Waker;
 
 use milena_collections::{SortedMap, SortedSet};
-use parking_lot::Mutex;
 
 use super::{ConsumerConfig, FetchId, FetchedBatches, ResponseCompactor};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
 use crate::invariant::CHECKED_PARTITIONS_MAX;
+use crate::sync::{AtomicI64, Mutex, Ordering};
 use buffered_partition::{BufferedPartition, Received};
 
 /// What a reader takes from the buffer.

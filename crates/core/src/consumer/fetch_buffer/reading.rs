@@ -1,6 +1,5 @@
 //! The application's side of the buffer: it takes records.
 
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, Received, UnreadRecords};
@@ -11,6 +10,7 @@ use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchedBatches};
 use crate::error::Error;
 use crate::invariant::bug;
 use crate::signal::Signal;
+use crate::sync::Ordering;
 
 /// What a reader finds in the buffer.
 enum NextRead {

@@ -6,12 +6,12 @@ use std::task::Waker;
 use std::time::Duration;
 
 use milena_collections::{SortedMap, SortedSet};
-use parking_lot::{Mutex, MutexGuard};
 
 use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchBuffer, FetchedBatches};
 use crate::error::{Error, Result};
+use crate::sync::{Mutex, MutexGuard};
 use crate::time::Instant;
 
 /// The maximum number of errors that wait for polls.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use milena_protocol::messages::AcquiredRecords;
 use milena_protocol::records::{AnyRecordBatch, AnyRecordBatches, RecordsError};
-use parking_lot::Mutex;
 
 use super::acknowledgements::Acknowledgement;
 use super::locked_record::{AcknowledgeType, AcquiredRecord, LockPeriod, LockSource, RecordLock};
 use crate::consumer::{DECOMPRESSED_MAX, leader_epoch_of};
 use crate::error::Error;
+use crate::sync::Mutex;
 
 /// Batches with the offsets in them that are locked for this member. The application's thread decodes them.
 #[derive(Debug)]

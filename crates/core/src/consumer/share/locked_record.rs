@@ -1,15 +1,15 @@
 //! [`LockedRecord`]: a record that a leader has locked for this member.
 
 use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::Uuid;
 use milena_protocol::records::{Record, TimestampType};
-use parking_lot::Mutex;
 
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
+use crate::sync::{Mutex, OnceLock};
 use crate::time::Instant;
 
 /// A topic id and a partition, as the requests of share groups name them.

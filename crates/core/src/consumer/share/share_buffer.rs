@@ -6,7 +6,6 @@ use std::task::Waker;
 use std::time::Duration;
 
 use milena_collections::SortedSet;
-use parking_lot::Mutex;
 
 use super::acknowledgements::Acknowledgements;
 use super::acquired_batches::AcquiredBatches;
@@ -14,6 +13,7 @@ use super::locked_record::{AcknowledgeType, LockedRecord, PartitionKey, RecordSt
 use super::share_config::ShareConfig;
 use crate::client::Turn;
 use crate::error::Error;
+use crate::sync::Mutex;
 use crate::time::Instant;
 
 /// The most errors that wait for a poll. Further ones are only logged.

@@ -6,7 +6,6 @@ use std::task::{Context, Poll};
 
 use milena_collections::SortedSet;
 use milena_protocol::Uuid;
-use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -22,6 +21,7 @@ use crate::consumer::errors;
 use crate::error::Result;
 use crate::metadata::MetadataTopics;
 use crate::metrics::{MetricsRole, SensorId};
+use crate::sync::{Mutex, MutexGuard};
 use crate::time::Instant;
 
 /// The engine of a share consumer.

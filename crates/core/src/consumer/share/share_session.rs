@@ -1,6 +1,6 @@
 //! [`ShareSession`]: the session with one broker, and its requests. Kafka: `ShareSessionHandler`.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use milena_collections::{SortedMap, SortedSet};
@@ -21,6 +21,7 @@ use crate::consumer::group::to_millis;
 use crate::error::Error;
 use crate::metrics::SensorId;
 use crate::network::{ClientRequest, Lane, NodeLane, RequestFailure, RequestToken, Versioned};
+use crate::sync::OnceLock;
 use crate::time::Instant;
 
 /// The epoch that opens a session.

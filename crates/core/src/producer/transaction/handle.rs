@@ -2,16 +2,13 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
-
-use atomic_waker::AtomicWaker;
-use parking_lot::{Mutex, MutexGuard};
 
 use super::state::{TransactionCall, TransactionCalls, TransactionPhase};
 use super::{TransactionError, TransactionFailure, TransactionOffsets};
 use crate::producer::ProducerIdentity;
 use crate::signal::Signal;
+use crate::sync::{AtomicBool, AtomicWaker, Mutex, MutexGuard, Ordering};
 
 /// Begins and ends the transactions of a producer. The application makes one call at a time, and appends no record during a call that
 /// ends the transaction.
