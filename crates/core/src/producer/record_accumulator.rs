@@ -28,7 +28,7 @@ use crate::invariant::bug;
 use crate::metrics::ClientMetrics;
 use crate::record::Record;
 use crate::signal::Signal;
-use crate::sync::{AtomicBool, AtomicUsize, Mutex, Ordering};
+use crate::sync::{AtomicBool, AtomicUsize, Mutex, Ordering, fence};
 use crate::time::Instant;
 
 /// The result of [`RecordAccumulator::append`].
@@ -147,6 +147,8 @@ impl RecordAccumulator {
     /// do not wait for linger.ms.
     pub fn flush(self: &Arc<Self>) -> Flush {
         self.flushing.fetch_add(1, Ordering::AcqRel);
+        // See `is_awaited`.
+        fence(Ordering::SeqCst);
         let batches = AllComplete::new(self.incomplete.snapshot());
         self.signal.notify();
         Flush { accumulator: Arc::clone(self), batches }
@@ -344,6 +346,8 @@ impl RecordAccumulator {
                 let Some(memory) = memory else {
                     drop(state);
                     let wait = self.pool.wait(self.pool.charge_for(size), queue.id, sticky);
+                    // See `is_awaited`.
+                    fence(Ordering::SeqCst);
                     self.signal.notify();
                     return Ok(Append::NeedsMemory(wait));
                 };
@@ -420,7 +424,16 @@ impl RecordAccumulator {
             self.active.lock().push(Arc::clone(queue));
         }
         // The Sender checks a listed queue within linger.ms, which is early enough for the new batch.
-        to_list || self.linger.is_zero()
+        to_list || self.linger.is_zero() || self.is_awaited()
+    }
+
+    /// Whether a caller waits for a flush or for memory, so that a new batch must not linger (accumulator_22).
+    ///
+    /// That caller has woken the Sender, but perhaps before the batch was in its queue. With a fence on both sides, either the Sender
+    /// has seen the batch, or this thread sees the caller.
+    fn is_awaited(&self) -> bool {
+        fence(Ordering::SeqCst);
+        self.is_flushing() || self.pool.has_waiters()
     }
 
     fn check(&self, size: usize, timestamp: i64) -> Result<(), AppendError> {
