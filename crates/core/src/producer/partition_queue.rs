@@ -57,6 +57,8 @@ pub(crate) struct QueueState {
     pub(crate) open: Option<OpenBatch>,
     /// Batches that accept no more records.
     full: VecDeque<OpenBatch>,
+    /// How many batches have left the front of the queue.
+    taken_batches: usize,
     /// Bytes that the sticky partitioner has sent here since it last chose a partition.
     pub(crate) sticky_bytes: usize,
     /// The size of the last batch that was taken, as an estimate for the next one.
@@ -99,6 +101,7 @@ impl PartitionQueue {
         let state = QueueState {
             open: None,
             full: VecDeque::new(),
+            taken_batches: 0,
             sticky_bytes: 0,
             last_batch: 0,
             max_batch,
@@ -261,8 +264,8 @@ impl PartitionQueue {
         self.take_from(self.state.lock())
     }
 
-    /// Takes the first batch with records that may move to another partition, and its index. Only the driver takes
-    /// batches, so the index stays valid until it puts a batch back.
+    /// Takes the first batch with records that may move to another partition, and its place. The place counts
+    /// the batches that were taken before, so it stays valid after a purge.
     pub(crate) fn take_movable(&self) -> Option<(usize, OpenBatch)> {
         let mut state = self.state.lock();
         let place = state.full.iter().position(|batch| batch.placement.any_movable());
@@ -272,13 +275,16 @@ impl PartitionQueue {
         };
         self.update_hints(&state);
         let place = place.unwrap_or(state.full.len());
-        batch.map(|batch| (place, batch))
+        batch.map(|batch| (state.taken_batches.wrapping_add(place), batch))
     }
 
     /// Puts a batch from [`take_movable`](Self::take_movable) back. The batch accepts no more records.
     pub(crate) fn put_back(&self, place: usize, batch: OpenBatch) {
         let mut state = self.state.lock();
-        let place = place.min(state.full.len());
+        // If a purge has taken later batches, this one is the oldest.
+        let place = usize::try_from(place.wrapping_sub(state.taken_batches).cast_signed())
+            .unwrap_or(0)
+            .min(state.full.len());
         state.full.insert(place, batch);
         self.update_hints(&state);
     }
@@ -296,6 +302,7 @@ impl PartitionQueue {
 
     fn take_from(&self, mut state: MutexGuard<'_, QueueState>) -> Option<OpenBatch> {
         let mut batch = state.full.pop_front().or_else(|| state.open.take());
+        state.taken_batches = state.taken_batches.wrapping_add(usize::from(batch.is_some()));
         state.last_batch = batch.as_ref().map_or(0, |batch| batch.builder.len());
         self.update_hints(&state);
         drop(state);
@@ -318,8 +325,10 @@ impl PartitionQueue {
 
     /// Takes the oldest batch if it was created at `before` or earlier.
     pub(crate) fn take_older(&self, before: Instant) -> Option<OpenBatch> {
-        // Only the driver takes batches, so the oldest one cannot change in between.
-        self.oldest().filter(|oldest| *oldest <= before).and_then(|_| self.take())
+        // Under the lock, because a purge may take the oldest batch at any time.
+        let state = self.state.lock();
+        let is_older = state.full.front().or(state.open.as_ref())?.created_at <= before;
+        if is_older { self.take_from(state) } else { None }
     }
 
     /// Frees the queue's memory if it is empty, and notes that it leaves the Sender's set. The next batch
@@ -466,6 +475,22 @@ mod tests {
         let left = queues.iter().flat_map(|queue| std::iter::from_fn(|| queue.queue.take()));
         taken.into_iter().chain(left).for_each(free_batch);
         assert_eq!(pool.free(), pool.total());
+    }
+
+    #[test]
+    fn batch_that_returns_after_a_purge_stays_before_newer_ones() {
+        let queue = Queue::new(&Arc::new(BufferPool::new(TOTAL, TOTAL)), 0);
+        let add_batch = |bytes| {
+            assert!(queue.append(bytes));
+            queue.queue.close_open(&mut queue.queue.lock());
+        };
+        [1, 1, 5_000].into_iter().for_each(add_batch);
+        queue.queue.lock().full[2].placement.note(0, true);
+        let (place, moved) = queue.queue.take_movable().expect("a batch");
+        while queue.queue.take().is_some() {}
+        add_batch(1);
+        queue.queue.put_back(place, moved);
+        assert!(queue.queue.sizes().first > 5_000);
     }
 
     #[test]
