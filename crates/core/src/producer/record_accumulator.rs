@@ -185,6 +185,12 @@ impl RecordAccumulator {
         self.incomplete.first_failure.lock().take()
     }
 
+    /// Whether a batch has no result yet, or its failure was not [taken](Self::take_first_failure).
+    pub(crate) fn has_open_results(&self) -> bool {
+        // In this order: a purge on another thread stores the failure before it removes the batch.
+        self.incomplete_batches() > 0 || self.incomplete.first_failure.lock().is_some()
+    }
+
     /// Sets how the partitioners choose. Call this before the first record.
     pub(super) fn set_policy(&self, policy: PartitionPolicy) {
         self.queues.lock().policy = Some(Arc::new(policy));

@@ -146,7 +146,7 @@ impl TransactionManager {
         let Some(identity) = turn.state.identity() else {
             return Some(TxnRequest::InitProducerId { keeps_prepared: false });
         };
-        let has_records = self.accumulator.incomplete_batches() > 0;
+        let has_records = self.accumulator.has_open_results();
         let addition = self.next_addition(turn.state, has_records);
         if addition.is_some() || has_records {
             return addition;
