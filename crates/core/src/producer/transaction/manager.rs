@@ -8,7 +8,7 @@ use milena_protocol::{ApiKey, ErrorCode};
 
 use super::error::is_always_fatal;
 use super::requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported};
-use super::state::{TransactionCalls, TransactionPhase as Phase};
+use super::state::{TransactionCalls, TransactionPhase as Phase, UnfinishedCall};
 use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
 use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
 use crate::config::ProducerConfig;
@@ -315,7 +315,7 @@ impl TransactionManager {
                 return self.fail_producer(unsupported(failure, &turn.state.settings), turn);
             }
             RequestFailure::Authentication(failure) => {
-                self.interrupt_call(|_| TransactionError::Authentication(failure.clone()));
+                self.interrupt_call(|_| Some(TransactionError::Authentication(failure.clone())));
                 None
             }
             _ => {
@@ -365,15 +365,25 @@ impl TransactionManager {
             let records =
                 || format!("{} records are not acknowledged", self.accumulator.incomplete_records()).into();
             let cause = self.wait_reason(turn).unwrap_or_else(records);
-            self.interrupt_call(|call| TransactionError::TimedOut { call, timeout, cause });
+            self.interrupt_call(|unfinished| {
+                // The application may have begun or repeated a call meanwhile.
+                let call = unfinished.call.name();
+                (unfinished.deadline == Some(deadline)).then_some(TransactionError::TimedOut {
+                    call,
+                    timeout,
+                    cause,
+                })
+            });
         }
         deadline
     }
 
-    fn interrupt_call(&self, error: impl FnOnce(&'static str) -> TransactionError) {
+    fn interrupt_call(&self, error: impl FnOnce(&UnfinishedCall) -> Option<TransactionError>) {
         self.handle.update(|calls| {
-            if let Some(unfinished) = &mut calls.unfinished {
-                unfinished.interruption = Some(error(unfinished.call.name()));
+            if let Some(unfinished) = &mut calls.unfinished
+                && let Some(error) = error(unfinished)
+            {
+                unfinished.interruption = Some(error);
                 unfinished.deadline = Some(Instant::FAR_FUTURE);
             }
         });
