@@ -56,35 +56,24 @@ impl FetchBuffer {
         self.with(|state| state.remove(partitions));
     }
 
-    /// Returns records only of the topics for which `is_subscribed` is true.
-    pub(in crate::consumer) fn select(&self, is_subscribed: impl Fn(&str) -> bool) {
+    /// Returns records only of the topics for which `is_subscribed` is true. Does nothing after a newer subscription:
+    /// the driver may still apply the previous one while the application changes it.
+    pub(in crate::consumer) fn select(&self, version: u64, is_subscribed: impl Fn(&str) -> bool) {
         // The filter may be the application's code, so it runs without the lock.
         for partition in self.partitions() {
             let is_subscribed = is_subscribed(&partition.topic);
-            self.set_flag(&partition, |buffered| &mut buffered.is_subscribed, is_subscribed);
+            self.with(|state| {
+                if version >= state.subscription_version {
+                    state.subscription_version = version;
+                    state.set_flag(&partition, |buffered| &mut buffered.is_subscribed, is_subscribed);
+                }
+            });
         }
     }
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
     pub(in crate::consumer) fn set_paused(&self, partition: &TopicPartition, is_paused: bool) -> bool {
-        self.set_flag(partition, |buffered| &mut buffered.is_paused, is_paused)
-    }
-
-    fn set_flag(
-        &self,
-        partition: &TopicPartition,
-        flag: fn(&mut BufferedPartition) -> &mut bool,
-        value: bool,
-    ) -> bool {
-        self.with(|state| {
-            let Some(buffered) = state.partitions.get_mut(partition) else { return false };
-            if std::mem::replace(flag(buffered), value) != value {
-                state.end_lease_of(partition);
-                state.changed.insert(partition.clone());
-                state.wake_reader(partition);
-            }
-            true
-        })
+        self.with(|state| state.set_flag(partition, |buffered| &mut buffered.is_paused, is_paused))
     }
 
     /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is not assigned.
@@ -180,6 +169,21 @@ impl BufferState {
             buffered.progress.keep_stored(&PartitionProgress::default());
         }
         self.partitions.insert(partition, buffered);
+    }
+
+    fn set_flag(
+        &mut self,
+        partition: &TopicPartition,
+        flag: fn(&mut BufferedPartition) -> &mut bool,
+        value: bool,
+    ) -> bool {
+        let Some(buffered) = self.partitions.get_mut(partition) else { return false };
+        if std::mem::replace(flag(buffered), value) != value {
+            self.end_lease_of(partition);
+            self.changed.insert(partition.clone());
+            self.wake_reader(partition);
+        }
+        true
     }
 
     fn set_ownership(&mut self, partitions: &SortedSet<TopicPartition>, ownership: Ownership) {

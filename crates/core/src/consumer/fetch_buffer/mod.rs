@@ -74,6 +74,8 @@ struct BufferState {
     lost: Option<TopicPartition>,
     /// Whether a group has ever assigned partitions. Other members may then own those that this consumer has lost.
     has_been_member: bool,
+    /// The version of the newest subscription that was applied to a partition.
+    subscription_version: u64,
     /// Whether a `TransactLoop` reads. A seek then waits for the transaction that has records of its partition, and records wait
     /// for the commit of their partition's start.
     is_transactional: bool,

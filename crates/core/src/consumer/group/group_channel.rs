@@ -94,6 +94,8 @@ impl PollActivity {
 #[derive(Debug, Default)]
 pub(super) struct WantedSubscription {
     pub(super) selection: Option<TopicSelection>,
+    /// Grows with each change of `selection`.
+    pub(super) version: u64,
     /// Whether the driver has not seen `selection` yet.
     pub(super) is_new: bool,
     pub(super) on_leave: GroupMembershipOperation,
@@ -173,8 +175,12 @@ impl GroupChannel {
 
     /// Returns records only of the topics that the application subscribes to now.
     pub(super) fn hide_unsubscribed(&self) {
-        let selection = self.lock().subscription.selection.clone();
-        self.buffer.select(|topic| selection.as_ref().is_some_and(|selection| selection.may_contain(topic)));
+        let state = self.lock();
+        let (selection, version) = (state.subscription.selection.clone(), state.subscription.version);
+        drop(state);
+        self.buffer.select(version, |topic| {
+            selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
+        });
     }
 }
 

@@ -105,6 +105,7 @@ impl GroupHandle {
         let mut state = self.channel.lock();
         state.subscription.is_new |= selection.is_some() || state.subscription.selection.is_some();
         state.subscription.selection = selection;
+        state.subscription.version += 1;
         state.polls.has_begun = false;
         drop(state);
         self.channel.hide_unsubscribed();

@@ -102,10 +102,6 @@ impl SubscribedTopics {
         }
         (self.selection, self.resolved_for, self.touch_at) = (selection, None, Instant::ORIGIN);
         self.missing = MissingTopics::default();
-        // The driver may have applied the previous subscription while the application changed it.
-        if self.is_selected() {
-            self.channel.hide_unsubscribed();
-        }
     }
 
     fn resolve(&self, metadata: &Metadata) -> Option<SortedSet<Arc<str>>> {
