@@ -36,7 +36,7 @@ use milena_protocol::{ApiKey, ErrorCode, Uuid};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, config, ms, secs};
+use crate::support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, batch, config, ms, secs};
 
 /// The records of one partition: one in each batch, and the epoch in which each was written. The record at offset n
 /// was written in second n.
@@ -57,14 +57,6 @@ impl FakeLog {
         let batches = (offset..).zip(self.epochs.iter().skip(skipped)).take(count);
         batches.flat_map(|(offset, epoch)| batch(offset, *epoch)).collect()
     }
-}
-
-fn batch(base_offset: i64, partition_leader_epoch: i32) -> Vec<u8> {
-    let mut batch = BatchBuilder::new(Vec::new());
-    batch.append(0, None, Some(&base_offset.to_be_bytes()), &[]);
-    let mut batch = batch.seal(Seal { base_offset, ..Default::default() });
-    batch[12..16].copy_from_slice(&partition_leader_epoch.to_be_bytes());
-    batch
 }
 
 /// The state of a fetch session in a broker.

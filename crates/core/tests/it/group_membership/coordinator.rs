@@ -108,6 +108,8 @@ pub struct FakeGroup {
     pub partition_errors: BTreeMap<TopicPartition, ErrorCode>,
     /// The assignment in all responses to ConsumerGroupHeartbeat, instead of a computed one.
     pub forced: Option<Assignment>,
+    /// The interval in all responses to ConsumerGroupHeartbeat.
+    pub heartbeat_interval_ms: i32,
     /// Answers that are ready to be sent.
     pub due: Vec<(DelayedRequest, Bytes)>,
     /// The next JoinGroup of the consumer with this number never arrives.
@@ -146,6 +148,7 @@ impl FakeGroup {
             refusals: VecDeque::new(),
             partition_errors: BTreeMap::new(),
             forced: None,
+            heartbeat_interval_ms: 1_000,
             due: Vec::new(),
             loses_next_join_of: None,
             members_ever: 0,
@@ -389,7 +392,7 @@ impl FakeGroup {
         request.respond(&ConsumerGroupHeartbeatResponse {
             member_id: Some(asked.member_id),
             member_epoch: member.epoch,
-            heartbeat_interval_ms: 1_000,
+            heartbeat_interval_ms: self.heartbeat_interval_ms,
             assignment: self.forced.clone().or(is_new.then(|| Assignment { topic_partitions: vec![topic] })),
             ..Default::default()
         })

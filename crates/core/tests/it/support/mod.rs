@@ -14,6 +14,7 @@ mod client;
 mod cluster;
 mod peer;
 pub mod producer;
+pub mod share;
 mod uplink;
 mod warnings;
 
@@ -28,6 +29,7 @@ use milena_core::authentication::{SaslBytes, SaslCommand, SaslStep, SaslToken};
 use milena_core::engine::{Command, Engine, Event};
 use milena_core::network::ConnectionId;
 use milena_core::time::Instant;
+use milena_protocol::records::{BatchBuilder, Seal};
 pub use peer::{Broker, Peer, PeerRequest, Reach, Reply};
 pub use uplink::Uplink;
 use uplink::{TICK, TICK_MARK, UnsentFrame};
@@ -45,6 +47,15 @@ pub const fn ms(millis: u64) -> Duration {
 
 pub const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
+}
+
+/// A batch with one record, whose value is its offset.
+pub fn batch(base_offset: i64, partition_leader_epoch: i32) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(Vec::new());
+    batch.append(0, None, Some(&base_offset.to_be_bytes()), &[]);
+    let mut batch = batch.seal(Seal { base_offset, ..Default::default() });
+    batch[12..16].copy_from_slice(&partition_leader_epoch.to_be_bytes());
+    batch
 }
 
 /// Checks that the gaps have the expected lengths in milliseconds. Tolerates jitter and latency.
