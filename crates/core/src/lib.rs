@@ -30,3 +30,13 @@ pub mod signal;
 mod sync;
 pub mod time;
 pub mod work;
+
+// The thread models need the `sync` of the unit tests, and use the simulated brokers of the integration tests.
+#[cfg(test)]
+extern crate self as milena_core;
+#[cfg(test)]
+#[path = "../tests/it/support/mod.rs"]
+mod support;
+#[cfg(test)]
+#[path = "../tests/threads/mod.rs"]
+mod threads;

@@ -105,6 +105,17 @@ fn consumer_21_slow_readers_stay_within_both_limits() {
 }
 
 #[test]
+fn consumer_02_older_subscription_does_not_undo_a_newer_one() {
+    let (buffer, [id, _]) = buffer();
+    buffer.push(id, 1, fetched(0, 0));
+    buffer.select(2, |_| false);
+    buffer.select(1, |_| true);
+    assert_eq!(take(&buffer), Poll::Pending);
+    buffer.select(3, |_| true);
+    assert_eq!(take(&buffer), Poll::Ready(Some((0, 0))));
+}
+
+#[test]
 fn consumer_05_kept_partition_keeps_records_and_pause() {
     let (buffer, ids) = buffer();
     buffer.push(ids[0], 1, fetched(0, 0));

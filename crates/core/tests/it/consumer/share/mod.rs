@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::consumer::share::AcknowledgeType::{self, Accept, Gap, Reject, Release, Renew};
+use milena_core::consumer::share::AcknowledgeType::{Accept, Gap, Reject, Release, Renew};
 use milena_core::consumer::share::{LockedRecord, ShareConfig, ShareEngine, ShareHandle};
 use milena_core::engine::Engine;
 use milena_core::error::Error;
@@ -22,7 +22,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
 use crate::support::share::{Script, locked};
-use crate::support::{Harness, Peer, PeerRequest, START, config, ms, secs};
+use crate::support::{Harness, Peer, PeerRequest, START, batch, config, ms, secs};
 
 const EXPLICIT: (&str, &str) = ("share.acknowledgement.mode", "explicit");
 

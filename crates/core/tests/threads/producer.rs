@@ -1,0 +1,361 @@
+//! Callers append, flush, purge and close, while the real Sender drains, splits, moves and expires their batches.
+
+use std::cell::RefCell;
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+
+use super::random::{draw, one_in, pick};
+use super::runner::{cancel, check, drive, go_on, join_callers, now, spawn, wait};
+use super::scheduler::pause;
+use crate::config::ProducerConfig;
+use crate::engine::Engine;
+use crate::metadata::MetadataWait;
+use crate::producer::{Append, Delivery, ProduceError, ProducerEngine, ProducerShared};
+use crate::record::Record;
+use crate::support::producer::{Fault, INVALID_VALUE, Outcome, Test, config};
+use crate::support::{Harness, ms, secs};
+
+/// With this linger.ms, a batch stays in its queue unless a caller wakes the driver.
+const LONG_LINGER: Duration = secs(30);
+
+/// Queues a record in the steps of `Producer::send`. None if it is refused, or after max.block.ms.
+pub(super) async fn send(shared: &ProducerShared, record: Record<'_>, timestamp: i64) -> Option<Delivery> {
+    let (metadata, deadline) = (shared.metadata(), now() + shared.config().max_block);
+    let mut topic_wait = MetadataWait::new(record.topic, record.partition, deadline);
+    let mut memory = None;
+    loop {
+        let view = metadata.view_full();
+        let Some(topic) = view.cluster.topic(record.topic) else {
+            let changed = metadata.listen();
+            match topic_wait.poll(metadata, now()) {
+                Poll::Ready(result) => result.ok()?,
+                Poll::Pending => drop(shared.client().until(deadline, changed).await),
+            }
+            continue;
+        };
+        if memory.is_none()
+            && let Some(delivery) = shared.accumulator().append_to_open(topic, &record, timestamp)
+        {
+            return Some(delivery);
+        }
+        match shared.append(topic, &record, timestamp, now(), memory.take()).ok()? {
+            Append::Appended(delivery) => return Some(delivery),
+            Append::NeedsMemory(wait) => memory = shared.client().until(deadline, wait).await?.ok(),
+        }
+    }
+}
+
+/// A record that `send` has accepted.
+struct AcceptedRecord {
+    value: String,
+    has_partition: bool,
+    delivery: Delivery,
+    /// The result, if the caller has read it.
+    result: Option<Outcome>,
+}
+
+/// A producer for two partitions, and the records of each of its callers.
+struct Model {
+    test: Test,
+    accepted: Rc<RefCell<Vec<Vec<AcceptedRecord>>>>,
+}
+
+fn drawn_config() -> ProducerConfig {
+    ProducerConfig {
+        linger: pick(&[Duration::ZERO, ms(2), LONG_LINGER, LONG_LINGER]),
+        batch_size: pick(&[512, 1024]),
+        buffer_memory: pick(&[1 << 10, 2 << 10, 1 << 20, 1 << 20]),
+        idempotence: !one_in(4),
+        ..config()
+    }
+}
+
+impl Model {
+    /// Creates a producer without metadata and connections.
+    fn cold(mut config: ProducerConfig) -> Self {
+        // Otherwise the records may change their order.
+        if !config.idempotence {
+            config.client.max_in_flight = 1;
+        }
+        // A second connection takes much time in each schedule.
+        let brokers = if config.client.suspicion_floor < ms(100) { 2 } else { 1 };
+        Self { test: Test::new(config, brokers, &[1, brokers]), accepted: Rc::default() }
+    }
+
+    fn warm(config: ProducerConfig) -> Self {
+        let mut model = Self::cold(config);
+        let _flush = model.test.shared.flush();
+        model.test.warm_up(2);
+        model
+    }
+
+    /// Adds a caller that sends records. `read` decides after each one whether the caller waits for results.
+    fn spawn_sender(&self, name: char, read: fn(&ProducerShared, &mut [AcceptedRecord])) {
+        let (shared, accepted) = (Arc::clone(&self.test.shared), Rc::clone(&self.accepted));
+        let has_invalid_records = self.test.logs.borrow().max_batch < usize::MAX;
+        spawn(move || {
+            let mut records = Vec::new();
+            for number in 0..4 {
+                pause();
+                let value = match has_invalid_records && one_in(8) {
+                    true => INVALID_VALUE.to_owned(),
+                    false => format!("{name}{number}{}", "-".repeat(pick(&[0, 200, 400]))),
+                };
+                let partition = pick(&[Some(0), Some(0), Some(1), None, None]);
+                let sent = send(&shared, Record { partition, ..Record::to("t").value(&value) }, 0);
+                let Some(delivery) = (if one_in(8) { cancel(sent).flatten() } else { wait(sent) }) else {
+                    continue;
+                };
+                records.push(AcceptedRecord {
+                    value,
+                    has_partition: partition.is_some(),
+                    delivery,
+                    result: None,
+                });
+                read(&shared, &mut records);
+            }
+            accepted.borrow_mut().push(records);
+        });
+    }
+
+    fn spawn_senders(&self) {
+        self.spawn_sender('a', read_sometimes);
+        self.spawn_sender('b', read_sometimes);
+    }
+
+    /// Runs the threads, closes the producer, and checks what always holds. Returns the errors of the valid records.
+    fn play(
+        self,
+        after_turn: impl FnMut(&mut Harness<ProducerEngine>) -> ControlFlow<()>,
+        is_driver_lost: bool,
+    ) -> Vec<ProduceError> {
+        let Self { mut test, accepted } = self;
+        drive(&mut test.harness, test.shared.signal(), after_turn);
+        if !test.harness.engine.is_closed() && !is_driver_lost {
+            test.close(secs(10));
+        }
+        let Test { mut harness, shared, logs } = test;
+        let topic_id = harness.peer.cluster.topic("t").id;
+        drop(harness);
+        join_callers();
+
+        let (accumulator, mut accepted) = (shared.accumulator(), accepted.take());
+        let mut unread = shared.unread_failures().map_or(0, |unread| unread.records);
+        for record in accepted.iter_mut().flatten().filter(|record| record.result.is_none()) {
+            let result = record.delivery.result().expect("a record was queued after the last drain");
+            unread =
+                unread.checked_sub(usize::from(result.is_err())).expect("`close` would miss a failed record");
+            record.result = Some(result);
+        }
+        assert_eq!(unread, 0, "`close` would report failures that a caller has read");
+        assert_eq!(accumulator.pool().free(), accumulator.pool().total(), "memory was lost");
+        assert_eq!(accumulator.incomplete_batches(), 0);
+
+        let logs = logs.borrow();
+        let logs = [0, 1]
+            .map(|id| (logs.logs.get(&(topic_id, id)).map_or(0, |log| log.first), logs.values(topic_id, id)));
+        accepted.iter().for_each(|records| check_logs(records, &logs));
+        let is_accepted = |value: &String| accepted.iter().flatten().any(|record| record.value == *value);
+        assert!(logs.iter().flat_map(|(_, values)| values).all(is_accepted), "a refused record was written");
+        let valid = accepted.into_iter().flatten().filter(|record| record.value != INVALID_VALUE);
+        let errors = valid.filter_map(|record| record.result?.err());
+        errors.filter(|error| !matches!(error, ProduceError::BatchMate { .. })).collect()
+    }
+}
+
+fn read_sometimes(shared: &ProducerShared, records: &mut [AcceptedRecord]) {
+    match (draw(6), records.last_mut()) {
+        (0 | 1, _) => {
+            let is_delivered = wait(shared.flush()).is_ok();
+            for record in records.iter_mut().filter(|record| record.result.is_none()) {
+                record.result = record.delivery.result();
+                assert!(
+                    record.result.is_some(),
+                    "`flush` has returned (Ok: {is_delivered}) before {}",
+                    record.value
+                );
+            }
+        }
+        (2, Some(last)) if shared.config().linger < LONG_LINGER => {
+            last.result = Some(wait(&mut last.delivery))
+        }
+        (3, Some(last)) => last.result = cancel(&mut last.delivery),
+        _ => {}
+    }
+}
+
+/// Compares the results of one caller with the logs, each of which has its first offset.
+fn check_logs(records: &[AcceptedRecord], logs: &[(i64, Vec<String>); 2]) {
+    let mut last_offsets = [-1, -1];
+    for AcceptedRecord { value, has_partition, delivery, result } in records {
+        let copies = logs.iter().flat_map(|(_, values)| values).filter(|written| *written == value).count();
+        let Some(Ok(written)) = result else {
+            assert!(
+                copies <= usize::from(delivery.maybe_written()),
+                "{value} is in the log after {result:?}"
+            );
+            continue;
+        };
+        let (partition, offset) = (written.partition as usize, written.offset.unwrap());
+        let (first, values) = &logs[partition];
+        assert_eq!((values.get((offset - first) as usize), copies), (Some(value), 1), "{written:?}");
+        if *has_partition {
+            assert!(
+                std::mem::replace(&mut last_offsets[partition], offset) < offset,
+                "{value} is out of order"
+            );
+        }
+    }
+}
+
+/// Brokers refuse large batches and invalid records, so results also come from the pieces of a batch.
+#[test]
+fn accepted_records_are_written_once_and_in_order() {
+    check(150, || {
+        let model = if one_in(4) { Model::cold(drawn_config()) } else { Model::warm(drawn_config()) };
+        model.test.logs.borrow_mut().max_batch = pick(&[520, usize::MAX]);
+        model.spawn_senders();
+        assert_eq!(model.play(go_on, false), []);
+    });
+}
+
+#[test]
+fn accumulator_22_batches_do_not_linger_while_callers_wait() {
+    check(150, || {
+        let max_block = pick(&[ms(1), secs(10), secs(10)]);
+        let model = Model::warm(ProducerConfig { linger: LONG_LINGER, max_block, ..drawn_config() });
+        model.spawn_senders();
+        if one_in(2) {
+            let shared = Arc::clone(&model.test.shared);
+            spawn(move || {
+                for _ in 0..3 {
+                    pause();
+                    wait(shared.flush()).unwrap();
+                }
+            });
+        }
+        assert_eq!(model.play(go_on, false), []);
+    });
+}
+
+#[test]
+fn close_sends_all_accepted_records() {
+    check(150, || {
+        let model = Model::warm(drawn_config());
+        model.spawn_senders();
+        let shared = Arc::clone(&model.test.shared);
+        spawn(move || {
+            (0..draw(3)).for_each(|_| pause());
+            shared.begin_close(now() + secs(10));
+        });
+        assert_eq!(model.play(go_on, false), []);
+    });
+}
+
+/// The producer ends by a close without time, a fatal error, or a panic of its driver.
+#[test]
+fn each_accepted_record_has_a_result_after_an_abort() {
+    check(150, || {
+        let model = if one_in(4) { Model::cold(drawn_config()) } else { Model::warm(drawn_config()) };
+        model.spawn_senders();
+        let shared = Arc::clone(&model.test.shared);
+        match draw(3) {
+            0 => {
+                _ = spawn(move || {
+                    (0..draw(3)).for_each(|_| pause());
+                    shared.begin_close(now());
+                })
+            }
+            1 => model.test.fault(Fault::Refuse(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
+            _ => {
+                model.play(
+                    |_| if one_in(4) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
+                    true,
+                );
+                return;
+            }
+        }
+        model.play(go_on, false);
+    });
+}
+
+/// Records without a partition move to the other broker, and the others expire.
+#[test]
+fn records_for_a_silent_broker_move_or_expire() {
+    check(150, || {
+        let mut config =
+            ProducerConfig { linger: ms(pick(&[0, 2])), delivery_timeout: ms(40), ..drawn_config() };
+        (config.client.suspicion_floor, config.client.request_timeout) = (ms(3), ms(100));
+        // Records stay in their queue behind the first request.
+        config.client.max_in_flight = 1;
+        let mut model = Model::warm(config);
+        model.test.harness.peer.broker(1).silent = true;
+        model.spawn_senders();
+        let errors = model.play(go_on, false);
+        assert!(errors.iter().all(|error| matches!(error, ProduceError::TimedOut { .. })), "{errors:?}");
+    });
+}
+
+/// A purge takes batches on a caller's thread. The driver must not expire the next batch in place of a purged one.
+#[test]
+fn accumulator_27_record_after_a_purge_gets_its_whole_time() {
+    check(100, || {
+        const TIMEOUT: Duration = ms(4);
+        let mut model =
+            Model::cold(ProducerConfig { linger: LONG_LINGER, delivery_timeout: TIMEOUT, ..config() });
+        model.test.topic();
+        let shared = Arc::clone(&model.test.shared);
+        spawn(move || {
+            for _ in 0..8 {
+                shared.accumulator().purge();
+                let sent_at = now();
+                let mut delivery = wait(send(&shared, Record::to("t").partition(0), 0)).unwrap();
+                pause();
+                assert!(
+                    delivery.result().is_none() || now() >= sent_at + TIMEOUT,
+                    "{delivery:?} has expired early"
+                );
+            }
+        });
+        drive(&mut model.test.harness, model.test.shared.signal(), go_on);
+        join_callers();
+    });
+}
+
+/// The callers still have the old metadata of the topic while the driver frees its queues.
+#[test]
+fn accumulator_68_record_for_a_freed_topic_is_delivered() {
+    check(40, || {
+        let mut config = config();
+        (config.client.metadata_max_idle, config.client.metadata_max_age) = (secs(20), secs(25));
+        let mut model = Model::warm(config);
+        let (topic, shared) = (model.test.topic(), Arc::clone(&model.test.shared));
+        model.test.harness.run_until(secs(59), |_| shared.metadata().view().cluster.topic("t").is_none());
+        // The next turn looks for unused topics.
+        model.test.harness.now = model.test.harness.now + secs(60);
+        model.spawn_sender('a', read_sometimes);
+        for partition in 0..2 {
+            let (topic, shared, accepted) =
+                (Arc::clone(&topic), Arc::clone(&shared), Rc::clone(&model.accepted));
+            spawn(move || {
+                let value = partition.to_string();
+                let record = Record::to("t").partition(partition).value(&value);
+                let Ok(Append::Appended(delivery)) = shared.append(&topic, &record, 0, now(), None) else {
+                    panic!("the record was refused");
+                };
+                accepted.borrow_mut().push(vec![AcceptedRecord {
+                    value,
+                    has_partition: true,
+                    delivery,
+                    result: None,
+                }]);
+            });
+        }
+        assert_eq!(model.play(go_on, false), []);
+    });
+}
