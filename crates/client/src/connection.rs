@@ -310,4 +310,49 @@ mod tests {
         assert_eq!(outbox.advance(total - first), 1);
         assert!(outbox.is_empty());
     }
+
+    /// The stream takes three bytes at a time, and the outbox cannot hold all frames.
+    #[tokio::test(start_paused = true)]
+    async fn frames_are_written_whole_and_reported_if_wanted() {
+        let (stream, mut broker) = tokio::io::duplex(3);
+        let ((events, mut received), (requests, mut frames)) =
+            (mpsc::channel(1_000), mpsc::unbounded_channel());
+        let mut expected = Vec::new();
+        for number in 0..=u8::MAX {
+            let chunks = vec![Bytes::from(vec![number; 4]), Bytes::from(vec![!number])];
+            expected.extend(chunks.concat());
+            assert!(requests.send(Outgoing { chunks, notify: number % 4 == 0, is_handshake: false }).is_ok());
+        }
+        let connection =
+            Connection::new(ConnectionId(1), tokio::io::BufWriter::with_capacity(7, stream), &events);
+        let read_and_hang_up = async move {
+            let mut written = vec![0; expected.len()];
+            let read =
+                tokio::time::timeout(std::time::Duration::from_secs(1), broker.read_exact(&mut written));
+            read.await.expect("the last bytes are flushed").expect("reads");
+            assert_eq!(written, expected);
+            broker.write_u16(0).await.expect("writes");
+        };
+        let (ended, ()) = tokio::join!(connection.run(&mut frames, usize::MAX), read_and_hang_up);
+        assert!(
+            ended.expect_err("the broker has hung up").to_string().ends_with("in the middle of a response")
+        );
+        let reports: Vec<Event> = std::iter::from_fn(|| received.try_recv().ok()).collect();
+        assert!(
+            reports.len() == 64 && reports.iter().all(|event| matches!(event, Event::Transmitted { .. }))
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_stream_leaves_frames_in_the_queue() {
+        let (stream, _broker) = tokio::io::duplex(1);
+        let ((events, _received), (requests, mut frames)) = (mpsc::channel(1), mpsc::unbounded_channel());
+        for _ in 0..Outbox::CAPACITY + 10 {
+            let chunks = vec![Bytes::from_static(b"request")];
+            assert!(requests.send(Outgoing { chunks, notify: false, is_handshake: false }).is_ok());
+        }
+        let run = Connection::new(ConnectionId(1), stream, &events).run(&mut frames, usize::MAX);
+        assert!(tokio::time::timeout(std::time::Duration::from_secs(1), run).await.is_err());
+        assert_eq!(frames.len(), 10);
+    }
 }

@@ -116,6 +116,36 @@ mod tests {
         assert!(buffer.ring.is_empty());
     }
 
+    /// Returns the capacity for the next read, after a frame of `largest` bytes and the length field of the next frame.
+    fn room_for(length: usize, largest: usize) -> usize {
+        let bytes = BytesMut::from(&(length as u32).to_be_bytes()[..]);
+        ReceiveBuffer { bytes, ring: VecDeque::new(), largest_frame: largest }.make_room().capacity()
+    }
+
+    #[test]
+    fn only_a_large_frame_of_a_likely_size_gets_its_own_buffer() {
+        let with_surplus = |length: usize| (length + 4 + READ_MARGIN) * 5 / 4;
+        for (length, largest) in [(READ_CHUNK + 1, LARGE), (2 * LARGE, LARGE)] {
+            assert_eq!(room_for(length, largest), with_surplus(length));
+        }
+        for (length, largest) in [(1, LARGE), (READ_CHUNK, LARGE), (2 * LARGE + 2, LARGE)] {
+            assert_eq!(room_for(length, largest), 4 + READ_CHUNK);
+        }
+    }
+
+    #[test]
+    fn large_frame_does_not_move_while_it_arrives() {
+        let mut buffer = ReceiveBuffer { largest_frame: 2 * READ_CHUNK, ..Default::default() };
+        buffer.make_room().extend_from_slice(&(2 * READ_CHUNK as u32).to_be_bytes());
+        let address = buffer.make_room().as_ptr();
+        for _ in 0..2 * READ_CHUNK / 1_024 {
+            assert!(!buffer.is_empty() && buffer.make_room().as_ptr() == address);
+            buffer.make_room().extend_from_slice(&[0; 1_024]);
+        }
+        let frame = buffer.next_frame(usize::MAX).expect("a valid length").expect("a complete frame");
+        assert_eq!(frame.as_ptr(), address.wrapping_add(4));
+    }
+
     #[test]
     fn length_field_alone_allocates_nothing() {
         let mut buffer = ReceiveBuffer::default();

@@ -255,3 +255,62 @@ fn accumulator_81_refused_send_all_keeps_its_deliveries() -> TestResult {
         Ok(())
     })
 }
+
+#[test]
+fn deliveries_return_their_results_in_order() -> TestResult {
+    with_four_partitions(|address| {
+        let producer = Producer::builder(address).linger(LIMIT).build()?;
+        let send = |partition| wait(producer.send(Record::to("t").partition(partition).value("v")));
+        let (mut single, mut deliveries) = (send(3)?, milena::producer::Deliveries::new());
+        assert_eq!((single.partition(), single.attempts(), single.result().is_some()), (3, 0, false));
+        assert!(deliveries.is_empty());
+        deliveries.extend([send(2)?, send(0)?, send(1)?]);
+        assert!(deliveries.try_next().is_none() && !deliveries.is_empty(), "the records linger");
+        assert_eq!(futures_core::Stream::size_hint(&deliveries), (3, Some(3)));
+
+        blocking::Producer::from(producer.clone()).flush()?;
+        assert_eq!((single.result().ok_or("not flushed")??.offset, single.attempts()), (Some(0), 1));
+        let poll_next =
+            |cx: &mut Context<'_>| futures_core::Stream::poll_next(std::pin::Pin::new(&mut deliveries), cx);
+        let results = [wait(std::future::poll_fn(poll_next)), deliveries.try_next(), wait(deliveries.next())];
+        assert_eq!(results.map(|result| Some(result?.ok()?.partition)), [Some(2), Some(0), Some(1)]);
+        assert!(wait(deliveries.next()).is_none());
+
+        deliveries.push(wait(producer.send(Record::to("__consumer_offsets").partition(0).value("v")))?);
+        deliveries.push(send(0)?);
+        assert!(blocking::Producer::from(producer).close(LIMIT).is_err());
+        assert!(wait(deliveries.all()).is_err(), "a later success does not hide the error");
+        Ok(())
+    })
+}
+
+#[test]
+fn blocking_member_commits_what_it_has_handled() -> TestResult {
+    with_four_partitions(|address| {
+        let producer = blocking::Producer::builder(address).linger(LIMIT).build()?;
+        for _ in 0..3 {
+            drop(producer.send(Record::to("t").partition(0).value("v"))?);
+        }
+        producer.close(LIMIT)?;
+        assert_eq!(blocking::Consumer::builder(address).build()?.partitions_for("t")?.len(), 4);
+        let builder = || blocking::Consumer::builder(address).group("g").set("auto.offset.reset", "earliest");
+        let (observer, partition) = (builder().build()?, TopicPartition::new("t", 0));
+        let committed = || wait(observer.control().committed([partition.clone()])).map(|all| all[&partition]);
+
+        let mut member = builder().auto_commit(false).build()?;
+        member.subscribe_pattern(milena::consumer::Pattern::new("t")?)?;
+        member.commit_record(&milena::ConsumerRecord::new("t", 0, -7)).expect_err("a negative offset");
+        let first = member.poll()?.ok_or("closed")?.iter().next().ok_or("no record")??;
+        member.commit_record(&first)?;
+        member.unsubscribe()?;
+        assert_eq!((committed()?, member.control().assignment()), (1, vec![]));
+
+        let mut member = builder().build()?;
+        member.subscribe(["t"])?;
+        member.poll()?;
+        member.mark_handled();
+        member.close(LIMIT)?;
+        assert_eq!(committed()?, 3);
+        Ok(())
+    })
+}

@@ -2,6 +2,7 @@
 
 mod callbacks;
 mod commits;
+mod controls;
 mod lag;
 mod many_members;
 mod queues;
