@@ -8,6 +8,7 @@ use milena_protocol::messages::MetadataRequest;
 use milena_protocol::{ApiKey, VersionRange};
 
 use super::{Metadata, PlannedRequest, RefreshReason, UpdateOutcome};
+use crate::backoff::RETRY_MIN;
 use crate::cluster::Cluster;
 use crate::config::ClientConfig;
 use crate::network::{
@@ -67,7 +68,8 @@ impl MetadataUpdater {
             request_timeout: config.request_timeout,
             hedge_after: if config.hedges_requests { HEDGE_AFTER } else { Duration::MAX },
             rebootstrap: config.rebootstrap,
-            rebootstrap_trigger: config.rebootstrap_trigger,
+            // With 0, the trigger would be due again at once, and the driver would never sleep.
+            rebootstrap_trigger: config.rebootstrap_trigger.max(RETRY_MIN),
             under_way: Vec::new(),
             failed: SortedSet::new(),
             due_since: None,
