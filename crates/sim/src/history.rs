@@ -35,6 +35,9 @@ pub use transactions::{
     TransactionRules,
 };
 
+/// The topic of all clients.
+pub const TOPIC: &str = "orders";
+
 /// Identifies a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordId {

@@ -22,6 +22,7 @@ use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
 use crate::swarm::Swarm;
 
+pub use crate::history::TOPIC;
 pub use cluster::ClusterPlan;
 pub(crate) use consumers::SUBSCRIPTIONS;
 pub use consumers::{
@@ -35,9 +36,6 @@ pub use share_groups::SharePlan;
 pub(crate) use share_groups::{DEAD_LETTERS, SHARE_GROUP};
 pub use transactions::{LEDGER, OUTPUT, TransactionPlan};
 pub(crate) use transactions::{OWN_BATCH_BYTES_MAX, OWN_PARTITIONS};
-
-/// The topic of all clients.
-pub const TOPIC: &str = "orders";
 
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -10,8 +10,7 @@ use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatch;
 use milena_storage::LogConfig;
 
-use super::History;
-use crate::plan::TOPIC;
+use super::{History, TOPIC};
 
 /// A replica's batches at the end of the run.
 #[derive(Debug, Clone)]
