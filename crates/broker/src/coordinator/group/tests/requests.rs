@@ -20,8 +20,8 @@ use milena_protocol::records::{BatchBuilder, Seal};
 use milena_protocol::{
     Decoder, Encoder, ErrorCode, Message, Request, decode_response_header, encode_request,
 };
-use milena_storage::AppendOrigin;
 use milena_storage::fs::{MemoryFileSystem, SharedFileSystem};
+use milena_storage::{AppendOrigin, LogReader};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
@@ -33,7 +33,7 @@ use crate::metadata_cache::{BrokerEndpoint, BrokerInfo, OFFSETS_TOPIC};
 use crate::network::{BrokerConnector, ConnectionSession, Reply, RequestHandler};
 use crate::node::{DataDir, RegistryOwner, create_context};
 use crate::replica_manager::LeaderAppend;
-use crate::simulation::{Stream, World, enter};
+use crate::simulation::{ReplicaView, Stream, World, enter};
 use crate::tasks::{BoxFuture, TaskGate};
 use crate::tests::test_cluster::{TestCluster, WAIT_TIMEOUT};
 
@@ -62,6 +62,10 @@ impl World for Machine {
         self.random.set(self.random.get() + 1);
         self.random.get()
     }
+
+    fn observe_replica(&self, _: i32, _: &ReplicaView, _: &LogReader) {}
+
+    fn preempt(&self, _: i32) {}
 }
 
 /// A broker without sockets.
