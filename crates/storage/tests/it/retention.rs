@@ -157,3 +157,17 @@ fn deleted_log_leaves_no_files_and_takes_no_appends() {
     assert!(fs.list(Path::new("data")).unwrap().is_empty());
     assert!(append(&mut log, &Batch::of(&["a"])).is_err());
 }
+
+/// A truncation rebuilds the producer state from the snapshot at the start of its segment.
+#[test]
+fn each_segment_keeps_the_snapshot_at_its_start() {
+    let fs = disk();
+    let mut log = open(&fs, options(small_segments(100)));
+    for sequence in 0..4 {
+        append(&mut log, &Batch::of(&["a"]).produced_by(1, 0, sequence)).unwrap();
+    }
+    let offset = |name: &String| name.strip_suffix(".snapshot")?.parse().ok();
+    let mut snapshots: Vec<i64> = files(&fs).iter().filter_map(offset).collect();
+    snapshots.sort_unstable();
+    assert_eq!(snapshots, [1, 2, 3]);
+}
