@@ -207,6 +207,8 @@ mod tests {
     fn elections_72_most_complete_log_wins() {
         let emptied = LeaderlessLog { start_offset: 5, end_offset: 5, high_watermark: 5, ..log("") };
         let with_gap = LeaderlessLog { damaged_from: Some(1), high_watermark: 3, ..log("0000") };
+        let damaged = |from, records| LeaderlessLog { damaged_from: Some(from), ..log(records) };
+        let committed = |high_watermark, records| LeaderlessLog { high_watermark, ..log(records) };
         for (case, first, second, last_known_elr, leader) in [
             ("equal", log("001"), log("001"), &[1, 2][..], 1),
             ("empty", log(""), log("001"), &[1], 2),
@@ -217,6 +219,11 @@ mod tests {
             ("emptied by retention", log("001"), emptied, &[1, 2], 2),
             ("gap", with_gap.clone(), log("000"), &[1], 2),
             ("gap, but the other log is far behind", with_gap, log("00"), &[1], 1),
+            ("gap where the other log ends", damaged(2, "0000"), log("00"), &[1], 1),
+            ("gap in both logs", damaged(1, "0000"), damaged(2, "000"), &[1], 1),
+            ("other start offsets of the epochs", log("001"), committed(4, "0001"), &[1], 2),
+            ("nothing more committed", log("001"), committed(3, "0001"), &[1], 1),
+            ("more committed in an older epoch", log("001"), committed(4, "0000"), &[1], 1),
         ] {
             assert_eq!(most_complete(&[(1, &first), (2, &second)], last_known_elr), Some(leader), "{case}");
         }

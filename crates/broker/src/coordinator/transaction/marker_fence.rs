@@ -53,6 +53,7 @@ mod tests {
         sender.record_failure(9);
         assert!(leader.admit(&sender.client_id(1, 7, 9)));
         assert!(!leader.admit(&first));
+        assert!(leader.admit("another client"));
         assert!(leader.admit(&MarkerFence::default().client_id(2, 3, 9)), "another broker");
         assert!(leader.admit(&MarkerFence::default().client_id(1, 8, 9)), "after a restart");
     }

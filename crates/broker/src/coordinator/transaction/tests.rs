@@ -8,13 +8,16 @@ use milena_storage::TopicPartition;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::TransactionStatus::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
+use super::metadata::{TransactionMetadata, TransactionRecord};
 use super::shard::{TransactionContext, TransactionShard};
 use super::*;
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
 use crate::configs::TransactionConfig;
 use crate::coordinator::runtime::harness::ShardHarness;
 use crate::coordinator::runtime::record_format::decode_value;
-use crate::coordinator::runtime::{OperationKey, PendingResponse, ProducerInstance, TxnMarker};
+use crate::coordinator::runtime::{
+    CoordinatorRecord, OperationKey, PendingResponse, ProducerInstance, TxnMarker,
+};
 
 type InitResult = Result<ProducerInstance, ErrorCode>;
 
@@ -326,4 +329,60 @@ fn full_shard_lets_a_known_id_begin_a_transaction() {
     });
     assert_eq!(refusal, Some(ErrorCode::POLICY_VIOLATION));
     assert_eq!(transactions.add(epoch(0), 0), Ok(epoch(0)));
+}
+
+/// Producer id 0 and epoch 0 are valid, and the record has −1 for a missing value.
+#[test]
+fn transactions_31_each_field_survives_a_new_coordinator() {
+    let plain = TransactionMetadata::new(epoch(3), 7);
+    let ongoing = TransactionMetadata {
+        status: Ongoing,
+        partitions: [("a", 0), ("b", 1), ("b", 2)].map(|(topic, id)| TopicPartition::new(topic, id)).into(),
+        started_at_ms: 8,
+        updated_at_ms: 9,
+        ..plain.clone()
+    };
+    for metadata in [
+        TransactionMetadata { next_producer: Some(ProducerInstance::new(0, 0)), ..ongoing.clone() },
+        TransactionMetadata { previous_producer_id: Some(0), ..ongoing.clone() },
+        TransactionMetadata { is_v2: true, ..ongoing.clone() },
+        ongoing,
+        plain,
+    ] {
+        let record = TransactionRecord { id: "x".to_owned(), metadata: Some(metadata), is_flexible: false };
+        let encoded = record.encode().unwrap();
+        let decoded =
+            TransactionRecord::decode(encoded.key.into(), encoded.value.map(Into::into)).unwrap().unwrap();
+        assert_eq!(decoded.metadata, record.metadata);
+    }
+}
+
+#[test]
+fn transactions_33_earlier_producer_id_stays_fenced() {
+    let mut x = Transactions::ongoing(2, LAST_EPOCH);
+    assert_eq!(x.end(epoch(LAST_EPOCH), true), Ok(SUCCESSOR));
+    x.write_markers().unwrap();
+    assert_eq!([x.add(epoch(LAST_EPOCH), 0), x.end(epoch(LAST_EPOCH - 1), true)], [FENCED; 2]);
+    let stranger = ProducerInstance::new(9, LAST_EPOCH);
+    assert_eq!(x.end(stranger, true), Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
+}
+
+#[test]
+fn only_the_two_phase_commit_has_no_timeout() {
+    let mut x = Transactions::new(2, 0);
+    x.shard.config.broker.max_timeout = Duration::MAX;
+    for (timeout_ms, stored) in [(Some(i32::MAX), i32::MAX - 1), (None, i32::MAX)] {
+        x.init_with(InitProducer { timeout_ms, ..INIT }).unwrap();
+        assert_eq!(x.shard.state().ids["x"].timeout_ms, stored);
+    }
+}
+
+#[test]
+fn transaction_has_the_version_of_its_last_added_partition() {
+    let mut x = Transactions::ongoing(2, 0);
+    assert!(!x.shard.state().ids["x"].is_v2);
+    let partitions = [TopicPartition::new("t", 1)].into();
+    let add = AddPartitions { sender: epoch(0), partitions, mode: AddPartitionsMode::ByLeader };
+    x.submit(|context| operations::add_partitions(context, "x", add)).try_receive().unwrap().unwrap();
+    assert!(x.shard.state().ids["x"].is_v2);
 }

@@ -329,3 +329,109 @@ fn replication_70_isr_shrink_acknowledges_no_single_copy() {
     partition.update_follower_fetch_state(fetch_from(3), 2, Duration::ZERO).unwrap();
     assert_eq!(partition.check_enough_replicas(&appended), Some(Ok(())));
 }
+
+#[test]
+fn requests_are_checked_against_the_leader_epoch() {
+    let manager = manager(&MemoryFileSystem::shared());
+    manager.become_leader_or_follower(&[role(TOPIC, OWN, 3, &[OWN, OTHER])]);
+    let partition = manager.partition("t", 0).unwrap();
+    let (fenced, unknown) = (Err(ErrorCode::FENCED_LEADER_EPOCH), Err(ErrorCode::UNKNOWN_LEADER_EPOCH));
+    assert_eq!(
+        [-1, 0, 2, 3, 4].map(|epoch| partition.check_leader(epoch)),
+        [Ok(()), fenced, fenced, Ok(()), unknown]
+    );
+    assert_eq!(
+        (partition.leader(), partition.leader_epoch(), partition.leads_since()),
+        ((OWN, 3), 3, Some(3))
+    );
+    assert_eq!([OTHER, 3].map(|replica| partition.is_in_sync(replica)), [true, false]);
+
+    manager.become_leader_or_follower(&[role(TOPIC, OWN, 4, &[OWN, OTHER])]);
+    assert_eq!(partition.leads_since(), Some(3));
+    manager.become_leader_or_follower(&[role(TOPIC, OTHER, 5, &[OWN, OTHER])]);
+    assert_eq!(
+        (partition.check_leader(5), partition.leads_since()),
+        (Err(ErrorCode::NOT_LEADER_OR_FOLLOWER), None)
+    );
+    assert_eq!(partition.low_watermark(|_| true), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+}
+
+#[test]
+fn leader_finds_the_offsets_of_its_epochs() {
+    let manager = manager(&MemoryFileSystem::shared());
+    for epoch in [0, 2, 5] {
+        manager.become_leader_or_follower(&[role(TOPIC, OWN, epoch, &[OWN])]);
+        append(&manager.partition("t", 0).unwrap(), Duration::ZERO);
+    }
+    let partition = manager.partition("t", 0).unwrap();
+    assert_eq!(
+        [0, 3, 5, 6].map(|epoch| partition.end_offset_for_epoch(epoch)),
+        [(0, 3), (2, 6), (5, 9), (-1, -1)]
+    );
+    assert_eq!([2, 3, 9].map(|offset| partition.epoch_for_offset(offset)), [0, 2, 5]);
+    let diverging =
+        |(epoch, offset)| partition.diverging_epoch(epoch, offset).map(|end| (end.epoch, end.end_offset));
+    assert_eq!([(-1, 4), (0, 3), (0, 4), (1, 2)].map(diverging), [None, None, Some((0, 3)), Some((0, 3))]);
+    assert_eq!((partition.last_stable_offset(), partition.delete_records(-1)), (9, Ok(9)));
+    assert_eq!(partition.low_watermark(|_| true), Ok(9));
+}
+
+#[test]
+fn waiting_append_fails_when_its_partition_is_given_up() {
+    for (give_up, code) in [
+        (Partition::stop as fn(&Partition), ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        (Partition::go_offline, ErrorCode::KAFKA_STORAGE_ERROR),
+    ] {
+        let (_manager, partition) = leader_with_min_isr("1", &[OWN, OTHER]);
+        let appended = partition.append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+        let events = partition.progress(false).events;
+        give_up(&partition);
+        assert_eq!(
+            (partition.check_enough_replicas(&appended), partition.leads_since()),
+            (Some(Err(code)), None)
+        );
+        assert!(partition.progress(false).events > events, "waiting fetches look again");
+    }
+}
+
+#[test]
+fn follower_that_is_given_up_accepts_no_records() {
+    for give_up in [Partition::stop, Partition::go_offline, Partition::stop_following] {
+        let manager = manager(&MemoryFileSystem::shared());
+        manager.become_leader_or_follower(&[role(TOPIC, OTHER, 1, &[OTHER, OWN])]);
+        let partition = manager.partition("t", 0).unwrap();
+        give_up(&partition);
+        assert_eq!(partition.append_as_follower(1, records_at(0, 3), 0), Err(ErrorCode::FENCED_LEADER_EPOCH));
+    }
+}
+
+#[test]
+fn follower_moves_its_start_with_the_leader() {
+    let manager = manager(&MemoryFileSystem::shared());
+    manager.become_leader_or_follower(&[role(TOPIC, OTHER, 1, &[OTHER, OWN])]);
+    let partition = manager.partition("t", 0).unwrap();
+    assert!(partition.follower_append_may_wait(&records(), 0), "an empty log may have to restart");
+    partition.append_as_follower(1, FollowerAppend { log_start_offset: 2, ..records_at(0, 3) }, 0).unwrap();
+    assert_eq!(partition.log_end().start_offset, 2);
+    assert!(!partition.follower_append_may_wait(&records_at(3, 3).records, 0));
+    partition.truncate_fully_and_start_at(1, 20, 0).unwrap();
+    let end = partition.log_end();
+    assert_eq!((end.start_offset, end.end_offset, end.high_watermark), (20, 20, 20));
+}
+
+/// A fetch with fetch.min.bytes waits for these counters.
+#[test]
+fn progress_counts_the_bytes_that_each_reader_can_fetch() {
+    let size = records().len() as u64;
+    let bytes =
+        |partition: &Partition| [true, false].map(|is_follower| partition.progress(is_follower).bytes);
+    let (_manager, alone) = leader_with_min_isr("1", &[OWN]);
+    append(&alone, Duration::ZERO);
+    assert_eq!(bytes(&alone), [size, size]);
+
+    let (_manager, replicated) = leader_with_min_isr("1", &[OWN, OTHER]);
+    append(&replicated, Duration::ZERO);
+    assert_eq!(bytes(&replicated), [size, 0]);
+    replicated.update_follower_fetch_state(fetch_from(3), 0, Duration::ZERO).unwrap();
+    assert!(bytes(&replicated).iter().all(|bytes| *bytes > i32::MAX as u64), "enough for any fetch");
+}

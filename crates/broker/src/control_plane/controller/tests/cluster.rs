@@ -581,6 +581,14 @@ fn elections_21_auto_rebalance_ignores_small_imbalances() {
     cluster.requests();
     assert!(check_balance(&mut cluster).is_empty(), "100 % does not exceed the limit of 100 %");
 
+    for (percentage, is_moved) in [(49, true), (50, false)] {
+        let mut cluster = unbalanced(percentage, 0);
+        cluster.alter_partition(&[2, 1]).unwrap();
+        cluster.create("balanced", vec![vec![1, 2]]);
+        cluster.requests();
+        assert_eq!(!check_balance(&mut cluster).is_empty(), is_moved, "one of two, limit {percentage} %");
+    }
+
     let mut cluster = unbalanced(10, 0);
     cluster.alter_partition(&[2, 1]).unwrap();
     cluster.join([3]);
@@ -670,6 +678,7 @@ fn fencing_09_alter_partition_checks_all_epochs() {
         (1, change(vec![]), ErrorCode::INVALID_REQUEST),
         (1, change(vec![(2, two)]), ErrorCode::INVALID_REQUEST),
         (1, change(vec![(1, one), (1, one)]), ErrorCode::INVALID_REQUEST),
+        (1, change(vec![(1, one), (2, two), (2, two)]), ErrorCode::INVALID_REQUEST),
         (1, change(vec![(1, one), (4, 4)]), ErrorCode::INVALID_REQUEST),
         (1, change(vec![(1, one), (2, two - 1)]), ErrorCode::INELIGIBLE_REPLICA),
     ];

@@ -23,6 +23,7 @@ const BACKOFF: Duration = Duration::from_millis(5);
 struct Logs {
     ends: SortedMap<TopicPartition, LogEnd>,
     done: Vec<String>,
+    is_over_quota: bool,
 }
 
 impl FollowerLogs for Logs {
@@ -38,6 +39,10 @@ impl FollowerLogs for Logs {
             partition.name, partition.leader_epoch, append.high_watermark
         ));
         Ok(())
+    }
+
+    fn is_over_quota(&mut self, _: &FollowedPartition) -> bool {
+        self.is_over_quota
     }
 
     fn truncate(&mut self, partition: &FollowedPartition, end: &EpochEndOffset) -> Result<(), ErrorCode> {
@@ -273,4 +278,102 @@ fn session_request_names_only_changed_partitions() {
     fetcher.handle_cancelled();
     let request = fetch(&mut fetcher, &mut logs, BACKOFF);
     assert_eq!((epoch(&request), named(&request).0.len()), ((9, 0), 3));
+}
+
+#[test]
+fn follower_at_an_end_of_the_leaders_log_keeps_its_records() {
+    let (mut fetcher, mut logs) = following(1);
+    fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    let response = respond(vec![failed(0, ErrorCode::OFFSET_OUT_OF_RANGE)]);
+    fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
+    for timestamp in [-1, -2] {
+        let request = list_offsets(&mut fetcher, &mut logs, Duration::ZERO);
+        assert_eq!((request.replica_id, request.topics[0].partitions[0].timestamp), (2, timestamp));
+        fetcher.handle_list_offsets_response(offset(0, 10), &mut logs, Duration::ZERO);
+    }
+    assert_eq!(fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset, 10);
+    assert_eq!(logs.done, [""; 0]);
+}
+
+#[test]
+fn list_offsets_names_each_topic_once() {
+    let (mut fetcher, mut logs) = following(2);
+    fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    let response = respond([0, 1].map(|partition| failed(partition, ErrorCode::OFFSET_OUT_OF_RANGE)).into());
+    fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
+    let request = list_offsets(&mut fetcher, &mut logs, Duration::ZERO);
+    assert_eq!(request.topics.iter().map(|topic| topic.partitions.len()).collect::<Vec<_>>(), [2]);
+}
+
+#[test]
+fn fetch_has_the_limits_of_the_settings() {
+    let (mut fetcher, mut logs) = following(1);
+    logs.ends.insert(name(0), LogEnd { start_offset: 4, end_offset: 4, last_epoch: None, high_watermark: 4 });
+    let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    assert_eq!((request.max_wait_ms, request.min_bytes, request.max_bytes), (500, 1, 10 << 20));
+    let asked = &request.topics[0].partitions[0];
+    assert_eq!(
+        (asked.partition_max_bytes, asked.log_start_offset, asked.last_fetched_epoch),
+        (1 << 20, 4, -1)
+    );
+}
+
+#[test]
+fn new_broker_epoch_starts_a_new_session() {
+    let (mut fetcher, mut logs) = following(2);
+    fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    for (broker_epoch, session_epoch, partitions) in [(40, 1, 0), (41, 0, 2)] {
+        let response = FetchResponse { session_id: 9, ..respond(vec![]) };
+        fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
+        fetcher.set_broker_epoch(broker_epoch);
+        let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
+        assert_eq!(
+            (request.replica_state.replica_epoch, request.session_epoch, named(&request).0.len()),
+            (broker_epoch, session_epoch, partitions)
+        );
+    }
+}
+
+#[test]
+fn failed_request_backs_off_all_its_partitions() {
+    for error_code in [ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode::FETCH_SESSION_ID_NOT_FOUND] {
+        let (mut fetcher, mut logs) = following(2);
+        fetch(&mut fetcher, &mut logs, BACKOFF);
+        fetcher.handle_fetch_response(FetchResponse { error_code, ..Default::default() }, &mut logs, BACKOFF);
+        assert_eq!(
+            (fetcher.poll_request(&mut logs, BACKOFF), fetcher.next_timeout()),
+            (None, Some(2 * BACKOFF))
+        );
+        assert_eq!(named(&fetch(&mut fetcher, &mut logs, 2 * BACKOFF)).0.len(), 2);
+    }
+}
+
+#[test]
+fn topic_is_known_until_its_last_partition_is_removed() {
+    let (mut fetcher, mut logs) = following(3);
+    fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    fetcher.handle_fetch_response(
+        FetchResponse { session_id: 9, ..respond(vec![]) },
+        &mut logs,
+        Duration::ZERO,
+    );
+    for partition in 0..3 {
+        assert_eq!(fetcher.topic_name(TOPIC), Some("t"));
+        fetcher.remove_partition(&name(partition));
+    }
+    assert_eq!(fetcher.topic_name(TOPIC), None);
+    assert_eq!(fetcher.poll_request(&mut logs, Duration::ZERO), None);
+}
+
+#[test]
+fn quota_delays_only_a_follower_that_is_behind() {
+    for (high_watermark, pause) in [(10, None), (11, Some(Duration::from_millis(100)))] {
+        let (mut fetcher, mut logs) = following(1);
+        logs.is_over_quota = true;
+        fetch(&mut fetcher, &mut logs, BACKOFF);
+        let response = respond(vec![PartitionData { high_watermark, ..data(0, b"") }]);
+        fetcher.handle_fetch_response(response, &mut logs, BACKOFF);
+        assert_eq!(fetcher.poll_request(&mut logs, BACKOFF).is_none(), pause.is_some());
+        assert_eq!(fetcher.next_timeout(), pause.map(|pause| BACKOFF + pause));
+    }
 }

@@ -288,3 +288,47 @@ fn replication_25_fetch_session_keeps_idle_followers_in_the_isr() {
         assert_eq!(kept, [1, 2, 3].into_iter().filter(|id| !removed.contains(id)).collect::<Vec<_>>());
     }
 }
+
+#[test]
+fn low_watermark_is_the_smallest_start_of_the_live_replicas() {
+    let mut state = leader(&[1, 2, 3], 10);
+    assert_eq!([5, 5, 6].map(|start| state.update_follower_log_start(2, start)), [true, false, true]);
+    assert!(!state.update_follower_log_start(9, 5), "not a replica");
+    assert_eq!(state.low_watermark(7, |_| true), -1, "replica 3 has not fetched");
+    assert_eq!([7, 4].map(|own| state.low_watermark(own, |id| id != 3)), [6, 4]);
+}
+
+#[test]
+fn takeover_offset_stays_only_if_no_epoch_was_missed() {
+    let mut state = leader(&[1, 2], 10);
+    for (leader, epoch, end, takeover) in [(1, 2, 11, 10), (1, 4, 12, 12), (2, 5, 13, 12), (1, 6, 14, 14)] {
+        let _changes = state.update_roles(roles(leader, epoch, &[1, 2]), end, at(0));
+        assert_eq!(state.takeover_offset(), takeover, "epoch {epoch}");
+    }
+}
+
+#[test]
+fn followers_high_watermark_stays_within_its_log() {
+    let mut state = ReplicationState::new(1, LAG, 0, 0);
+    let _changes = state.update_roles(roles(2, 1, &[1, 2]), 0, at(0));
+    assert_eq!(
+        [4, 3, 9].map(|leaders| state.record_follower_append(6, leaders).high_watermark),
+        [Some(4), None, Some(6)]
+    );
+    state.record_truncation(2);
+    assert_eq!(state.high_watermark(), 2);
+    state.record_truncation(20);
+    state.record_log_start(20);
+    assert_eq!(state.high_watermark(), 20);
+}
+
+#[test]
+fn isr_of_another_epoch_is_not_applied() {
+    for (leader_epoch, partition_epoch, size) in [(1, 1, 3), (2, 2, 2), (1, 0, 2)] {
+        let mut state = leader(&[1, 2], 10);
+        let request = fetch(&mut state, 3, 10, at(1)).alter_partition.unwrap();
+        let result = AlterPartitionResult::Altered { leader_epoch, partition_epoch, isr: vec![1, 2, 3] };
+        let _changes = state.handle_alter_partition_response(&request, result, at(2));
+        assert_eq!(state.isr().len(), size, "{leader_epoch}, {partition_epoch}");
+    }
+}
