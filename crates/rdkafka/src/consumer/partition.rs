@@ -233,3 +233,86 @@ impl ConsumedPartition {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stored_at(offset: i64, committed: Option<i64>) -> ConsumedOffsets {
+        let stored = Some((offset.into(), RecordOrigin::default()));
+        ConsumedOffsets { position: Some(offset), stored, committed, ..Default::default() }
+    }
+
+    #[test]
+    fn rdkafka_62_seek_never_raises_the_stored_offset() {
+        for (target, committed, expected) in [
+            (Offset::Offset(4), None, Some(4)),
+            (Offset::Offset(4), Some(3), Some(4)),
+            (Offset::Offset(4), Some(4), None),
+            (Offset::Offset(4), Some(5), None),
+            (Offset::Offset(6), Some(6), Some(6)),
+            (Offset::Offset(9), None, Some(6)),
+            (Offset::End, None, Some(6)),
+            (Offset::Beginning, None, None),
+        ] {
+            let mut offsets = stored_at(6, committed);
+            offsets.seek(target);
+            let stored = offsets.stored.map(|(stored, _)| stored.offset);
+            assert_eq!((stored, offsets.position), (expected, None), "{target:?}, {committed:?}");
+        }
+    }
+
+    #[test]
+    fn end_is_reported_once_for_each_offset() {
+        let mut partition = ConsumedPartition::new(Offset::Invalid);
+        assert_eq!(partition.start, Offset::Stored);
+        for (offset, is_reported) in [(5, true), (5, false), (6, true)] {
+            partition.push_end(2, offset);
+            assert_eq!(partition.has_unread(), is_reported);
+            assert_eq!(matches!(partition.pop(true), Some(Err(ReadStop::End(2)))), is_reported);
+        }
+    }
+
+    /// Reads a batch of three records with values of four bytes, and a transaction marker.
+    #[tokio::test]
+    async fn offsets_and_totals_follow_the_reads() -> Result<(), Box<dyn std::error::Error>> {
+        let cluster = milena_broker::EmbeddedCluster::builder().memory().start().await?;
+        cluster.create_topic("t", 1, 1).await?;
+        let producer = milena::Producer::builder(cluster.bootstrap()).set("linger.ms", "60000");
+        let mut producer = producer.transactional("x").build().await?;
+        let mut transaction = producer.begin().await?;
+        for _ in 0..3 {
+            transaction.send(milena::Record::to("t").value("four")).await?;
+        }
+        transaction.commit().await?;
+        let consumer = milena::Consumer::builder(cluster.bootstrap()).group("g");
+        let mut consumer = consumer.set("isolation.level", "read_committed").build()?;
+        consumer.assign([(milena::TopicPartition::new("t", 0), milena::consumer::StartAt::Beginning)])?;
+        let control = consumer.control();
+        let group = milena::engines::group_core(&control);
+        group.begin_poll(None);
+        let event = std::future::poll_fn(|cx| group.poll_event(cx)).await;
+        let Some(milena_core::consumer::group::GroupEvent::Fetched(Ok(fetched))) = event else {
+            panic!("no records")
+        };
+
+        let mut partition = ConsumedPartition::new(Offset::Beginning);
+        partition.push_records(fetched);
+        let memory = partition.held_batches().map(FetchedBatches::memory).sum::<usize>() as u64;
+        assert!(memory > 0);
+        for (read, position, unread, bytes) in [(1, 1, 3, memory), (2, 2, 2, memory), (3, 4, 0, 0)] {
+            assert!(matches!(partition.pop(true), Some(Ok(record)) if record.offset + 1 == read as i64));
+            partition.close_decoder();
+            assert!(partition.fetches().all(|fetch| fetch.records.is_none()));
+            assert_eq!(partition.first_unread().map(|rest| rest.from), (unread > 0).then_some(position));
+            let stored = partition.offsets.stored.as_ref().map(|(stored, _)| stored.leader_epoch);
+            assert_eq!(stored, Some((unread > 0).then_some(0)), "the marker may be of another leader");
+            let mut out = Partition::default();
+            partition.describe(Some([0, 4, 10]), &mut out);
+            assert_eq!((out.app_offset, out.stored_offset, out.fetchq_cnt), (position, position, unread));
+            assert_eq!((out.rxmsgs, out.rxbytes, out.fetchq_size), (read, 4 * read, bytes));
+            assert_eq!([out.consumer_lag, out.consumer_lag_stored], [10 - position; 2]);
+        }
+        Ok(())
+    }
+}
