@@ -1,13 +1,14 @@
 //! Simulates a complete cluster in virtual time: brokers, producers, consumers and faults.
 //!
 //! The brokers are the real ones, with their tasks, on a runtime with a paused clock. [`milena_broker::simulation`] gives them a simulated
-//! network and simulated disks. The clients are the real engines. Everything depends only on the seed, so that an error can be reproduced:
+//! network and simulated disks. The programs use the public API of `milena`, each in a [`process`].
+//! Everything depends only on the seed, so that an error can be reproduced:
 //! `sim --seed 17 --trace`.
 //!
 //! Where to start:
 //!
-//! 1. [`run()`] runs a seed: it creates a [`plan`], injects [`faults`] by their `schedule`, heals all of them, and waits until
-//!    the cluster has recovered. Meanwhile the `operator` changes topics, replicas and settings.
+//! 1. [`run()`] runs a seed: it creates a [`plan`] from the choices of its [`swarm`], injects [`faults`] by their `schedule`,
+//!    heals all of them, and waits until the cluster has recovered. Meanwhile the `operator` changes topics, replicas and settings.
 //! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `producers` has the programs that write.
 //!    `consumers` has those that read, alone or in a group, and `transactions` those that copy the topic exactly once.
 //!    `share_worker` has the workers that read it as a queue. The `supervisor` runs the programs of these two.

@@ -22,7 +22,7 @@ fn passes(seed: u64, choices: &[&str]) -> Report {
 
 /// Runs seeds with faults at requests, until each prefix has had that many rare cases.
 #[track_caller]
-fn reaches(workload: &str, wanted: &[(&str, usize)]) {
+fn assert_reaches(workload: &str, wanted: &[(&str, usize)]) {
     let mut cases = BTreeSet::new();
     let is_complete = (0..400).any(|seed| {
         let report = passes(seed, &[workload, "faults", "fault/at-requests"]);
@@ -58,18 +58,18 @@ fn each_kind_of_fault_passes() {
 /// The states are the seven requests of members, and loading.
 #[test]
 fn groups_survive_their_coordinator_in_every_state() {
-    reaches("workload=group", &[("group: the coordinator failed at", 8)]);
+    assert_reaches("workload=group", &[("group: the coordinator failed at", 8)]);
 }
 
 /// The runs have the three transaction versions, and a failure of the coordinator in each of its six states.
 #[test]
 fn transactions_18_each_input_has_one_result_despite_faults() {
     let wanted = [("transactions: version", 3), ("transactions: the coordinator failed in", 6)];
-    reaches("workload=transactions", &wanted);
+    assert_reaches("workload=transactions", &wanted);
 }
 
 /// The three roles of brokers and an acknowledgement fail, and a worker closes with records that it has not handled.
 #[test]
 fn share_31_no_record_is_lost_when_any_process_fails() {
-    reaches("workload=share-group", &[("share group: ", 5)]);
+    assert_reaches("workload=share-group", &[("share group: ", 5)]);
 }
