@@ -334,7 +334,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 let exchange = SaslExchange { connection, events: self.report.clone(), replies };
                 let host = Arc::clone(&handle.host);
                 let task = OwnedTask::spawn(&self.clock.machine, async move {
-                    authenticator.log_in(&host, exchange).await
+                    authenticator.log_in(&host, exchange).await;
                 });
                 handle.login = Some((task, sender));
             }

@@ -110,7 +110,7 @@ impl<'a> Track<'a> {
             }
             Step::OutOfRange(_) => self.ownership.has_jumped = true,
             Step::EpochEnd(end) => {
-                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end && !self.history.has_lost_any())
+                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end && !self.history.has_lost_any());
             }
             Step::LookedUp(..) if self.shows_assignments => {
                 self.ownership = Ownership { since: id, ..Ownership::default() };

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_protocol::records::Record;
+use milena_protocol::records::{Record, RecordBatch};
 
 use crate::history::{ArchivedLog, History, StoredLog, batch_at, is_same, records_of};
 
@@ -30,7 +30,7 @@ fn compare_batches(StoredLog { view, batches, .. }: &StoredLog, archived: &Archi
         if !committed.is_some_and(
             |committed| if is_compacted { is_same(committed, batch) } else { committed == batch },
         ) {
-            let committed = committed.map(|committed| committed.header());
+            let committed = committed.map(RecordBatch::header);
             return Some((
                 "replicas differ",
                 format!("has {:?}, but {committed:?} was committed", batch.header()),

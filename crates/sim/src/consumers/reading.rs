@@ -156,7 +156,7 @@ impl Reading {
                 Ok(Some(record)) if self.handle(&record).await => self.commit_after(&record.0, None).await,
                 Ok(_) => return,
                 Err(_) if self.must_commit() && self.program.sim.phase() != Phase::Running => {
-                    self.commit(None).await
+                    self.commit(None).await;
                 }
                 Err(_) => {}
             }

@@ -43,7 +43,7 @@ async fn read(reading: &Reading, consumer: &mut Consumer, orders: &mut Unbounded
         match reading.run(source, Some(orders)).await {
             LoopEnd::NewStream => {}
             LoopEnd::Ordered(Order::Resubscribe) => {
-                assign(reading, consumer, |position| program.random_start(position))
+                assign(reading, consumer, |position| program.random_start(position));
             }
             LoopEnd::Ordered(Order::LookUp) => {
                 let starts = program

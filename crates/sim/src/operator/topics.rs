@@ -86,7 +86,7 @@ pub(crate) async fn delete_records(sim: &Sim, chance: &mut Chance) {
     let index = chance.index(topic.partitions.len());
     let partition_index = i32::try_from(index).unwrap_or(0);
     let end = sim.history().archive.end_offset(topic.id, partition_index);
-    let offset = end - i64::try_from(chance.pick(&[0, 1, 5, 50])).unwrap_or(0).min(end);
+    let offset = end - chance.pick(&[0_i64, 1, 5, 50]).min(end);
     let partitions = vec![DeleteRecordsPartition { partition_index, offset }];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.to_owned(), partitions }];
     let request = DeleteRecordsRequest { topics, timeout_ms: 1_000 };

@@ -23,7 +23,7 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
     let habits = &ledger.plan.habits;
     let start = || Process::start(&sim, id, program::run(ledger.clone()));
     let mut process = start();
-    while habits.freezes || habits.crashes {
+    while !process.has_ended() && (habits.freezes || habits.crashes) {
         let has_ended = timeout(chance.time(ms(1), secs(8)), process.ended()).await.is_ok();
         if has_ended || sim.phase() != Phase::Running {
             break;

@@ -168,7 +168,11 @@ impl Change<'_> {
         );
         self.sim.visit("cluster: committed records were lost");
         let state = self.sim.registry.cluster_state();
-        let others = state.partition(topic, partition).map(|of| of.original_replicas()).unwrap_or_default();
+        let others = if let Some(of) = state.partition(topic, partition) {
+            of.original_replicas()
+        } else {
+            Vec::new()
+        };
         let holders = others.into_iter().filter(|id| *id != self.broker);
         let holders = holders.filter_map(|id| Some((id, replicas.get(&id)?.complete_below?))).collect();
         archived.losses.push(Loss { at: self.sim.now(), leader: self.broker, batches, holders });

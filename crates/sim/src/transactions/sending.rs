@@ -7,7 +7,7 @@ use milena::producer::{TransactBatch, Transaction};
 use milena::{Delivery, Record, Result};
 
 use crate::history::{InputId, OutputRecord, SendOutcome, TransactionAttempt};
-use crate::plan::{OWN_BATCH_BYTES_MAX, ms};
+use crate::plan::{OWN_BATCH_BYTES_MAX, TransactionPlan, ms};
 use crate::process;
 use crate::supervisor::Program;
 
@@ -48,7 +48,7 @@ impl<'a> Attempt<'a> {
     pub(super) fn note_commit_call(self) {
         self.program.note(format_args!("commits transaction {}", self.index));
         self.update(|attempt| {
-            attempt.commit_called_at = attempt.commit_called_at.or(Some(self.program.sim.now()))
+            attempt.commit_called_at = attempt.commit_called_at.or(Some(self.program.sim.now()));
         });
     }
 
@@ -104,7 +104,7 @@ impl<'a> Attempt<'a> {
         let program = self.program;
         let size =
             if program.does("records-fail", 60) { OWN_BATCH_BYTES_MAX } else { program.chance().index(40) };
-        let needs_key = program.sim.plan.transactions.as_ref().is_some_and(|plan| plan.is_compacted());
+        let needs_key = program.sim.plan.transactions.as_ref().is_some_and(TransactionPlan::is_compacted);
         let has_key =
             if needs_key { !program.does("records-fail", 60) } else { program.chance().percent(60) };
         (has_key.then(|| format!("key-{}", index % 23)), format!("{index} {}", "x".repeat(size)))

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::{FetchRequest, FetchResponse};
@@ -102,7 +103,7 @@ impl FetchWitness {
                 let partition = (name, data.partition_index);
                 match data.error_code {
                     ErrorCode::NONE => {
-                        asked.note_records(&mut witness, partition, topic.topic_id, known.offset, data)
+                        asked.note_records(&mut witness, partition, topic.topic_id, known.offset, data);
                     }
                     ErrorCode::OFFSET_OUT_OF_RANGE => witness.push(partition, Step::OutOfRange(known.offset)),
                     _ => {}
@@ -186,7 +187,7 @@ impl AskedFetch {
                 batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !batch.is_control())
             {
                 pass(witness, record.offset, 1, true);
-                size += record.value.as_ref().map_or(0, |value| value.len());
+                size += record.value.as_ref().map_or(0, Bytes::len);
                 let content = fingerprint(record.timestamp, record.key.as_deref(), record.value.as_deref());
                 witness.history.consumers.consumers[consumer.0]
                     .served

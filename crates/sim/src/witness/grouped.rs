@@ -117,10 +117,10 @@ impl GroupWitness<'_> {
     ) -> Option<()> {
         match asked {
             PendingGroupRequest::FirstJoin => {
-                *self.history.group.unanswered_joins.get_mut(&self.client)? -= 1
+                *self.history.group.unanswered_joins.get_mut(&self.client)? -= 1;
             }
             PendingGroupRequest::Commit(events) => {
-                self.note_commit(events, decode(ApiKey::OffsetCommit, version, frame)?)
+                self.note_commit(events, decode(ApiKey::OffsetCommit, version, frame)?);
             }
             PendingGroupRequest::Sync { generation } => {
                 let response: SyncGroupResponse = decode(ApiKey::SyncGroup, version, frame)?;
@@ -157,10 +157,10 @@ impl GroupWitness<'_> {
                 }
             }
             PendingGroupRequest::OffsetFetch(sent) => {
-                self.note_committed(sent, decode(ApiKey::OffsetFetch, version, frame)?)
+                self.note_committed(sent, &decode(ApiKey::OffsetFetch, version, frame)?);
             }
             PendingGroupRequest::ListOffsets(request) => {
-                self.note_listed(&request, decode(ApiKey::ListOffsets, version, frame)?)
+                self.note_listed(&request, decode(ApiKey::ListOffsets, version, frame)?);
             }
             PendingGroupRequest::OffsetForLeaderEpoch => {
                 for topic in
@@ -212,7 +212,7 @@ impl GroupWitness<'_> {
         }
     }
 
-    fn note_committed(&mut self, sent: EventId, response: OffsetFetchResponse) {
+    fn note_committed(&mut self, sent: EventId, response: &OffsetFetchResponse) {
         for topic in response.topics.iter().filter(|_| response.error_code.is_ok()) {
             let name = self.topic(&topic.name, Uuid::ZERO);
             for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {

@@ -52,7 +52,7 @@ impl OlderVersions {
     }
 
     pub(super) fn apply_to(&self, broker: i32) -> bool {
-        !self.limits.is_empty() && !(self.is_mixed && broker % 2 == 0)
+        !self.limits.is_empty() && (!self.is_mixed || broker % 2 == 1)
     }
 
     /// Changes an ApiVersions response without its length prefix.

@@ -102,7 +102,7 @@ impl RunHistory {
             match result {
                 SendResult::MaybeWritten if present == 0 => {}
                 SendResult::Acknowledged | SendResult::MaybeWritten => {
-                    figures.lost += numbers.len() - present
+                    figures.lost += numbers.len() - present;
                 }
                 SendResult::NotWritten | SendResult::AbortedOnPurpose => figures.phantom += present,
             }

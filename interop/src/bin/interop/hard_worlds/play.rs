@@ -178,7 +178,7 @@ impl<'a> WorldRun<'a> {
                 self.wait_until("the close", |run| run.processes[&0].is_closed)?;
             }
             Step::StallHandler(duration) => {
-                self.program(0)?.write(&format!("stall {}\n", duration.as_millis()))
+                self.program(0)?.write(&format!("stall {}\n", duration.as_millis()));
             }
             Step::SetTopicConfig(key, value) => cluster.set_topic_config(&self.topic, key, value)?,
             Step::MovePartitions => {
