@@ -116,7 +116,10 @@ fn read_all(consumer: &ConsumerHandle, changes: &Cell<Changes>, next: &Cell<[i64
             let (mut expected, after) = (next.get(), changes.get());
             // A poll returns its records at once, and a stream one by one.
             if id == 0 && (is_stream || offset == fetched.from) {
-                assert!(before.pauses % 2 == 0 || after.pauses != before.pauses, "{offset} is paused");
+                assert!(
+                    before.pauses.is_multiple_of(2) || after.pauses != before.pauses,
+                    "{offset} is paused"
+                );
                 if after.seek == Some(offset) && (offset != expected[0] || before.has_seek_returned) {
                     expected[0] = offset;
                     changes.set(Changes { seek: None, has_seek_returned: false, ..after });

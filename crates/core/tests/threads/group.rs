@@ -155,13 +155,13 @@ impl Application {
     fn rebalance(&self, group: &mut FakeGroup, harness: &mut Harness<ConsumerEngine>) {
         match (self.handle.config().protocol, self.may_be_fenced && one_in(2)) {
             (GroupProtocol::Classic, false) => {
-                group.refusals.push_back((ApiKey::Heartbeat, ErrorCode::REBALANCE_IN_PROGRESS))
+                group.refusals.push_back((ApiKey::Heartbeat, ErrorCode::REBALANCE_IN_PROGRESS));
             }
             (GroupProtocol::Classic, true) => {
-                group.refusals.push_back((ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION))
+                group.refusals.push_back((ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION));
             }
             (_, true) => {
-                group.refusals.push_back((ApiKey::ConsumerGroupHeartbeat, ErrorCode::FENCED_MEMBER_EPOCH))
+                group.refusals.push_back((ApiKey::ConsumerGroupHeartbeat, ErrorCode::FENCED_MEMBER_EPOCH));
             }
             (_, false) => {
                 let kept = TopicPartitions {
@@ -257,20 +257,20 @@ impl Application {
                 None => return,
             };
             self.set_owned(std::slice::from_ref(&partition), true);
-            spawn(move || reader.read_partition(partition));
+            spawn(move || reader.read_partition(&partition));
         }
     }
 
-    fn read_partition(&self, partition: TopicPartition) {
+    fn read_partition(&self, partition: &TopicPartition) {
         loop {
-            self.handle.begin_poll(Some(&partition));
-            let fetched = wait(poll_fn(|cx| self.handle.poll_fetched(&partition, cx)));
+            self.handle.begin_poll(Some(partition));
+            let fetched = wait(poll_fn(|cx| self.handle.poll_fetched(partition, cx)));
             self.handle.end_poll(now());
             let Some(fetched) = fetched else { break };
             self.handle_records(&fetched.unwrap());
         }
-        self.set_owned(std::slice::from_ref(&partition), false);
-        self.handle.end_reading(&partition, now());
+        self.set_owned(std::slice::from_ref(partition), false);
+        self.handle.end_reading(partition, now());
     }
 
     fn commit_often(&self) {

@@ -182,7 +182,7 @@ fn read_sometimes(shared: &ProducerShared, records: &mut [AcceptedRecord]) {
             }
         }
         (2, Some(last)) if shared.config().linger < LONG_LINGER => {
-            last.result = Some(wait(&mut last.delivery))
+            last.result = Some(wait(&mut last.delivery));
         }
         (3, Some(last)) => last.result = cancel(&mut last.delivery),
         _ => {}
@@ -269,7 +269,7 @@ fn each_accepted_record_has_a_result_after_an_abort() {
                 _ = spawn(move || {
                     (0..draw(3)).for_each(|_| pause());
                     shared.begin_close(now());
-                })
+                });
             }
             1 => model.test.fault(Fault::Refuse(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
             _ => {
@@ -337,7 +337,7 @@ fn accumulator_68_record_for_a_freed_topic_is_delivered() {
         let (topic, shared) = (model.test.topic(), Arc::clone(&model.test.shared));
         model.test.harness.run_until(secs(59), |_| shared.metadata().view().cluster.topic("t").is_none());
         // The next turn looks for unused topics.
-        model.test.harness.now = model.test.harness.now + secs(60);
+        model.test.harness.now += secs(60);
         model.spawn_sender('a', read_sometimes);
         for partition in 0..2 {
             let (topic, shared, accepted) =

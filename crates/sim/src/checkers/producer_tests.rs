@@ -127,7 +127,7 @@ fn checkers_of_producers_find_exactly_the_error() {
             ALL,
             |history| {
                 last(history).outcome =
-                    Some((secs(2), Outcome::Acknowledged { partition: None, offset: Some(1) }))
+                    Some((secs(2), Outcome::Acknowledged { partition: None, offset: Some(1) }));
             },
             "moved",
         ),

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
-use milena_broker::simulation::{BoxFuture, Entered, Stream, World, enter};
+use milena_broker::simulation::{BoxFuture, Entered, ReplicaView, Stream, World, enter};
 use milena_broker::{Broker, BrokerConfig, ListenerConfig};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
@@ -71,6 +71,10 @@ pub fn without_threads() -> Entered {
         fn random(&self, _: i32) -> u64 {
             rand::random()
         }
+
+        fn observe_replica(&self, _: i32, _: &ReplicaView, _: &milena_storage::LogReader) {}
+
+        fn preempt(&self, _: i32) {}
     }
     enter(Rc::new(OneThread))
 }
