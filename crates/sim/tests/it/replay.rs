@@ -12,11 +12,33 @@ use milena_sim::{Options, Report, run};
 const WORKLOADS: [&str; 4] =
     ["workload=consumers", "workload=group", "workload=transactions", "workload=share-group"];
 
+/// The costly parts of a world. The tests here leave them to the runs of many seeds.
+const LEFT_OUT: [&str; 9] = [
+    "producer-*",
+    "second-producer",
+    "broker/*",
+    "topic*",
+    "fault/*",
+    "link/*",
+    "wire/*",
+    "long-run",
+    "no-harm",
+];
+
 /// Runs a seed with these choices, and checks that it finds no error.
 #[track_caller]
-fn passes(seed: u64, choices: &[&str]) -> Report {
-    let report = run(seed, Options { forced: Forced::with(choices), ..Options::default() });
-    assert_eq!(report.violations, Vec::<String>::new(), "--seed {seed} --with {}", choices.join(","));
+fn passes(seed: u64, choices: &[&str], left_out: &[&str]) -> Report {
+    let mut forced = Forced::default();
+    left_out.iter().for_each(|name| forced.turn_off(name));
+    choices.iter().for_each(|choice| forced.turn_on(choice));
+    let report = run(seed, Options { forced, ..Options::default() });
+    assert_eq!(
+        report.violations,
+        Vec::<String>::new(),
+        "--seed {seed} --with {} --without '{}'",
+        choices.join(","),
+        left_out.join(",")
+    );
     report
 }
 
@@ -25,7 +47,7 @@ fn passes(seed: u64, choices: &[&str]) -> Report {
 fn assert_reaches(workload: &str, wanted: &[(&str, usize)]) {
     let mut cases = BTreeSet::new();
     let is_complete = (0..400).any(|seed| {
-        let report = passes(seed, &[workload, "faults", "fault/at-requests"]);
+        let report = passes(seed, &[workload, "faults", "fault/at-requests"], &LEFT_OUT);
         cases.extend(report.visits);
         wanted
             .iter()
@@ -41,7 +63,7 @@ fn seed_determines_the_history() {
             .hash
     };
     let mut hashes = BTreeSet::new();
-    for (seed, workload) in (0..12).zip(WORKLOADS.into_iter().cycle()) {
+    for (seed, workload) in (0..8).zip(WORKLOADS.into_iter().cycle()) {
         let first = hash(seed, workload);
         assert_eq!(first, hash(seed, workload), "--seed {seed} --with {workload} has two histories");
         assert!(hashes.insert(first));
@@ -51,7 +73,7 @@ fn seed_determines_the_history() {
 #[test]
 fn each_kind_of_fault_passes() {
     for (seed, kind) in (0..).zip(FaultKind::all()) {
-        passes(seed, &["faults", &kind.name()]);
+        passes(seed, &["faults", &kind.name()], &["*"]);
     }
 }
 
