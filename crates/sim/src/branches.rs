@@ -39,6 +39,7 @@ impl BranchCounter {
         let (root, visits) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), self.0.lock());
         let mut branches = Vec::new();
         for folder in SOURCES {
+            fs::metadata(root.join(folder))?;
             find_branches(&root, folder, &mut branches)?;
         }
         let count = |branch: &Branch| visits.get(&(branch.file.as_str(), branch.line)).copied().unwrap_or(0);
