@@ -134,6 +134,7 @@ impl Run {
         }
         let config = sim.hosts[0].config();
         sim.history().cluster.offsets_retention = Some(config.groups.offsets_retention);
+        sim.history().cluster.group_cleanup_interval = Some(config.groups.offsets_retention_check_interval);
         sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
         // The controller learns of the last broker.
         sleep(Duration::from_millis(200)).await;

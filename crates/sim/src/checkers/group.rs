@@ -29,8 +29,9 @@ pub(super) fn check(history: &History) -> Vec<String> {
         return Vec::new();
     }
     let mut violations = Vec::new();
-    // A converted group, and one that has expired, also use generations again.
-    if history.group.protocols.len() < 2 && !history.may_expire_offsets() {
+    // A converted group, and one that was deleted while it was empty, also use generations again.
+    let may_be_deleted = history.cluster.may_pass(history.cluster.group_cleanup_interval);
+    if history.group.protocols.len() < 2 && !may_be_deleted {
         check_generations(history, &mut violations);
     }
     check_commits(history, &mut violations);

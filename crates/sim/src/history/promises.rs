@@ -38,6 +38,8 @@ pub struct ClusterHistory {
     pub clock_skew_max: Duration,
     /// offsets.retention.minutes. `None` if no offset expires.
     pub offsets_retention: Option<Duration>,
+    /// offsets.retention.check.interval.ms. Each check also deletes the empty groups without offsets. `None` if there is no check.
+    pub group_cleanup_interval: Option<Duration>,
     /// producer.id.expiration.ms. `None` if no producer expires.
     pub producer_id_expiration: Option<Duration>,
     /// The duration of the run. Set at its end.
