@@ -119,6 +119,7 @@ fn offsets(offset: i64) -> TransactionOffsets {
             metadata: String::new(),
         }],
         on_commit: Box::new(|_| ()),
+        consumer_metadata: None,
     }
 }
 

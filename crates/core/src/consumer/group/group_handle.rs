@@ -468,18 +468,6 @@ impl GroupHandle {
         }
         let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
         let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
-        // Without TV2, and on older brokers, the request has only the topic's name. The offset would skip records of a new topic.
-        let cluster = Arc::clone(&self.consumer.metadata().view().cluster);
-        let recreated = positions.iter().find(|(partition, _, id)| {
-            !id.is_zero()
-                && cluster.topic_id(&partition.topic).is_some_and(|now| !now.is_zero() && now != *id)
-        });
-        if let Some((partition, ..)) = recreated {
-            let text =
-                format!("the offset commit failed, because the topic of {partition} was created again");
-            let partition = Some(partition.clone());
-            return Err(TransactionFailure { partition, ..TransactionFailure::temporary(text) });
-        }
         let moved: SortedSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
         positions.extend(buffer.unsaved_starts());
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
@@ -515,14 +503,16 @@ impl GroupHandle {
                 }
             }
         };
-        Ok(TransactionOffsets {
+        let offsets = TransactionOffsets {
             group_id: Arc::clone(&state.member.group_id),
             generation: member.generation,
             member_id: member.member_id,
             instance_id: member.instance_id,
             offsets: offsets.collect(),
             on_commit: Box::new(on_commit),
-        })
+            consumer_metadata: Some(self.consumer.metadata().clone()),
+        };
+        offsets.recreation_failure().map_or(Ok(offsets), Err)
     }
 
     /// Moves all partitions back to their last commit, or to where the consumer has started them. This needs no request.

@@ -93,6 +93,16 @@ impl TransactionManager {
         }
     }
 
+    /// Offsets can wait for a coordinator for a long time. Their topic may be created again meanwhile.
+    fn check_offsets(&self, turn: &mut ProducerTurn<'_>) {
+        let waiting = self.handle.lock().offsets.front().map(Arc::clone);
+        if turn.state.transaction.handling != RecordHandling::Discard
+            && let Some(failure) = waiting.and_then(|offsets| offsets.recreation_failure())
+        {
+            self.fail_transaction(failure, turn);
+        }
+    }
+
     fn fail_transaction(&self, failure: TransactionFailure, turn: &mut ProducerTurn<'_>) {
         turn.state.transaction.needs_new_epoch |= turn.state.transaction.started_at.is_some();
         self.handle.update(|calls| calls.fail(failure));
@@ -393,6 +403,7 @@ impl TransactionManager {
 impl RequestManager<ProducerState> for TransactionManager {
     fn poll(&mut self, turn: &mut ProducerTurn<'_>) -> Instant {
         self.check_records(turn);
+        self.check_offsets(turn);
         let phase = self.handle.lock().phase.clone();
         self.follow_phase(&phase, turn);
         if matches!(phase, Phase::AbortableError(_)) && self.accumulator.incomplete_batches() == 0 {

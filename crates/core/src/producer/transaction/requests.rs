@@ -17,6 +17,7 @@ use super::TransactionFailure;
 use super::error::{is_always_fatal, is_stale_membership};
 use crate::client::{ClientCore, Completion, CoordinatorKey, CoordinatorType, Target};
 use crate::cluster::TopicPartition;
+use crate::metadata::MetadataHandle;
 use crate::network::{RequestFailure, SharedRequest, Versioned};
 use crate::producer::producer_state::TransactionSettings;
 use crate::producer::{ProducerIdentity, QueueId};
@@ -366,6 +367,23 @@ pub struct TransactionOffsets {
     pub offsets: Vec<ConsumedOffset>,
     /// The driver calls this when the transaction is committed, before the application gets the result.
     pub on_commit: CommitCallback,
+    /// The metadata of the consumer. It shows if a topic is created again while its offsets wait.
+    pub consumer_metadata: Option<MetadataHandle>,
+}
+
+impl TransactionOffsets {
+    /// The failure for an offset of a topic that was deleted and created again (transactions_81).
+    ///
+    /// Without TV2, and on older brokers, the request has only the topic's name. The offset would skip records of the new topic.
+    pub(crate) fn recreation_failure(&self) -> Option<TransactionFailure> {
+        let cluster = Arc::clone(&self.consumer_metadata.as_ref()?.view().cluster);
+        let ConsumedOffset { partition, .. } = self.offsets.iter().find(|consumed| {
+            let current = cluster.topic_id(&consumed.partition.topic);
+            !consumed.topic_id.is_zero() && current.is_some_and(|id| !id.is_zero() && id != consumed.topic_id)
+        })?;
+        let text = format!("the offset commit failed, because the topic of {partition} was created again");
+        Some(TransactionFailure { partition: Some(partition.clone()), ..TransactionFailure::temporary(text) })
+    }
 }
 
 impl fmt::Debug for TransactionOffsets {

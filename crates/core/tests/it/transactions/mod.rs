@@ -270,6 +270,20 @@ fn transactions_14_offsets_have_membership_and_leader_epoch() {
     assert_eq!(test.take_requests(), "TxnOffsetCommit 6, EndTxn 5");
 }
 
+/// The topic `t` now has another id than the one from which the records were read.
+#[test]
+fn transactions_81_offset_of_a_former_topic_is_not_sent() {
+    let mut test = TransactionTest::ready(1);
+    test.transact(0);
+    test.take_requests();
+    test.begin();
+    let error = test.send_offsets_of("t").unwrap_err().to_string();
+    assert!(error.contains("created again"), "{error}");
+    test.abort().unwrap();
+    assert!(!test.take_requests().contains("TxnOffsetCommit"));
+    test.transact(0);
+}
+
 #[test]
 fn transactions_26_first_request_has_all_partitions() {
     for codec in ["none", "lz4"] {

@@ -60,6 +60,7 @@ impl ConsumerGroupMetadata {
             instance_id,
             offsets: offsets.collect(),
             on_commit: Box::new(|_| ()),
+            consumer_metadata: Some(engines::group_core(&self.1).consumer().metadata().clone()),
         }
     }
 }

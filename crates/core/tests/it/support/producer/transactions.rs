@@ -215,7 +215,12 @@ impl TransactionTest {
 
     /// Sends offset 7 with leader epoch 2 of `in-0`, as member `m` of group `g` in generation 5.
     pub fn send_offsets(&mut self) -> CallResult {
-        let partition = TopicPartition::new("in", 0);
+        self.send_offsets_of("in")
+    }
+
+    /// Like [`send_offsets`](Self::send_offsets), for a topic with the id of `in`. The consumer has the producer's metadata.
+    pub fn send_offsets_of(&mut self, topic: &str) -> CallResult {
+        let partition = TopicPartition::new(topic, 0);
         let offsets = TransactionOffsets {
             group_id: "g".into(),
             generation: 5,
@@ -229,6 +234,7 @@ impl TransactionTest {
                 metadata: String::new(),
             }],
             on_commit: Box::new(|_| ()),
+            consumer_metadata: Some(self.shared.metadata().clone()),
         };
         self.call(async |handle| handle.send_offsets(offsets).await)
     }
