@@ -126,10 +126,12 @@ async fn reach_2_queued_keyless_records_leave_a_dead_broker() -> TestResult {
         let delivery = producer.send(Record::to(SPREAD).value(&number.to_string())).await?;
         assert_ne!(acknowledged(delivery).await?.partition, sick);
     }
-    let mut in_flight = in_flight.ok_or("nothing was sent to the dead host")?;
-    assert!(in_flight.result().is_none(), "the only replica is on the dead host");
+    let in_flight = in_flight.ok_or("nothing was sent to the dead host")?;
     gone.heal();
-    assert_eq!(acknowledged(in_flight).await?.partition, sick);
+    // If a metadata request was in flight to the dead host, this record has waited too, and has moved. Either way it is written once.
+    let has_stayed = acknowledged(in_flight).await?.partition == sick;
+    let next = acknowledged(producer.send(Record::to(SPREAD).partition(sick).value("")).await?).await?;
+    assert_eq!(next.offset, Some(1 + i64::from(has_stayed)));
     producer.close(LIMIT).await?;
     Ok(())
 }
