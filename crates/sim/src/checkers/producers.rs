@@ -1,6 +1,6 @@
 //! Checks the promises of producers apart from the logs: deadlines, sizes, memory, the reasons of failures, and the recovery.
 //!
-//! [`Conditions`] decides what the settings and the world promise. The checkers of the logs use it too.
+//! `Conditions` decides what the settings and the world promise. The checkers of the logs use it too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
