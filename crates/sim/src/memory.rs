@@ -7,7 +7,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// The number of accounts of a thread. They are reused in turn. Account 0 belongs to nobody.
+/// The number of accounts of a thread. They are reused in turn. Account 0 is for the simulation itself.
 const ACCOUNTS: usize = 4_096;
 
 thread_local! {
