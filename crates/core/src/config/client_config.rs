@@ -51,7 +51,7 @@ settings! {
     "receive.buffer.bytes" receive_buffer: Option<u32> = None, socket_buffer();
     /// The metadata is refreshed at least this often.
     "metadata.max.age.ms" metadata_max_age: Duration = Duration::from_secs(300), millis(0..);
-    /// The metadata drops topics that were not used for this time.
+    /// The metadata drops topics that were not used for this time, but for at least 5 s.
     "metadata.max.idle.ms" metadata_max_idle: Duration = Duration::from_secs(300), millis(0..);
     /// Whether the client starts again with bootstrap.servers if no known broker answers: `rebootstrap` or `none`.
     "metadata.recovery.strategy" rebootstrap: bool = true, RECOVERY_STRATEGY;
