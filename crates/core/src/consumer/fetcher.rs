@@ -120,8 +120,9 @@ impl Fetcher {
     /// Resets the position (auto.offset.reset) when a topic was deleted and created again, because it belongs
     /// to the old log.
     fn leave_deleted_log(&self, partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
-        let topic_id = turn.client.metadata.cluster().topic_id(&partition.topic).unwrap_or(Uuid::ZERO);
-        if turn.state.subscription.get(partition).is_some_and(|known| known.topic_id.is_zero()) {
+        let Some(known) = turn.state.subscription.get(partition) else { return };
+        let topic_id = known.wanted_topic_id(&partition.topic, turn.client.metadata.cluster());
+        if known.topic_id.is_zero() {
             turn.state.buffer.note_topic_id(partition, topic_id);
         }
         if !turn.state.subscription.update_topic_id(partition, topic_id) {
@@ -377,7 +378,13 @@ fn target_of(
     }
     let offset = known.position.offset;
     let cluster = turn.client.metadata.cluster();
-    let topic_id = cluster.topic_id(&partition.topic).unwrap_or(Uuid::ZERO);
+    let topic_id = known.wanted_topic_id(&partition.topic, cluster);
+    // Either the next assignment revokes the partition, or the metadata is outdated.
+    if cluster.topic_id(&partition.topic).is_some_and(|current| !current.is_zero() && current != topic_id) {
+        turn.client.metadata.request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
+        retry_later(partition, turn);
+        return None;
+    }
     let info = cluster.partition(&partition.topic, partition.partition);
     let leader_epoch = info.and_then(|info| info.leader_epoch);
     let follower = known

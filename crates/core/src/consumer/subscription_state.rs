@@ -9,7 +9,7 @@ use milena_protocol::Uuid;
 use super::StartAt;
 use super::start_at::{LookupStep, OffsetLookup};
 use crate::backoff::{RetryBackoff, RetrySchedule};
-use crate::cluster::{NodeId, TopicPartition};
+use crate::cluster::{Cluster, NodeId, TopicPartition};
 use crate::config::ClientConfig;
 use crate::time::Instant;
 
@@ -47,6 +47,7 @@ pub(super) enum FetchStart {
 pub(super) struct WantedFetch {
     pub(super) id: FetchId,
     pub(super) start: FetchStart,
+    pub(super) owned_topic_id: Uuid,
     pub(super) is_paused: bool,
 }
 
@@ -97,6 +98,8 @@ pub(super) struct AssignedPartition {
     pub(super) id: FetchId,
     /// The id of the topic that the position belongs to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
+    /// The only topic to read (KIP-848). [`Uuid::ZERO`] if the partition is assigned by name.
+    owned_topic_id: Uuid,
     pub(super) state: FetchState,
     /// The position of the next fetch. The application may not have read that far.
     pub(super) position: FetchPosition,
@@ -119,6 +122,15 @@ pub(super) struct AssignedPartition {
 impl AssignedPartition {
     pub(super) fn is_fetchable(&self, now: Instant) -> bool {
         self.state == FetchState::Fetching && !self.is_paused && now >= self.retry.next_at
+    }
+
+    /// Returns the id of the topic to read. With KIP-848, a new topic with the same name may belong to other members (consumer_96).
+    pub(super) fn wanted_topic_id(&self, topic: &str, cluster: &Cluster) -> Uuid {
+        if self.owned_topic_id.is_zero() {
+            cluster.topic_id(topic).unwrap_or(Uuid::ZERO)
+        } else {
+            self.owned_topic_id
+        }
     }
 
     fn last_topic_id(&self) -> Uuid {
@@ -159,7 +171,7 @@ impl SubscriptionState {
 
     /// Applies a change of the application. Returns true if the partition starts again, after an assignment or a seek.
     pub(super) fn apply(&mut self, partition: &TopicPartition, wanted: WantedFetch) -> bool {
-        let WantedFetch { id, start, is_paused } = wanted;
+        let WantedFetch { id, start, owned_topic_id, is_paused } = wanted;
         if let Some(known) = self.partitions.get_mut(partition).filter(|known| known.id == id) {
             known.is_paused = is_paused;
             self.note_change(partition);
@@ -169,6 +181,7 @@ impl SubscriptionState {
         let mut assigned = AssignedPartition {
             id,
             topic_id: Uuid::ZERO,
+            owned_topic_id,
             state: FetchState::Fetching,
             position: FetchPosition::new(0),
             leader_epoch: before.and_then(|before| before.leader_epoch),
@@ -409,7 +422,9 @@ mod tests {
         let mut subscription = SubscriptionState::new(&ClientConfig::default());
         let partition = TopicPartition::new("t", 0);
         let start = FetchStart::At(StartAt::Offset(5));
-        subscription.apply(&partition, WantedFetch { id: FetchId::default(), start, is_paused: false });
+        let wanted =
+            WantedFetch { id: FetchId::default(), start, owned_topic_id: Uuid::ZERO, is_paused: false };
+        subscription.apply(&partition, wanted);
         subscription.take_changed(Instant::ORIGIN);
         (subscription, partition)
     }

@@ -41,8 +41,8 @@ pub(super) fn check(history: &History) -> Vec<String> {
     violations
 }
 
-/// With KIP-848, the partitions of a new topic do not wait for the owners of the deleted topic with that name. Until its next heartbeat,
-/// such an owner reads the new topic too (docs/dev/open.md).
+/// With KIP-848, the partitions of a new topic do not wait for the owners of the deleted topic with that name. Callbacks have only
+/// the name, and so have older commits.
 fn has_two_topics_of_a_name(history: &History) -> bool {
     !history.deleted.is_empty() && history.group.protocols.contains(&true)
 }
@@ -83,7 +83,11 @@ fn check_commits(history: &History, violations: &mut Vec<String>) {
                     violations.extend(violation.take());
                     let mut since = earlier.iter().rev().take_while(|other| other.id > *start);
                     let is_rival = |other: &&SentCommit| {
-                        other.consumer != *consumer && !has_two_topics_of_a_name(history)
+                        // A classic member of a converted group follows the name.
+                        let is_same_topic = !point.topic_id.is_zero()
+                            && other.point.topic_id == point.topic_id
+                            && !history.group.protocols.contains(&false);
+                        other.consumer != *consumer && (is_same_topic || !has_two_topics_of_a_name(history))
                     };
                     if let Some(other) = since.find(|other| is_rival(other) && other.is_accepted_before(id)) {
                         let other = &history.consumers.events[other.id];

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milena_collections::SortedSet;
+use milena_collections::{SortedMap, SortedSet};
+use milena_protocol::Uuid;
 
 use super::buffered_partition::{
     BufferedPartition, Ownership, PartitionHealth, PartitionProgress, UnreadRecords,
@@ -20,7 +21,7 @@ impl FetchBuffer {
             state.remove(&dropped.cloned().collect());
             for (partition, start) in starts {
                 match state.partitions.get_mut(&partition) {
-                    None => state.add(partition, start, Ownership::Owned),
+                    None => state.add(partition, start, Uuid::ZERO, Ownership::Owned),
                     Some(kept) if kept.assigned.1 == start && kept.health != PartitionHealth::Failed => {}
                     Some(kept) => {
                         kept.assigned.1 = start;
@@ -31,12 +32,12 @@ impl FetchBuffer {
         });
     }
 
-    /// Adds partitions of a group. They are not fetched before [`open`](Self::open).
-    pub(in crate::consumer) fn announce(&self, partitions: &SortedSet<TopicPartition>) {
+    /// Adds partitions of a group, each with its assigned topic id. They are not fetched before [`open`](Self::open).
+    pub(in crate::consumer) fn announce(&self, partitions: &SortedMap<TopicPartition, Uuid>) {
         self.with(|state| {
             state.has_been_member = true;
-            for partition in partitions {
-                state.add(partition.clone(), StartAt::Committed, Ownership::Announced);
+            for (partition, topic_id) in partitions {
+                state.add(partition.clone(), StartAt::Committed, *topic_id, Ownership::Announced);
             }
         });
     }
@@ -148,9 +149,9 @@ impl FetchBuffer {
     /// Takes the partitions that have changed since the last call. None means that the driver must drop the partition.
     pub(in crate::consumer) fn take_changes(&self) -> Vec<(TopicPartition, Option<WantedFetch>)> {
         let wanted = |buffered: &BufferedPartition| {
-            let BufferedPartition { id, start, ownership, health, .. } = *buffered;
+            let BufferedPartition { id, start, owned_topic_id, ownership, health, .. } = *buffered;
             let is_read = ownership == Ownership::Owned && health != PartitionHealth::Failed;
-            is_read.then_some(WantedFetch { id, start, is_paused: !buffered.is_readable() })
+            is_read.then_some(WantedFetch { id, start, owned_topic_id, is_paused: !buffered.is_readable() })
         };
         self.with(|state| {
             let changed = std::mem::take(&mut state.changed).into_iter();
@@ -162,9 +163,9 @@ impl FetchBuffer {
 }
 
 impl BufferState {
-    fn add(&mut self, partition: TopicPartition, start: StartAt, ownership: Ownership) {
+    fn add(&mut self, partition: TopicPartition, start: StartAt, topic_id: Uuid, ownership: Ownership) {
         self.drop_queue(&partition);
-        let mut buffered = BufferedPartition::new(self.last_id.advance(), start, ownership);
+        let mut buffered = BufferedPartition::new(self.last_id.advance(), start, topic_id, ownership);
         if self.stores_offsets && start != StartAt::Committed {
             buffered.progress.keep_stored(&PartitionProgress::default());
         }
@@ -221,7 +222,8 @@ impl BufferState {
         buffered.health = PartitionHealth::Good;
         buffered.unread = UnreadRecords::default();
         buffered.progress_since = buffered.id;
-        let before = std::mem::replace(&mut buffered.progress, PartitionProgress::new(start));
+        let progress = PartitionProgress::new(start, buffered.owned_topic_id);
+        let before = std::mem::replace(&mut buffered.progress, progress);
         if self.stores_offsets {
             buffered.progress.keep_stored(&before);
         }

@@ -57,6 +57,8 @@ pub(super) enum PartitionHealth {
 pub(super) struct BufferedPartition {
     /// The id and the start of the assignment. A seek does not change them.
     pub(super) assigned: (FetchId, StartAt),
+    /// The only topic to read and commit (KIP-848). [`Uuid::ZERO`] if the partition is assigned by name.
+    pub(super) owned_topic_id: Uuid,
     pub(super) id: FetchId,
     /// Where the driver starts when it sees a new `id`.
     pub(super) start: FetchStart,
@@ -122,9 +124,10 @@ pub(super) struct ReaderState {
 }
 
 impl BufferedPartition {
-    pub(super) fn new(id: FetchId, start: StartAt, ownership: Ownership) -> Self {
+    pub(super) fn new(id: FetchId, start: StartAt, owned_topic_id: Uuid, ownership: Ownership) -> Self {
         Self {
             assigned: (id, start),
+            owned_topic_id,
             id,
             start: FetchStart::At(start),
             ownership,
@@ -132,7 +135,7 @@ impl BufferedPartition {
             is_subscribed: true,
             health: PartitionHealth::Good,
             unread: UnreadRecords::default(),
-            progress: PartitionProgress::new(FetchStart::At(start)),
+            progress: PartitionProgress::new(FetchStart::At(start), owned_topic_id),
             progress_since: id,
             reader: ReaderState::default(),
             group_offset: None,
@@ -184,9 +187,9 @@ impl UnreadRecords {
 }
 
 impl PartitionProgress {
-    pub(super) fn new(start: FetchStart) -> Self {
+    pub(super) fn new(start: FetchStart, owned_topic_id: Uuid) -> Self {
         let (position, topic_id) = match start {
-            FetchStart::At(start) => (start.offset().map(FetchPosition::new), Uuid::ZERO),
+            FetchStart::At(start) => (start.offset().map(FetchPosition::new), owned_topic_id),
             FetchStart::Resume(position, topic_id) => (Some(position), topic_id),
         };
         Self {

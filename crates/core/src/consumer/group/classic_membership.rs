@@ -12,7 +12,7 @@ use milena_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
-use milena_protocol::{DecodeError, EncodeError, ErrorCode};
+use milena_protocol::{DecodeError, EncodeError, ErrorCode, Uuid};
 
 use super::group_channel::GroupChannel;
 use super::group_requests::{Heartbeats, LeaveGroup, is_temporary, reason, to_millis};
@@ -251,7 +251,7 @@ impl ClassicMembership {
     fn apply_assignment(&mut self, turn: &mut ConsumerTurn<'_>) {
         let MemberLifecycle { owned, topics, .. } = &mut self.lifecycle;
         let revoked: SortedSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
-        let added = self.last_owned.difference(owned.get()).cloned().collect();
+        let added = self.last_owned.difference(owned.get()).map(|new| (new.clone(), Uuid::ZERO)).collect();
         if !revoked.is_empty() {
             self.rejoin = Some("partitions were released for other members");
         } else if self.last_owned.iter().any(|partition| !topics.names().contains(&partition.topic)) {

@@ -17,6 +17,7 @@ use rand::{RngExt, SeedableRng};
 use super::group_channel::GroupChannel;
 use super::group_requests::{is_temporary, to_millis};
 use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
+use super::owned_partitions::AddedPartitions;
 use super::{ConsumerTurn, GroupConfig};
 use crate::client::{Completion, RequestManager, UnsentRequest};
 use crate::cluster::TopicPartition;
@@ -309,7 +310,7 @@ impl Reconciliation {
         &mut self,
         metadata: &mut Metadata,
         now: Instant,
-    ) -> Option<(SortedSet<TopicPartition>, SortedSet<TopicPartition>)> {
+    ) -> Option<(SortedSet<TopicPartition>, AddedPartitions)> {
         if now < self.retry_at || self.compared_in.replace(metadata.version()) == Some(metadata.version()) {
             return None;
         }
@@ -332,12 +333,10 @@ impl Reconciliation {
         if wanted == *applied && !(is_complete && self.is_acknowledgement_due) {
             return None;
         }
-        let without = |all: &IdentifiedPartitions, other| {
-            all.difference(other).map(|(_, partition)| partition.clone()).collect()
-        };
-        let change = (without(applied, &wanted), without(&wanted, applied));
+        let revoked = applied.difference(&wanted).map(|(_, partition)| partition.clone()).collect();
+        let added = wanted.difference(applied).map(|(id, partition)| (partition.clone(), *id)).collect();
         (self.applying, self.is_acknowledgement_due) = (Some(wanted), false);
-        Some(change)
+        Some((revoked, added))
     }
 
     /// Completes the change in progress, after which the member has `owned`. Returns false if there was none.

@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use milena_collections::SortedSet;
+use milena_protocol::Uuid;
 
 use super::classic_membership::ClassicMembership;
 use super::commit_manager::{CommitCall, CommitManager, OffsetsToCommit, to_commit};
@@ -132,7 +133,7 @@ impl GroupHandle {
     }
 
     /// Returns the id of the topic that an offset of the application belongs to. Zero if it is not known.
-    pub fn topic_id_of(&self, partition: &TopicPartition, offset: i64) -> milena_protocol::Uuid {
+    pub fn topic_id_of(&self, partition: &TopicPartition, offset: i64) -> Uuid {
         self.consumer.buffer.topic_id_of(partition, offset)
     }
 
@@ -453,7 +454,17 @@ impl GroupHandle {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         let may_commit = state.events.is_empty() && (!is_subscribed || state.member.has_generation());
-        may_commit && !self.consumer.buffer.unsaved_starts().is_empty()
+        may_commit && !self.unsaved_starts().is_empty()
+    }
+
+    /// Leaves out the starts in topics that were created again, because their commit would fail.
+    fn unsaved_starts(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+        let mut starts = self.consumer.buffer.unsaved_starts();
+        starts.retain(|(partition, _, id)| {
+            let current = self.consumer.metadata().view().cluster.topic_id(&partition.topic);
+            id.is_zero() || current.is_none_or(|current| current.is_zero() || current == *id)
+        });
+        starts
     }
 
     /// Returns the positions that have moved since the last commit and the unsaved starts, with the membership.
@@ -469,7 +480,7 @@ impl GroupHandle {
         let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
         let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
         let moved: SortedSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
-        positions.extend(buffer.unsaved_starts());
+        positions.extend(self.unsaved_starts());
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         // The coordinator would accept offsets without a generation from any consumer.

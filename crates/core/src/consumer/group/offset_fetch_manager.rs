@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milena_collections::{SortedMap, SortedSet};
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::OffsetFetchRequest;
-use milena_protocol::{ErrorCode, Uuid};
 
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
 use crate::backoff::RetrySchedule;
@@ -78,9 +78,9 @@ impl OffsetFetchManager {
             return;
         }
         let cluster = turn.client.metadata.cluster();
-        let topics = partitions
-            .keys()
-            .map(|TopicPartition { topic, .. }| (topic, cluster.topic_id(topic).unwrap_or(Uuid::ZERO)));
+        let topics = partitions.keys().filter_map(|partition| {
+            Some((&partition.topic, subscription.get(partition)?.wanted_topic_id(&partition.topic, cluster)))
+        });
         let topic_ids = TopicIds::new(topics);
         let member = Some(&group.member)
             .filter(|member| self.config.protocol == GroupProtocol::Consumer && member.has_generation())

@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
+use milena_collections::{SortedMap, SortedSet};
+use milena_protocol::Uuid;
 
 use super::group_channel::GroupChannel;
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent};
 use crate::cluster::TopicPartition;
 use crate::time::Instant;
+
+/// New partitions with the ids of their topics. The classic protocol assigns by name: its ids are [`Uuid::ZERO`].
+pub(super) type AddedPartitions = SortedMap<TopicPartition, Uuid>;
 
 /// The current step of a change. The time in a step is its deadline.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +38,7 @@ pub(super) struct OwnedPartitions {
     /// The partitions of the current step.
     changing: SortedSet<TopicPartition>,
     /// The partitions to add after the revocation.
-    to_add: Option<SortedSet<TopicPartition>>,
+    to_add: Option<AddedPartitions>,
 }
 
 impl OwnedPartitions {
@@ -69,7 +73,7 @@ impl OwnedPartitions {
     pub(super) fn change(
         &mut self,
         revoked: SortedSet<TopicPartition>,
-        added: SortedSet<TopicPartition>,
+        added: AddedPartitions,
         turn: &mut ConsumerTurn<'_>,
     ) {
         tracing::info!(
@@ -80,7 +84,7 @@ impl OwnedPartitions {
             "partitions were assigned"
         );
         if revoked.is_empty() {
-            self.step = Some(self.add(added, turn));
+            self.step = Some(self.add(&added, turn));
         } else {
             self.to_add = Some(added);
             self.revoke(revoked, turn);
@@ -96,10 +100,10 @@ impl OwnedPartitions {
         self.step = Some(ChangeStep::AwaitHandling(turn.now + self.config.max_poll_interval));
     }
 
-    fn add(&mut self, partitions: SortedSet<TopicPartition>, turn: &ConsumerTurn<'_>) -> ChangeStep {
-        turn.state.buffer.announce(&partitions);
-        self.partitions.extend(partitions.iter().cloned());
-        self.changing = partitions;
+    fn add(&mut self, partitions: &AddedPartitions, turn: &ConsumerTurn<'_>) -> ChangeStep {
+        turn.state.buffer.announce(partitions);
+        self.partitions.extend(partitions.keys().cloned());
+        self.changing = partitions.keys().cloned().collect();
         self.push_event(RebalanceEvent::Assigned, turn);
         ChangeStep::Adding
     }
@@ -163,7 +167,7 @@ impl OwnedPartitions {
                 }
                 ChangeStep::Revoking { .. } | ChangeStep::Flushing(_) => {
                     self.remove_changing(turn);
-                    self.to_add.take().map(|added| self.add(added, turn))
+                    self.to_add.take().map(|added| self.add(&added, turn))
                 }
                 ChangeStep::Adding => {
                     // With KIP-848, the membership assigns such partitions again.

@@ -1,6 +1,7 @@
 //! Members with the protocol of KIP-848.
 
 use milena_core::cluster::TopicPartition;
+use milena_core::consumer::StartAt;
 use milena_protocol::Uuid;
 use milena_protocol::messages::OffsetFetchRequest;
 use milena_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -244,4 +245,46 @@ fn consumer_74_heartbeats_leave_out_a_denied_topic() {
         assert_eq!(last.expect("a subscription").join(" "), names);
     }
     assert_eq!((world.members[0].errors.len(), world.members[0].lost()), (1, 0));
+}
+
+/// The coordinator may give the partitions of the new topic to other members at once.
+#[test]
+fn consumer_96_new_topic_is_not_read_before_it_is_assigned() {
+    let mut world = World::of_one(1, &[ASSIGNED, ("metadata.max.age.ms", "1000")]);
+    assign(&world, &[&[0]]);
+    world.peer().cluster.create("t", &[1]);
+    world.run(secs(3));
+    world.append(2);
+    world.group().commits.clear();
+    for seeks in [false, true] {
+        if seeks {
+            world.members[0].handle.consumer().seek(&partition(0), StartAt::Offset(1));
+        }
+        let pending = world.members[0].commit(0, 1);
+        assert!(outcome(&mut world, pending).is_err());
+        world.run(secs(10));
+        assert!(world.members[0].read.is_empty() && world.group().commits.is_empty());
+    }
+    assign(&world, &[&[], &[0]]);
+    world.run(secs(10));
+    assert_eq!(world.members[0].read[&partition(0)], [0, 1]);
+    assert_eq!(world.group().committed[&partition(0)], 2);
+}
+
+/// `TransactSession` would repeat the failing commit of that start without a pause.
+#[test]
+fn consumer_96_start_in_a_deleted_topic_is_not_committed() {
+    let set = [
+        ASSIGNED,
+        ("metadata.max.age.ms", "1000"),
+        ("auto.offset.reset", "latest"),
+        ("enable.auto.commit", "false"),
+    ];
+    let mut world = World::of_one(1, &set);
+    let starts = |world: &World| world.members[0].handle.transaction_offsets().map(|all| all.offsets.len());
+    assert_eq!(starts(&world).ok(), Some(1));
+    assign(&world, &[&[0]]);
+    world.peer().cluster.create("t", &[1]);
+    world.run(secs(3));
+    assert_eq!(starts(&world).ok(), Some(0));
 }
