@@ -42,14 +42,13 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
     let consumers = history.consumers.consumers.iter();
     let consumers: Vec<_> =
         consumers.filter(|consumer| !consumer.topics.is_empty() && !is_refused(consumer)).collect();
-    let is_outdated = history.group.has_reused_assignment();
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()
             .filter_map(|consumer| Some((consumer.machine, consumer.owned.get(partition)?)))
             .collect();
         let is_wanted = consumers.iter().any(|consumer| consumer.topics.contains(&partition.0));
-        if owners.len() != usize::from(is_wanted) && !(owners.is_empty() && is_outdated) {
+        if owners.len() != usize::from(is_wanted) {
             return Some(format!("not balanced: {partition:?} has the owners {owners:?}"));
         }
         let Some((machine, owned)) = owners.first() else { continue };
@@ -66,8 +65,9 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
         }
     }
     let shares: BTreeSet<usize> = consumers.iter().map(|consumer| consumer.owned.len()).collect();
-    let is_even =
-        is_outdated || sim.plan.consumers.side_topic.is_some() || shares.last()? - shares.first()? <= 1;
+    let is_even = history.group.has_reused_assignment()
+        || sim.plan.consumers.side_topic.is_some()
+        || shares.last()? - shares.first()? <= 1;
     (!is_even).then(|| format!("not balanced: members have {shares:?} partitions"))
 }
 

@@ -17,6 +17,7 @@ use milena_protocol::{DecodeError, EncodeError, ErrorCode, Uuid};
 use super::group_channel::GroupChannel;
 use super::group_requests::{Heartbeats, LeaveGroup, is_temporary, reason, to_millis};
 use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
+use super::successor_check::SuccessorCheck;
 use super::{
     AssignableTopics, Assignor, ConsumerTurn, GroupConfig, GroupMember, decode_assignment,
     decode_subscription, encode_assignment, encode_subscription,
@@ -70,6 +71,7 @@ pub(super) struct ClassicMembership {
     last_generation: Option<i32>,
     heartbeats: Heartbeats,
     leader: Option<GroupLeader>,
+    successor_check: SuccessorCheck,
 }
 
 /// The requests of a rebalance.
@@ -85,6 +87,7 @@ impl ClassicMembership {
             last_generation: None,
             heartbeats: Heartbeats::new(config.heartbeat_interval, config.session_timeout),
             leader: None,
+            successor_check: SuccessorCheck::Done,
         }
     }
 
@@ -100,6 +103,10 @@ impl ClassicMembership {
             (ClassicPhase::Assigned(assigned), _) => {
                 self.last_owned = std::mem::take(assigned);
                 self.apply_assignment(turn);
+            }
+            (ClassicPhase::Stable, None) => {
+                self.successor_check.poll(&self.lifecycle, turn);
+                return Some(Instant::FAR_FUTURE);
             }
             _ => return Some(Instant::FAR_FUTURE),
         }
@@ -134,6 +141,10 @@ impl ClassicMembership {
     fn send_join(&mut self, turn: &mut ConsumerTurn<'_>) {
         (self.rejoin, self.leader) = (None, None);
         let (config, member) = (&self.lifecycle.config, &turn.state.group.member);
+        self.successor_check.cancel(turn.client);
+        if member.instance_id.is_some() && member.member_id.is_empty() {
+            self.successor_check = SuccessorCheck::Due;
+        }
         let encode = |assignor: &Assignor| {
             let metadata = encode_subscription(&self.member_for(*assignor), *assignor)?;
             Ok(JoinGroupRequestProtocol { name: assignor.name().to_owned(), metadata })
@@ -267,6 +278,7 @@ impl ClassicMembership {
             turn.client.cancel(request);
         }
         self.heartbeats.cancel(turn.client);
+        self.successor_check.cancel(turn.client);
         (self.phase, self.leader) = (ClassicPhase::Stable, None);
         turn.state.group.is_joining = false;
     }
@@ -435,6 +447,12 @@ impl RequestManager<ConsumerState> for ClassicMembership {
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
         if self.heartbeats.is_in_flight(completion.token) {
             return self.handle_heartbeat(completion, turn);
+        }
+        if self.successor_check == SuccessorCheck::Describing(completion.token) {
+            if self.successor_check.handle_completion(completion, &self.lifecycle, turn) {
+                self.rejoin.get_or_insert("a partition has no owner");
+            }
+            return;
         }
         if self.lifecycle.leaving == Some(completion.token) {
             return self.lifecycle.handle_leave::<LeaveGroupRequest>(

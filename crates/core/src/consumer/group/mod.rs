@@ -21,6 +21,7 @@ mod member_state;
 mod offset_fetch_manager;
 mod owned_partitions;
 mod subscribed_topics;
+mod successor_check;
 mod transact_loop;
 
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};

@@ -232,3 +232,35 @@ fn consumer_75_member_that_missed_a_generation_has_lost() {
     let RebalanceEvent::Lost(lost) = &world.members[0].events[1] else { panic!("the loss comes first") };
     assert_eq!(lost, &[partition(0), partition(1)]);
 }
+
+/// The leader has withheld a partition, and the successor has nothing to revoke.
+#[test]
+fn consumer_97_successor_completes_a_cooperative_rebalance() {
+    let settings = |id| [COOPERATIVE, ("group.instance.id", id)];
+    let mut world = World::of_one(2, &settings("a"));
+    world.add(&settings("b"));
+    assert!(matches!(world.enter_callback(), RebalanceEvent::Revoked(_)));
+    world.run(secs(10));
+    assert_eq!(world.group().generation, 2, "the new member waits for the owner");
+    world.kill(0);
+    world.refuse(ApiKey::DescribeGroups, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 1);
+    world.add(&settings("a"));
+    world.run(secs(100));
+    assert_eq!((world.sizes(), world.group().generation), (vec![1, 1], 3));
+}
+
+#[test]
+fn consumer_97_successor_joins_only_for_a_free_partition() {
+    for (partitions, refusals, expected) in [(2, 0, (2, 1)), (3, 0, (3, 2)), (3, 1, (2, 1))] {
+        let set = [("group.instance.id", "i")];
+        let mut world = World::of_one(2, &set);
+        world.kill(0);
+        world.refuse(ApiKey::DescribeGroups, ErrorCode::GROUP_AUTHORIZATION_FAILED, refusals);
+        world.add(&set);
+        world.members[1].harness.peer.cluster.create("t", &vec![1; partitions]);
+        world.run(secs(60));
+        assert_eq!((world.sizes()[0], world.group().generation), expected);
+        let successor = &world.members[1];
+        assert_eq!((successor.harness.peer.count(ApiKey::DescribeGroups), successor.errors.len()), (1, 0));
+    }
+}

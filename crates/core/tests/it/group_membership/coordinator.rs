@@ -10,6 +10,9 @@ use milena_core::cluster::TopicPartition;
 use milena_core::network::ConnectionId;
 use milena_core::time::Instant;
 use milena_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use milena_protocol::messages::describe_groups_response::{
+    DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
+};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::find_coordinator_response::Coordinator;
 use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
@@ -175,6 +178,7 @@ impl FakeGroup {
             ApiKey::Heartbeat => self.heartbeat(request, refusal),
             ApiKey::ConsumerGroupHeartbeat => self.assign(request, refusal, cluster),
             ApiKey::LeaveGroup => self.leave(request, refusal),
+            ApiKey::DescribeGroups => self.describe(request, refusal.unwrap_or_default()),
             ApiKey::OffsetCommit => self.commit(request, refusal, cluster),
             ApiKey::OffsetFetch => self.fetch_offsets(request, refusal.unwrap_or_default(), cluster),
             ApiKey::Fetch => self.fetch(request, cluster),
@@ -459,6 +463,19 @@ impl FakeGroup {
         let error_code = refusal.or(is_preparing.then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         let error_code = error_code.unwrap_or_default();
         request.respond(&HeartbeatResponse { error_code, ..Default::default() })
+    }
+
+    fn describe(&self, request: &PeerRequest, error_code: ErrorCode) -> Reply {
+        let members = self.members.iter().map(|(id, member)| DescribedGroupMember {
+            member_id: id.clone(),
+            member_metadata: member.protocols[0].1.clone(),
+            member_assignment: member.assignment.clone(),
+            ..Default::default()
+        });
+        let group_state = format!("{:?}", self.phase);
+        let group =
+            DescribedGroup { error_code, group_state, members: members.collect(), ..Default::default() };
+        request.respond(&DescribeGroupsResponse { groups: vec![group], ..Default::default() })
     }
 
     fn leave(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>) -> Reply {

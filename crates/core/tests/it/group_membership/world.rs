@@ -127,6 +127,7 @@ impl World {
             ApiKey::Heartbeat,
             ApiKey::ConsumerGroupHeartbeat,
             ApiKey::LeaveGroup,
+            ApiKey::DescribeGroups,
             ApiKey::OffsetCommit,
             ApiKey::OffsetFetch,
             ApiKey::Fetch,

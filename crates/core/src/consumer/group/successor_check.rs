@@ -1,0 +1,96 @@
+//! [`SuccessorCheck`]: finds partitions without an owner after a static member has started again.
+//!
+//! The new instance gets the assignment of the old one without a rebalance. But the old one may have been about to ask for one: in a
+//! cooperative rebalance, the leader withholds a partition until its owner has revoked it and joins again. Or the leader was away when a
+//! topic got more partitions. Neither the assignment nor the leader's list of members shows that, so the new instance describes the group.
+//! Kafka's consumer does not do this (consumer_97).
+
+use milena_collections::SortedSet;
+use milena_protocol::messages::DescribeGroupsRequest;
+use milena_protocol::messages::describe_groups_response::DescribedGroup;
+
+use super::member_lifecycle::MemberLifecycle;
+use super::{AssignableTopics, Assignor, ConsumerTurn, decode_assignment, decode_subscription};
+use crate::client::{ClientCore, Completion, UnsentRequest};
+use crate::cluster::TopicPartition;
+use crate::network::{Lane, RequestToken};
+use crate::time::Instant;
+
+/// One check after the first assignment of a static member. So it causes at most one rebalance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SuccessorCheck {
+    Done,
+    /// It waits for the assignment, and for the metadata of the subscribed topics.
+    Due,
+    Describing(RequestToken),
+}
+
+impl SuccessorCheck {
+    /// Sends the request if it is due. The member must have its assignment.
+    pub(super) fn poll(&mut self, lifecycle: &MemberLifecycle, turn: &mut ConsumerTurn<'_>) {
+        let metadata = &turn.client.metadata;
+        let is_known =
+            |topic| metadata.cluster().topic(topic).is_some() || metadata.topic_error(topic).is_some();
+        if *self != Self::Due || !lifecycle.topics.names().iter().map(AsRef::as_ref).all(is_known) {
+            return;
+        }
+        let groups = vec![lifecycle.config.group_id.clone()];
+        let request = UnsentRequest {
+            retries_lost: true,
+            lane: Lane::Rebalance,
+            ..UnsentRequest::new(DescribeGroupsRequest { groups, ..Default::default() }, Instant::FAR_FUTURE)
+        };
+        *self = Self::Describing(turn.client.submit(lifecycle.coordinator.clone(), request, turn.now));
+    }
+
+    pub(super) fn cancel(&mut self, client: &mut ClientCore) {
+        if let Self::Describing(request) = std::mem::replace(self, Self::Done) {
+            client.cancel(request);
+        }
+    }
+
+    /// Returns true if a partition of the subscribed topics has no owner, and no other member will ask for a rebalance.
+    pub(super) fn handle_completion(
+        &mut self,
+        completion: Completion,
+        lifecycle: &MemberLifecycle,
+        turn: &mut ConsumerTurn<'_>,
+    ) -> bool {
+        let response = turn.client.decode::<DescribeGroupsRequest>(&completion, turn.now);
+        let group = response.ok().and_then(|mut response| response.groups.pop());
+        if let Some(code) = group.as_ref().map(|group| group.error_code).filter(|code| code.is_retriable()) {
+            turn.client.retry(completion, code, turn.now);
+            return false;
+        }
+        *self = Self::Done;
+        let Some(taken) = group.and_then(|group| taken_partitions(group, &turn.state.group.member.member_id))
+        else {
+            return false;
+        };
+        let topics = AssignableTopics::of(lifecycle.topics.names(), turn.client.metadata.cluster());
+        topics.partitions().any(|partition| !taken.contains(&partition))
+    }
+}
+
+/// Returns the partitions that are assigned, or that another member has had. That one joins again when it has revoked them.
+///
+/// None if the group is rebalancing, or its description is unusable.
+fn taken_partitions(group: DescribedGroup, own_id: &str) -> Option<SortedSet<TopicPartition>> {
+    if !group.error_code.is_ok() || group.group_state != "Stable" {
+        return None;
+    }
+    let mut taken = Vec::new();
+    for member in group.members {
+        taken.extend(decode_assignment(&member.member_assignment).ok()?);
+        if member.member_id != own_id {
+            let subscription = decode_subscription(
+                member.member_id,
+                None,
+                &member.member_metadata,
+                Assignor::CooperativeSticky,
+            );
+            taken.extend(subscription.ok()?.owned);
+        }
+    }
+    Some(taken.into_iter().collect())
+}
