@@ -187,7 +187,7 @@ impl Application {
     fn poll(&self) -> Option<FetchedBatches> {
         self.handle.begin_poll(None);
         let fetched = loop {
-            match wait(poll_fn(|cx| self.handle.poll_event(cx))) {
+            match wait(poll_fn(|cx| self.handle.poll_event(cx, now()))) {
                 Some(GroupEvent::Rebalance(event)) => self.run_callback(&event),
                 Some(GroupEvent::Fetched(fetched)) => break Some(fetched.unwrap()),
                 Some(GroupEvent::Failed(error)) => {
@@ -264,7 +264,7 @@ impl Application {
     fn read_partition(&self, partition: &TopicPartition) {
         loop {
             self.handle.begin_poll(Some(partition));
-            let fetched = wait(poll_fn(|cx| self.handle.poll_fetched(partition, cx)));
+            let fetched = wait(poll_fn(|cx| self.handle.poll_fetched(partition, cx, now())));
             self.handle.end_poll(now());
             let Some(fetched) = fetched else { break };
             self.handle_records(&fetched.unwrap());

@@ -144,10 +144,16 @@ impl ConsumerCore {
         if queues.is_leaving() {
             return None;
         }
-        if let Some(name) = split {
-            return Some(queues.pop(name)?.0);
-        }
         loop {
+            let now = queues.recent_time.get(|| engines::now(&self.control));
+            if !self.group().is_readable(now)
+                && self.group().poll_readable(&Context::from_waker(&queues.waker_of(split)), now).is_pending()
+            {
+                return None;
+            }
+            if let Some(name) = split {
+                return Some(queues.pop(name)?.0);
+            }
             let next = queues.pop_main();
             if next.is_some() || queues.distributor.is_some() || !queues.fill() {
                 return next;

@@ -291,7 +291,7 @@ mod tests {
         let control = consumer.control();
         let group = milena::engines::group_core(&control);
         group.begin_poll(None);
-        let event = std::future::poll_fn(|cx| group.poll_event(cx)).await;
+        let event = std::future::poll_fn(|cx| group.poll_event(cx, milena::engines::now(&control))).await;
         let Some(milena_core::consumer::group::GroupEvent::Fetched(Ok(fetched))) = event else {
             panic!("no records")
         };

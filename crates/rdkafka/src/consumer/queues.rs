@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use milena::TopicPartition;
 use milena_core::consumer::{ConsumerHandle, FetchOutcome, ResponseCompactor, SparseResponses};
+use milena_core::time::Instant;
 
 use super::partition::{ConsumedPartition, ReadResult};
 use crate::Offset;
@@ -39,6 +40,27 @@ pub(super) struct FetchQueues {
     reports_ends: bool,
     /// After `unsubscribe`, programs poll only for the revocation. A record that such a poll returned would be committed unhandled.
     is_leaving: bool,
+    pub(super) recent_time: RecentTime,
+}
+
+/// How many polls use one reading of the clock. A reading for each record would be slow.
+const POLLS_PER_READING: u32 = 32;
+
+/// A time that is later than the arrival of all queued records.
+#[derive(Default)]
+pub(super) struct RecentTime {
+    time: Instant,
+    uses_left: u32,
+}
+
+impl RecentTime {
+    pub(super) fn get(&mut self, clock: impl FnOnce() -> Instant) -> Instant {
+        if self.uses_left == 0 {
+            (self.time, self.uses_left) = (clock(), POLLS_PER_READING);
+        }
+        self.uses_left -= 1;
+        self.time
+    }
 }
 
 /// Converts queued.min.messages into bytes, with the average size of the fetched records.
@@ -87,6 +109,7 @@ impl FetchQueues {
             stores_offsets: client.config.flag("enable.auto.offset.store"),
             reports_ends,
             is_leaving: false,
+            recent_time: RecentTime::default(),
         }
     }
 
@@ -154,6 +177,7 @@ impl FetchQueues {
     pub(super) fn fill(&mut self) -> bool {
         let mut cx = Context::from_waker(self.distributor.as_ref().unwrap_or(&self.main));
         let Poll::Ready(Some(outcome)) = self.core.poll_outcome(&mut cx) else { return false };
+        self.recent_time.uses_left = 0;
         let name = outcome.partition().clone();
         let count = self.partitions.len();
         if matches!(&outcome, FetchOutcome::Batches(fetched) if self.compactor.is_due(fetched, count)) {
@@ -185,6 +209,12 @@ impl FetchQueues {
             self.wake_reader(&name);
         }
         true
+    }
+
+    /// Returns what wakes the readers of a partition queue, or of the main queue.
+    pub(super) fn waker_of(&self, split: Option<&TopicPartition>) -> Waker {
+        let notifier = split.and_then(|name| self.split.get(name));
+        notifier.map_or_else(|| self.main.clone(), |(notifier, _)| Arc::clone(notifier).into())
     }
 
     fn wake_reader(&mut self, name: &TopicPartition) {

@@ -263,7 +263,8 @@ impl GroupConsumer {
         let _poll = PollGuard::new(&self.control, None);
         loop {
             self.callbacks.check(&self.control).await?;
-            match self.control.unless_refused(poll_fn(|cx| self.control.handle.poll_event(cx))).await? {
+            let event = poll_fn(|cx| self.control.handle.poll_event(cx, self.control.clock.now()));
+            match self.control.unless_refused(event).await? {
                 Some(GroupEvent::Fetched(fetched)) => return fetched.map(Some),
                 Some(GroupEvent::Failed(error)) => return Err(error),
                 Some(GroupEvent::Rebalance(event)) => self.callbacks.run(&self.control, &event).await,

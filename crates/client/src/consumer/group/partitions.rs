@@ -110,8 +110,8 @@ impl PartitionReader {
         self.control.clock.process.check()?;
         let handle = &self.control.handle;
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
-        let polled =
-            self.control.unless_refused(poll_fn(|cx| handle.poll_fetched(&self.partition, cx))).await?;
+        let fetched = poll_fn(|cx| handle.poll_fetched(&self.partition, cx, self.control.clock.now()));
+        let polled = self.control.unless_refused(fetched).await?;
         Ok(polled.transpose()?.map(ConsumerRecords::new))
     }
 

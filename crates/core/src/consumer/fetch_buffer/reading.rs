@@ -80,6 +80,11 @@ impl FetchBuffer {
         });
     }
 
+    /// Makes a stream poll again for the records that it has not returned.
+    pub(in crate::consumer) fn take_back_streamed(&self) {
+        self.with(BufferState::end_lease);
+    }
+
     /// Moves the position within the records of the stream's last poll. Returns false if they were taken back.
     #[inline]
     pub(in crate::consumer) fn advance_stream(&self, next_offset: i64) -> bool {

@@ -200,6 +200,7 @@ impl ClassicMembership {
         member.generation = response.generation_id;
         self.heartbeats.restart(turn.now);
         self.lifecycle.session.stop_timeout();
+        self.lifecycle.session.note_new_generation();
         self.protocol = response.protocol_name.clone().unwrap_or_default();
         if response.leader != response.member_id {
             return self.send_sync(Vec::new(), turn);
@@ -350,6 +351,9 @@ impl ClassicMembership {
                 if !response.error_code.is_stale_coordinator() {
                     self.lifecycle.session.stop_timeout();
                 }
+                if [ErrorCode::NONE, ErrorCode::REBALANCE_IN_PROGRESS].contains(&response.error_code) {
+                    self.lifecycle.session.note_heartbeat_accepted();
+                }
                 response.error_code
             }
             Err(failure) if is_temporary(&failure) => {
@@ -404,6 +408,7 @@ impl ClassicMembership {
 
 impl RequestManager<ConsumerState> for ClassicMembership {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
+        self.lifecycle.begin_turn(turn);
         let metadata = &mut turn.client.metadata;
         if self.lifecycle.topics.update(metadata, turn.now) {
             self.rejoin = Some("the subscribed topics have changed");
@@ -435,8 +440,8 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         };
         let member = &turn.state.group.member;
         if member.has_generation() {
-            poll_at =
-                poll_at.min(self.heartbeats.poll(&self.lifecycle.coordinator, member, turn.client, turn.now));
+            let MemberLifecycle { coordinator, session, .. } = &mut self.lifecycle;
+            poll_at = poll_at.min(self.heartbeats.poll(coordinator, member, session, turn.client, turn.now));
         }
         if self.heartbeats.awaits_response() {
             self.lifecycle.session.await_response(&self.lifecycle.config, turn.now);

@@ -124,11 +124,12 @@ impl ConsumerMembership {
 
     /// Sends a heartbeat if one is due, or if a field has changed. Returns when the next one is due.
     fn send_heartbeat(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
-        let MemberLifecycle { config, topics, retry, coordinator, .. } = &self.lifecycle;
+        let MemberLifecycle { config, topics, retry, coordinator, session, .. } = &self.lifecycle;
         if self.heartbeat.is_some() {
             return Instant::FAR_FUTURE;
         }
-        let due_at = if self.unsent == UnsentFields::default() { self.heartbeat_at } else { retry.next_at };
+        let is_urgent = self.unsent != UnsentFields::default() || session.needs_heartbeat();
+        let due_at = if is_urgent { retry.next_at } else { self.heartbeat_at };
         if turn.now < due_at {
             return due_at;
         }
@@ -152,6 +153,7 @@ impl ConsumerMembership {
         let request = UnsentRequest::new(request, turn.now + config.session_timeout);
         self.heartbeat = Some(turn.client.submit(coordinator.clone(), request, turn.now));
         turn.state.group.epoch_known_at = turn.now + EPOCH_TIMEOUT;
+        self.lifecycle.session.note_heartbeat_sent();
         self.lifecycle.session.await_response(&self.lifecycle.config, turn.now);
         Instant::FAR_FUTURE
     }
@@ -165,8 +167,11 @@ impl ConsumerMembership {
             ErrorCode::NONE => {
                 self.lifecycle.retry.reset();
                 turn.state.group.member.generation = response.member_epoch;
-                let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
-                self.heartbeat_at = turn.now + Duration::from_millis(interval);
+                let interval =
+                    Duration::from_millis(u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1));
+                self.heartbeat_at = turn.now + interval;
+                self.lifecycle.session.set_heartbeat_interval(interval);
+                self.lifecycle.session.note_heartbeat_accepted();
                 if let Some(assignment) = response.assignment {
                     self.reconciliation.set_target(assignment);
                 }
@@ -210,6 +215,7 @@ impl ConsumerMembership {
 
 impl RequestManager<ConsumerState> for ConsumerMembership {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
+        self.lifecycle.begin_turn(turn);
         self.unsent.subscription |= self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
         // Only the response to a heartbeat shows whether the member is fenced, so one is sent at once (field_36).

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use milena_collections::{SortedMap, SortedSet};
@@ -11,7 +11,7 @@ use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchBuffer, FetchedBatches};
 use crate::error::{Error, Result};
-use crate::sync::{Mutex, MutexGuard};
+use crate::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 use crate::time::Instant;
 
 /// The maximum number of errors that wait for polls.
@@ -123,6 +123,8 @@ pub(super) struct ChannelState {
     pub(super) released: SortedSet<TopicPartition>,
     errors: VecDeque<Error>,
     pub(super) waker: Option<Waker>,
+    /// The readers that wait in [`GroupChannel::poll_readable`].
+    held_readers: Vec<Waker>,
 }
 
 impl ChannelState {
@@ -147,11 +149,17 @@ impl ChannelState {
 pub(super) struct GroupChannel {
     state: Mutex<ChannelState>,
     buffer: Arc<FetchBuffer>,
+    /// From this time on, the session may have ended. The driver moves it in each turn, so it passes while the process is frozen.
+    readable_until: AtomicU64,
 }
 
 impl GroupChannel {
     pub(super) fn new(buffer: &Arc<FetchBuffer>, member: GroupMetadata) -> Self {
-        Self { state: Mutex::new(ChannelState { member, ..Default::default() }), buffer: Arc::clone(buffer) }
+        Self {
+            state: Mutex::new(ChannelState { member, ..Default::default() }),
+            buffer: Arc::clone(buffer),
+            readable_until: AtomicU64::new(Instant::FAR_FUTURE.as_nanos()),
+        }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, ChannelState> {
@@ -171,6 +179,33 @@ impl GroupChannel {
     /// Ends the application's polls.
     pub(super) fn close(&self) {
         self.update(|state| state.is_closed = true);
+        self.wake_held_readers();
+    }
+
+    /// Waits while the session may have ended. A revocation also wakes the task.
+    #[inline]
+    pub(super) fn poll_readable(&self, cx: &Context<'_>, now: Instant) -> Poll<()> {
+        if self.is_readable(now) {
+            return Poll::Ready(());
+        }
+        let mut state = self.lock();
+        if state.is_closed || self.is_readable(now) {
+            return Poll::Ready(());
+        }
+        if !state.held_readers.iter().any(|held| held.will_wake(cx.waker())) {
+            state.held_readers.push(cx.waker().clone());
+        }
+        Poll::Pending
+    }
+
+    #[inline]
+    pub(super) fn is_readable(&self, now: Instant) -> bool {
+        now.as_nanos() < self.readable_until.load(Ordering::Relaxed)
+    }
+
+    fn wake_held_readers(&self) {
+        let held = std::mem::take(&mut self.lock().held_readers);
+        held.into_iter().for_each(Waker::wake);
     }
 
     /// Returns records only of the topics that the application subscribes to now.
@@ -209,6 +244,14 @@ impl GroupChannel {
 
     pub(super) fn end_membership(&self) {
         self.update(|state| (state.is_member, state.polls.has_begun) = (false, false));
+    }
+
+    /// Lets the application take records until this time.
+    pub(super) fn allow_reading(&self, until: Instant, now: Instant) {
+        self.readable_until.store(until.as_nanos(), Ordering::Relaxed);
+        if now < until {
+            self.wake_held_readers();
+        }
     }
 
     /// Shows the member's identity to the application.
@@ -272,6 +315,7 @@ impl GroupChannel {
     pub(super) fn revoke(&self, partitions: &SortedSet<TopicPartition>) {
         self.buffer.revoke(partitions);
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Commit));
+        self.wake_held_readers();
     }
 
     /// Forgets these partitions with their positions (field_31).

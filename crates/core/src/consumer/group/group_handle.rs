@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use milena_collections::SortedSet;
@@ -231,14 +231,28 @@ impl GroupHandle {
 
     /// Returns the next event, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll). None when the client
     /// has ended.
-    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Option<GroupEvent>> {
+    pub fn poll_event(&self, cx: &mut Context<'_>, now: Instant) -> Poll<Option<GroupEvent>> {
         if let ready @ Poll::Ready(_) = self.poll_membership(cx) {
             return ready;
         }
+        ready!(self.poll_readable(cx, now));
         match self.consumer.poll_next(cx) {
             Poll::Ready(Some(outcome)) => Poll::Ready(Some(GroupEvent::Fetched(outcome))),
             _ => Poll::Pending,
         }
+    }
+
+    /// Whether the application may take records. It must not while its session may have ended, after a freeze of the process.
+    ///
+    /// It takes no lock. With an earlier time than the current one, it only misses a freeze that the driver has not noticed yet.
+    #[inline]
+    pub fn is_readable(&self, now: Instant) -> bool {
+        self.channel.is_readable(now)
+    }
+
+    /// Waits until the member [is readable](Self::is_readable), or closed. For a caller that takes records in another way than by a poll.
+    pub fn poll_readable(&self, cx: &Context<'_>, now: Instant) -> Poll<()> {
+        self.channel.poll_readable(cx, now)
     }
 
     /// Like [`poll_event`](Self::poll_event), but returns no records.
@@ -329,10 +343,14 @@ impl GroupHandle {
         &self,
         partition: &TopicPartition,
         cx: &mut Context<'_>,
+        now: Instant,
     ) -> Poll<Option<Result<FetchedBatches>>> {
+        // First, so that a revocation after the next check wakes the reader.
+        let readable = self.poll_readable(cx, now);
         if self.channel.lock().reader_right(partition) != Some(ReaderRight::Read) {
             return Poll::Ready(None);
         }
+        ready!(readable);
         self.consumer.poll_batches(Some(partition), cx)
     }
 

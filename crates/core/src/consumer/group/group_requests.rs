@@ -6,6 +6,7 @@ use milena_protocol::messages::{HeartbeatRequest, LeaveGroupRequest, MemberIdent
 use milena_protocol::{ApiKey, EncodeError, Frame, Message, Request, VersionRange, encode_request};
 
 use super::GroupMetadata;
+use super::member_session::MemberSession;
 use crate::client::{ClientCore, Target, UnsentRequest};
 use crate::consumer::offset_query::is_retriable_failure;
 use crate::network::{OutboundRequest, RequestFailure, RequestToken};
@@ -84,13 +85,14 @@ impl Heartbeats {
         &mut self,
         coordinator: &Target,
         member: &GroupMetadata,
+        session: &mut MemberSession,
         client: &mut ClientCore,
         now: Instant,
     ) -> Instant {
         if self.in_flight.is_some() {
             return Instant::FAR_FUTURE;
         }
-        if now < self.next_at {
+        if now < self.next_at && !session.needs_heartbeat() {
             return self.next_at;
         }
         let request = HeartbeatRequest {
@@ -106,6 +108,7 @@ impl Heartbeats {
         };
         let token = client.submit(coordinator.clone(), request, now);
         self.in_flight = Some((token, member.clone()));
+        session.note_heartbeat_sent();
         self.restart(now);
         Instant::FAR_FUTURE
     }

@@ -6,6 +6,7 @@ use milena_protocol::{ErrorCode, Request};
 use tracing::Span;
 
 use super::group_channel::GroupChannel;
+use super::member_session::MemberSession;
 use super::owned_partitions::OwnedPartitions;
 use super::subscribed_topics::SubscribedTopics;
 use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation};
@@ -72,7 +73,7 @@ impl MemberLifecycle {
             retry: RetrySchedule::default(),
             rebalance: RebalanceMetrics::default(),
             presence: MemberPresence::Outside,
-            session: MemberSession::default(),
+            session: MemberSession::new(config),
             wake_stream_at: Instant::ORIGIN,
             leaving: None,
         }
@@ -123,9 +124,20 @@ impl MemberLifecycle {
         self.advance(turn)
     }
 
+    /// Begins a turn. After a freeze, it takes back the records that a stream has not returned.
+    pub(super) fn begin_turn(&mut self, turn: &ConsumerTurn<'_>) {
+        let Some(gap) = self.session.begin_turn(turn.now) else { return };
+        tracing::warn!(
+            group = self.config.group_id,
+            "the client has not run for {gap:?}: records wait until the coordinator accepts a heartbeat"
+        );
+        self.channel.allow_reading(Instant::ORIGIN, turn.now);
+        turn.state.buffer.take_back_streamed();
+    }
+
     /// Returns true once if the session has timed out while the member has partitions. They may have other owners by now.
     pub(super) fn take_session_timeout(&mut self, now: Instant) -> bool {
-        if now < self.session.next_timeout() {
+        if now < self.session.timeout_at() {
             return false;
         }
         self.session.stop_timeout();
@@ -145,12 +157,16 @@ impl MemberLifecycle {
     }
 
     /// Shows the results of a turn to the application. Returns when the next turn is due.
-    pub(super) fn end_turn(&self, turn: &ConsumerTurn<'_>) -> Instant {
+    pub(super) fn end_turn(&mut self, turn: &ConsumerTurn<'_>) -> Instant {
         self.channel.publish(&turn.state.group.member);
+        // The application may hold records of lost partitions until it has run their callback.
+        let is_in_group = self.is_member() || self.channel.has_events();
+        let (readable_until, session_turn_at) = self.session.end_turn(is_in_group, turn.now);
+        self.channel.allow_reading(readable_until, turn.now);
         let always = [
             self.topics.touch_at(),
             self.retry.next_at,
-            self.session.next_timeout(),
+            session_turn_at,
             self.wake_stream_at,
             self.channel.replace_readers(turn.now),
         ];
@@ -229,29 +245,6 @@ impl MemberLifecycle {
 
     pub(super) fn failure(&self, failure: RequestFailure) -> Error {
         errors::join_failed(&self.config.group_id, failure)
-    }
-}
-
-/// The end of the session, while heartbeats have no response (consumer_39).
-///
-/// It counts from the first such heartbeat, so that a shorter move of the coordinator costs no partitions (consumer_35). With
-/// KIP-848 the broker does not report its timeout. The default of session.timeout.ms is the broker's default too.
-#[derive(Debug, Default)]
-pub(super) struct MemberSession(Option<Instant>);
-
-impl MemberSession {
-    /// Notes that a heartbeat waits for its response.
-    pub(super) fn await_response(&mut self, config: &GroupConfig, now: Instant) {
-        self.0.get_or_insert(now + config.session_timeout);
-    }
-
-    /// Notes that the coordinator has responded, or that the membership has ended.
-    pub(super) fn stop_timeout(&mut self) {
-        self.0 = None;
-    }
-
-    pub(super) fn next_timeout(&self) -> Instant {
-        self.0.unwrap_or(Instant::FAR_FUTURE)
     }
 }
 

@@ -17,6 +17,7 @@ mod group_config;
 mod group_handle;
 mod group_requests;
 mod member_lifecycle;
+mod member_session;
 mod member_state;
 mod offset_fetch_manager;
 mod owned_partitions;

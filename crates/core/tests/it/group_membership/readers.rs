@@ -1,6 +1,8 @@
 //! One reader for each partition.
 
-use std::task::{Context, Poll, Waker};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
 
 use milena_core::consumer::group::{CommitMode, CommitScope};
 
@@ -27,8 +29,11 @@ fn read(world: &mut World) -> Option<i64> {
     world.run(secs(1));
     let handle = &world.members[0].handle;
     handle.begin_poll(Some(&partition(0)));
-    let Poll::Ready(fetched) = handle.poll_fetched(&partition(0), &mut Context::from_waker(Waker::noop()))
-    else {
+    let Poll::Ready(fetched) = handle.poll_fetched(
+        &partition(0),
+        &mut Context::from_waker(Waker::noop()),
+        world.members[0].harness.now,
+    ) else {
         panic!("no records")
     };
     fetched.map(|fetched| fetched.expect("records").from)
@@ -106,4 +111,34 @@ fn consumer_86_commit_of_all_spares_a_busy_reader() {
     let pending = world.members[0].commit_all();
     assert!(outcome(&mut world, pending).is_ok());
     assert_eq!(world.group().committed[&partition(0)], 5);
+}
+
+#[derive(Default)]
+struct WakeFlag(AtomicBool);
+
+impl Wake for WakeFlag {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// After a freeze within the session it gets its records, and after a longer one it ends.
+#[test]
+fn consumer_98_reader_is_woken_by_the_result_of_the_heartbeat() {
+    for (time, next) in [(secs(43), Some(5)), (secs(46), None)] {
+        let mut world = with_reader(&[]);
+        world.members[0].harness.now += time;
+        let (now, flag) = (world.members[0].harness.now, Arc::new(WakeFlag::default()));
+        world.group().tick(now);
+        let waker = Waker::from(Arc::clone(&flag));
+        assert!(
+            world.members[0]
+                .handle
+                .poll_fetched(&partition(0), &mut Context::from_waker(&waker), now)
+                .is_pending()
+        );
+        world.members[0].harness.advance(ms(10));
+        assert!(flag.0.load(Ordering::Relaxed));
+        assert_eq!(read(&mut world), next);
+    }
 }

@@ -1,6 +1,9 @@
 //! Members that cannot reach their coordinator, and applications that hang.
 
 use std::task::{Context, Waker};
+use std::time::Duration;
+
+use milena_core::consumer::group::GroupEvent;
 
 use super::*;
 
@@ -44,4 +47,83 @@ fn consumer_40_stream_counts_as_a_poll_only_while_it_is_polled() {
         assert_eq!(handle.is_member(), is_member, "after {pause} s");
     }
     assert_eq!(world.peer().count(ApiKey::LeaveGroup), 1);
+}
+
+/// A member with fetched records, whose process has stood still for this time. Its driver has not run since.
+fn frozen(set: (&str, &str), time: Duration, has_heartbeat_in_flight: bool) -> World {
+    let mut world = World::of_one(1, &[set, ("max.poll.records", "1")]);
+    world.members[0].polls = false;
+    world.append(5);
+    world.run(secs(1));
+    let harness = &mut world.members[0].harness;
+    if has_heartbeat_in_flight {
+        harness.peer.requests.clear();
+        harness.run_until(secs(5), |harness| {
+            harness.peer.count(ApiKey::Heartbeat) + harness.peer.count(ApiKey::ConsumerGroupHeartbeat) == 1
+        });
+    }
+    harness.now += time;
+    let now = harness.now;
+    world.group().tick(now);
+    world
+}
+
+/// The response to a heartbeat from before the freeze proves nothing.
+#[test]
+fn consumer_98_frozen_member_returns_no_lost_records() {
+    for (set, in_flight) in [(COOPERATIVE, false), (COOPERATIVE, true), (ASSIGNED, false), (ASSIGNED, true)] {
+        let mut world = frozen(set, secs(46), in_flight);
+        let member = &mut world.members[0];
+        let event = (0..100).find_map(|_| {
+            member.poll_once().or_else(|| {
+                member.harness.step(member.harness.now + secs(1));
+                None
+            })
+        });
+        assert!(matches!(event, Some(GroupEvent::Rebalance(RebalanceEvent::Lost(_)))), "{set:?}: {event:?}");
+    }
+}
+
+#[test]
+fn consumer_98_next_heartbeat_ends_the_wait_after_a_freeze() {
+    for (set, in_flight) in [(COOPERATIVE, false), (COOPERATIVE, true), (ASSIGNED, false), (ASSIGNED, true)] {
+        let mut world = frozen(set, secs(43), in_flight);
+        assert!(world.members[0].poll_once().is_none());
+        let member = &mut world.members[0];
+        member.harness.turn_at(member.harness.now);
+        member.polls = true;
+        world.run(ms(100));
+        let member = &world.members[0];
+        let read = member.read.get(&partition(0));
+        assert_eq!((read, member.lost()), (Some(&vec![0, 1, 2, 3, 4]), 0), "{set:?}, {in_flight}");
+    }
+}
+
+#[test]
+fn consumer_98_freeze_takes_back_the_records_of_a_stream() {
+    let mut world = World::of_one(1, &[]);
+    world.members[0].polls = false;
+    world.append(5);
+    world.run(secs(1));
+    let member = &mut world.members[0];
+    member.handle.consumer().set_streaming(true);
+    member.take_records();
+    assert!(member.handle.consumer().advance_stream(1));
+    member.harness.turn_at(member.harness.now + secs(43));
+    assert!(!member.handle.consumer().advance_stream(2));
+    world.run(ms(100));
+    assert!(matches!(world.members[0].poll_once(), Some(GroupEvent::Fetched(Ok(rest))) if rest.from == 1));
+}
+
+#[test]
+fn consumer_98_silent_coordinator_does_not_stop_the_records() {
+    for set in [COOPERATIVE, ASSIGNED] {
+        let mut world = World::of_one(1, &[set]);
+        world.peer().broker(2).silent = true;
+        for count in 1..=44 {
+            world.append(1);
+            world.run(secs(1));
+            assert_eq!(world.members[0].read[&partition(0)].len(), count, "{set:?}");
+        }
+    }
 }

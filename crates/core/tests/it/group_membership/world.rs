@@ -266,7 +266,9 @@ impl Member {
     /// Handles one event. Returns false if there is none, or if the callback waits for a commit.
     fn handle_event(&mut self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
-        let Poll::Ready(Some(event)) = self.handle.poll_event(&mut cx) else { return false };
+        let Poll::Ready(Some(event)) = self.handle.poll_event(&mut cx, self.harness.now) else {
+            return false;
+        };
         match event {
             GroupEvent::Rebalance(event) => {
                 if self.commits_when_revoked && matches!(event, RebalanceEvent::Revoked(_)) {
@@ -327,7 +329,7 @@ impl Member {
     /// Polls once, without waiting.
     pub fn poll_once(&self) -> Option<GroupEvent> {
         self.handle.begin_poll(None);
-        let polled = self.handle.poll_event(&mut Context::from_waker(Waker::noop()));
+        let polled = self.handle.poll_event(&mut Context::from_waker(Waker::noop()), self.harness.now);
         self.handle.end_poll(self.harness.now);
         if let Poll::Ready(event) = polled { event } else { None }
     }

@@ -1,0 +1,113 @@
+//! [`MemberSession`]: whether the coordinator may have removed the member.
+
+use std::time::Duration;
+
+use super::{GroupConfig, GroupProtocol};
+use crate::time::Instant;
+
+/// A shorter time without a turn of the driver is never a freeze.
+const FREEZE_MIN: Duration = Duration::from_secs(1);
+
+/// What the member must do after a freeze, before it returns records again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FreezeCheck {
+    None,
+    /// A heartbeat must be sent. The response to an earlier one may have waited in the socket, and proves nothing.
+    Due,
+    Sent,
+}
+
+/// Notices the two ways in which a session ends without a word from the coordinator.
+///
+/// If heartbeats have no response, the member loses its partitions (consumer_39). That timeout counts from the first such heartbeat, so
+/// that a shorter move of the coordinator costs no partitions (consumer_35). With KIP-848 the broker does not report its timeout. The
+/// default of session.timeout.ms is the broker's default too.
+///
+/// If the process was frozen, it has sent no heartbeats. Its records then wait until the coordinator accepts one (consumer_98).
+#[derive(Debug)]
+pub(super) struct MemberSession {
+    timeout_at: Option<Instant>,
+    /// After this time without a turn of the driver, the session may have ended.
+    freeze_time: Duration,
+    /// The last turn of the driver. None outside of the group.
+    last_turn: Option<Instant>,
+    check: FreezeCheck,
+}
+
+impl MemberSession {
+    pub(super) fn new(config: &GroupConfig) -> Self {
+        let freeze_time = match config.protocol {
+            GroupProtocol::Classic => config.session_timeout.saturating_sub(config.heartbeat_interval),
+            GroupProtocol::Consumer => Duration::ZERO,
+        };
+        Self {
+            timeout_at: None,
+            freeze_time: freeze_time.max(FREEZE_MIN),
+            last_turn: None,
+            check: FreezeCheck::None,
+        }
+    }
+
+    /// Takes the coordinator's interval (KIP-848). Its session usually lasts three intervals or more, and one may have passed before a freeze.
+    pub(super) fn set_heartbeat_interval(&mut self, interval: Duration) {
+        self.freeze_time = (interval * 2).max(FREEZE_MIN);
+    }
+
+    /// Notes that a heartbeat waits for its response.
+    pub(super) fn await_response(&mut self, config: &GroupConfig, now: Instant) {
+        self.timeout_at.get_or_insert(now + config.session_timeout);
+    }
+
+    /// Notes that the coordinator has responded, or that the membership has ended.
+    pub(super) fn stop_timeout(&mut self) {
+        self.timeout_at = None;
+    }
+
+    pub(super) fn timeout_at(&self) -> Instant {
+        self.timeout_at.unwrap_or(Instant::FAR_FUTURE)
+    }
+
+    /// Returns the time since the last turn, if that was a freeze.
+    pub(super) fn begin_turn(&mut self, now: Instant) -> Option<Duration> {
+        let gap = Some(now - self.last_turn.take()?).filter(|gap| *gap >= self.freeze_time)?;
+        self.check = FreezeCheck::Due;
+        Some(gap)
+    }
+
+    /// Returns until when the application may take records if no other turn follows, and when the next turn is due.
+    pub(super) fn end_turn(&mut self, is_in_group: bool, now: Instant) -> (Instant, Instant) {
+        if !is_in_group {
+            (self.last_turn, self.check) = (None, FreezeCheck::None);
+            return (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
+        }
+        self.last_turn = Some(now);
+        let readable_until =
+            if self.check == FreezeCheck::None { now + self.freeze_time } else { Instant::ORIGIN };
+        (readable_until.min(self.timeout_at()), (now + self.freeze_time / 2).min(self.timeout_at()))
+    }
+
+    /// Whether records wait for a heartbeat that is not sent yet.
+    pub(super) fn needs_heartbeat(&self) -> bool {
+        self.check == FreezeCheck::Due
+    }
+
+    pub(super) fn note_heartbeat_sent(&mut self) {
+        if self.check == FreezeCheck::Due {
+            self.check = FreezeCheck::Sent;
+        }
+    }
+
+    /// Notes that the coordinator has accepted the member and its generation in the last heartbeat.
+    pub(super) fn note_heartbeat_accepted(&mut self) {
+        if self.check == FreezeCheck::Sent {
+            self.check = FreezeCheck::None;
+        }
+    }
+
+    /// Repeats an open check at once for a new generation.
+    pub(super) fn note_new_generation(&mut self) {
+        if self.check == FreezeCheck::Sent {
+            self.check = FreezeCheck::Due;
+        }
+    }
+}
