@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use milena_core::cluster::Node;
+use milena_core::config::ClientConfig;
 use milena_core::metadata::{LeaderHint, MetadataError, MetadataWait, RefreshReason, UpdateOutcome};
 use milena_core::time::Instant;
 use milena_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -413,6 +414,30 @@ fn metadata_10_idle_topics_expire_and_new_ones_do_not() {
     let cluster = pure.metadata.cluster();
     assert!(cluster.topic("idle").is_none() && cluster.topic("used").is_some());
     assert!(cluster.topics().map(|topic| &*topic.name).eq(["used"]));
+}
+
+#[test]
+fn metadata_10_idle_time_is_at_least_five_seconds() {
+    let config = ClientConfig { metadata_max_idle: ms(0), metadata_max_age: secs(1), ..config(1) };
+    let mut client = Client::new(Peer::new(1), &config);
+    client.harness.peer.cluster.create("t", &[1]);
+    assert_eq!(client.wait("t", None, secs(1)).0, Ok(()));
+    for (time, is_known) in [(ms(4_900), true), (secs(2), false)] {
+        client.harness.advance(time);
+        assert_eq!(client.cluster().topic("t").is_some(), is_known);
+    }
+}
+
+/// Without a minimum, the trigger would be due again in the turn that has handled it.
+#[test]
+fn field_13_trigger_of_zero_lets_the_driver_sleep() {
+    let mut peer = Peer::new(1);
+    peer.broker(1).silent = true;
+    let mut client = Client::new(peer, &ClientConfig { rebootstrap_trigger: ms(0), ..config(1) });
+    client.harness.advance(secs(1));
+    assert!(client.harness.next_at().is_some_and(|at| at > client.harness.now));
+    client.harness.peer.broker(1).silent = false;
+    client.harness.run_until(secs(5), |harness| harness.engine.metadata().version() > 0);
 }
 
 #[test]

@@ -46,6 +46,32 @@ fn transactions_05_commit_has_all_its_records_and_no_others() {
     });
 }
 
+/// The purge and the commit can both come between the driver's check for failed records and its check for queued ones.
+#[test]
+fn transactions_05_purge_just_before_the_commit_fails_it() {
+    check(200, || {
+        let mut test = TransactionTest::new(2, &[("linger.ms", "30000")]).initialized();
+        test.topic();
+        let (shared, signal) = (Arc::clone(&test.shared), Arc::clone(test.shared.signal()));
+        spawn(move || {
+            let handle = shared.transactions().unwrap();
+            for _ in 0..8 {
+                handle.begin().unwrap();
+                let mut delivery = wait(send(&shared, Record::to("t").partition(0).value("v"), 0)).unwrap();
+                pause();
+                shared.accumulator().purge();
+                let result = wait(handle.commit());
+                assert_eq!(result.is_ok(), delivery.result().unwrap().is_ok(), "{result:?}");
+                if result.is_err() {
+                    wait(handle.abort()).unwrap();
+                }
+            }
+        });
+        drive(&mut test.harness, &signal, go_on);
+        join_callers();
+    });
+}
+
 /// The driver must not end a repeated call because the deadline of the cancelled one has passed.
 #[test]
 fn repeated_commit_gets_its_whole_time() {
