@@ -107,7 +107,7 @@ settings! {
     /// It is lowered to the number of live brokers, but not below min.insync.replicas.
     "offsets.topic.replication.factor" offsets_topic_replication_factor: i16 = 3, int(1..);
     /// Segment size of __consumer_offsets: small, for fast compaction and loading.
-    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1..), remembered;
+    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1_048_576..), remembered;
     /// Whether topics can be deleted.
     "delete.topic.enable" delete_topics: bool = true, LOWERCASE_BOOLEAN, remembered;
     /// Maximum number of partitions in a response of DescribeTopicPartitions.
@@ -379,7 +379,7 @@ settings! {
     /// min.insync.replicas of __transaction_state, at most the number of its replicas.
     "transaction.state.log.min.isr" state_log_min_isr: i16 = 2, int(1..);
     /// Segment size of __transaction_state.
-    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
+    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 = 100 * 1024 * 1024, int(1_048_576..);
 }
 
 settings! {

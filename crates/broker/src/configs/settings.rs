@@ -277,6 +277,7 @@ mod tests {
                         "2000"
                     }
                 }
+                name if name.ends_with(".segment.bytes") => "2000000",
                 "group.consumer.assignors" => "range",
                 "group.consumer.migration.policy" => "upgrade",
                 _ if config_type == ConfigType::Boolean => {
@@ -313,6 +314,17 @@ mod tests {
                 .to_string()
                 .contains("does not support")
         );
+    }
+
+    /// With a smaller value the topic could not be created, and its coordinator would never become available.
+    #[test]
+    fn internal_topics_have_the_minimum_of_segment_bytes() {
+        for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
+            let name = format!("{topic}.segment.bytes");
+            let error = config().set(&name, "1048575").unwrap_err().to_string();
+            assert!(error.contains(&name) && error.contains("1048576"), "{error}");
+            config().set(&name, "1048576").unwrap();
+        }
     }
 
     #[test]
