@@ -355,7 +355,7 @@ impl MetadataUpdater {
         network: &mut NetworkClient,
         now: Instant,
     ) -> bool {
-        let hopeless = !network.any_connected() && !metadata.cluster().is_bootstrap();
+        let hopeless = !network.any_connected(now) && !metadata.cluster().is_bootstrap();
         self.rebootstrap && hopeless && self.start_again(metadata, network, now)
     }
 

@@ -88,3 +88,16 @@ fn node_with_a_new_address_loses_both_connections() {
     harness.poll();
     assert_eq!(harness.peer.closes.len(), 2);
 }
+
+/// Its host may have died without a reset, and only the main connection would show that.
+#[test]
+fn field_13_unused_connection_does_not_prevent_a_rebootstrap() {
+    let mut harness = connected(ms(10));
+    harness.engine.wanted.clear();
+    harness.engine.network.close(1, "for the test", harness.now);
+    harness.advance(secs(29));
+    assert!(harness.engine.network.any_connected(harness.now));
+    harness.advance(secs(2));
+    assert!(harness.engine.network.is_ready((1, Lane::Fetch), harness.now));
+    assert!(!harness.engine.network.any_connected(harness.now));
+}

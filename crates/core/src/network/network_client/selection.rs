@@ -5,6 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{ConnectionState, NetworkClient, NodeId, RequestToken};
+use crate::network::Lane;
 use crate::network::cluster_connection_states::NodeConnection;
 use crate::time::Instant;
 
@@ -106,8 +107,13 @@ impl NetworkClient {
     }
 
     /// Whether a node is connected, even if it accepts no requests at the moment.
-    pub fn any_connected(&self) -> bool {
-        self.nodes.iter().any(|(_, state)| state.state == ConnectionState::Ready)
+    ///
+    /// A connection of another lane counts only while it is in use. No refresh would notice that its host has died meanwhile.
+    pub fn any_connected(&self, now: Instant) -> bool {
+        let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
+        connected.any(|(node, state)| {
+            node.lane == Lane::Main || state.in_flight() > 0 || now < state.last_used + self.request_timeout
+        })
     }
 
     /// The earliest time at which a node can be tried again, if none is available now.
