@@ -49,7 +49,7 @@ enum BackupState {
 #[derive(Debug)]
 pub(super) struct BackupConnection {
     state: BackupState,
-    /// When to try another socket, if the handshake is not done by then.
+    /// When to try another socket, if the handshake is not done by then, or if the race has no winner.
     retry_at: Instant,
 }
 
@@ -82,8 +82,10 @@ impl BackupConnection {
         }
     }
 
-    /// Marks that the requests of the first connection were sent here too.
-    pub(super) fn begin_race(&mut self) {
+    /// Marks that the requests of the first connection were sent here too. At `retry_at`, a new connection takes this one's place: the
+    /// broker's host may have started again, and then knows neither of them.
+    pub(super) fn begin_race(&mut self, retry_at: Instant) {
+        self.retry_at = retry_at;
         self.state = match std::mem::replace(&mut self.state, BackupState::Lost) {
             BackupState::Open(channel) => BackupState::Racing(channel),
             other => other,
@@ -94,7 +96,6 @@ impl BackupConnection {
     pub(super) fn next_at(&self, repeat_at: Instant) -> Instant {
         match &self.state {
             BackupState::Open(channel) if channel.handshake.is_done() => repeat_at,
-            BackupState::Racing(_) => Instant::FAR_FUTURE,
             _ => self.retry_at,
         }
     }

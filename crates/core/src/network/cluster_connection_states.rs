@@ -272,7 +272,7 @@ impl NodeConnection {
     }
 
     /// Since when the connection could have received a response, but did not. `None` if no response is expected.
-    fn silent_since(&self) -> Option<Instant> {
+    pub(super) fn silent_since(&self) -> Option<Instant> {
         // Responses come in order, so a request waits at least until the one before it has its response.
         let oldest = self.oldest().filter(|_| self.state == ConnectionState::Ready)?;
         Some(

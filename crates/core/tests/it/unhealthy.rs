@@ -589,6 +589,21 @@ fn unhealthy_40_silent_connection_is_replaced_within_seconds() {
     assert_eq!(test.harness.peer.connections_of(3).len(), 1);
 }
 
+/// The broker is slow, and then its host starts again without a reset.
+#[test]
+fn unhealthy_40_silent_second_connection_is_replaced_too() {
+    let mut test = three(config());
+    let sent_at = test.harness.now;
+    test.fault(Fault::WriteAndSwallow);
+    let sent = send_unanswered(&mut test, "a");
+    test.harness.advance(secs(4));
+    assert_eq!(test.harness.peer.connections_of(3).len(), 2);
+    test.harness.peer.forget_connections_of(3);
+    assert!(test.outcome(sent).is_ok());
+    assert!(test.harness.now - sent_at < ms(6_100), "{}", test.transcript(2));
+    assert_eq!(test.values(2), ["a"]);
+}
+
 #[test]
 fn unhealthy_40_without_idempotence_nothing_is_sent_twice() {
     let mut test = three(ProducerConfig { idempotence: false, ..config() });

@@ -207,6 +207,7 @@ impl NetworkClient {
     /// Sends the requests in flight on the silent connection also on the backup connection, in the same order.
     fn repeat_on_backup(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
+        let silent_since = state.silent_since().unwrap_or(now);
         let (Some(silent), Some(backup)) = (&mut state.channel, &mut state.backup) else {
             return bug!("{node:?} lacks one of its two connections");
         };
@@ -238,7 +239,8 @@ impl NetworkClient {
         let commands = requests.into_iter().map(|(request, frame)| channel.transmit(request, frame));
         self.commands.extend(commands);
         silent.in_flight.mark_repeated();
-        backup.begin_race();
+        // The pause doubles with each copy, so a broker that is only slow gets few of them.
+        backup.begin_race(now + (now - silent_since));
         tracing::debug!(node = node.id, address = %state.address, "a connection does not respond: sending its requests on a second connection");
     }
 
