@@ -167,11 +167,14 @@ fn longest<'a>(
     is_selected: impl Fn(&ReportedLog<'a>) -> bool,
 ) -> Option<ReportedLog<'a>> {
     let selected = || logs.iter().copied().filter(&is_selected);
-    // A log that retention has emptied has no epoch, but may still be ahead.
+    // A log that retention has emptied may have no epoch, and still be ahead.
     let committed = selected().map(|(_, log)| log.high_watermark).max()?;
     selected().rev().max_by_key(|(_, log)| {
         let end = log.end_offset;
-        (end >= committed, epoch_before(log, end), end, log.size, log.start_offset)
+        let last_epoch = if log.start_offset == end && end > 0 { log.epochs.last() } else { None };
+        let last_epoch = last_epoch.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
+        let is_proven = end > committed || log.high_watermark == committed;
+        (end >= committed, is_proven, last_epoch, end, log.size, log.start_offset)
     })
 }
 
@@ -206,6 +209,10 @@ mod tests {
     #[test]
     fn elections_72_most_complete_log_wins() {
         let emptied = LeaderlessLog { start_offset: 5, end_offset: 5, high_watermark: 5, ..log("") };
+        let emptied_in = |digit| LeaderlessLog {
+            epochs: vec![EpochEntry { epoch: i32::from(digit), start_offset: 5 }],
+            ..emptied.clone()
+        };
         let with_gap = LeaderlessLog { damaged_from: Some(1), high_watermark: 3, ..log("0000") };
         let damaged = |from, records| LeaderlessLog { damaged_from: Some(from), ..log(records) };
         let committed = |high_watermark, records| LeaderlessLog { high_watermark, ..log(records) };
@@ -216,7 +223,10 @@ mod tests {
             ("later epoch", log("0000"), log("001"), &[1, 2], 2),
             ("replaced records", log("001"), log("0000"), &[1], 1),
             ("replaced records of a later epoch", log("00"), log("011"), &[1], 1),
-            ("emptied by retention", log("001"), emptied, &[1, 2], 2),
+            ("emptied by retention", log("001"), emptied.clone(), &[1, 2], 2),
+            ("emptied, and the other log has replaced records", log("00000"), emptied.clone(), &[1, 2], 2),
+            ("emptied in a later epoch", log("000000"), emptied_in(b'1'), &[1, 2], 2),
+            ("emptied in the same epoch", log("000000"), emptied_in(b'0'), &[1, 2], 1),
             ("gap", with_gap.clone(), log("000"), &[1], 2),
             ("gap, but the other log is far behind", with_gap, log("00"), &[1], 1),
             ("gap where the other log ends", damaged(2, "0000"), log("00"), &[1], 1),
