@@ -156,9 +156,7 @@ impl ArchivedLog {
             let found = batch_at(stored, header.base_offset);
             let is_replaced =
                 header.base_offset >= end_offset || found.is_some_and(|found| !is_same(found, &batch));
-            if is_replaced && !has_diverged {
-                (has_diverged, self.end_offset) = (true, header.base_offset);
-            }
+            has_diverged |= is_replaced;
             let is_removed = || {
                 let mut offsets = records_of(&batch).map(|record| record.offset);
                 offsets.all(|offset| offset < start_offset || self.may_be_compacted(offset, Duration::MAX))
@@ -169,7 +167,21 @@ impl ArchivedLog {
                 missing.push(batch);
             }
         }
+        if !missing.is_empty() || !self.losses.is_empty() {
+            self.end_offset = self.batches.last().map_or(0, |batch| batch.header().next_offset());
+        }
         missing
+    }
+
+    /// Adds the late commits below the start of the present leader's log. That leader can no longer confirm them.
+    pub fn adopt_late_commits(&mut self, start_offset: i64, at: Duration) {
+        while self.end_offset < start_offset
+            && let Some(index) =
+                self.late_commits.iter().position(|batch| batch.header().base_offset == self.end_offset)
+        {
+            let batch = self.late_commits.remove(index);
+            self.push(batch, at);
+        }
     }
 
     /// At the end of the run: adds the late commits that the next leader has not confirmed. They are lost if it has other batches.

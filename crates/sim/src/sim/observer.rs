@@ -147,6 +147,7 @@ impl Change<'_> {
             self.note_losses(replicas, archived);
         }
         archived.leader_epoch = self.view.leader_epoch;
+        archived.adopt_late_commits(self.view.log_start_offset, self.sim.now());
         if high_watermark > archived.end_offset {
             for batch in self.read(archived.end_offset, high_watermark) {
                 archived.push(batch, self.sim.now());
