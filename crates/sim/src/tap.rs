@@ -34,16 +34,16 @@ pub(crate) fn request(frame: &Bytes) -> Option<(Seen, String)> {
         ApiKey::LeaderAndIsr => {
             leader_and_isr(&LeaderAndIsrRequest::decode(&mut decoder, seen.version).ok()?)
         }
-        ApiKey::StopReplica | ApiKey::ControlledShutdown | ApiKey::InitProducerId => String::new(),
-        api => format!(" {}", group_messages(api)?.0(&mut decoder, seen.version)?),
+        ApiKey::StopReplica | ApiKey::ControlledShutdown => String::new(),
+        api => format!(" {}", small_messages(api)?.0(&mut decoder, seen.version)?),
     };
     Some((seen, format!("{}{summary}", seen.api.name())))
 }
 
 type Describe = fn(&mut Decoder, i16) -> Option<String>;
 
-/// The requests and responses of groups are described with all their fields.
-fn group_messages(api: ApiKey) -> Option<(Describe, Describe)> {
+/// The requests and responses of groups, offsets and transactions are described with all their fields.
+fn small_messages(api: ApiKey) -> Option<(Describe, Describe)> {
     fn whole<M: Message + Debug>(decoder: &mut Decoder, version: i16) -> Option<String> {
         Some(format!("{:?}", M::decode(decoder, version).ok()?))
     }
@@ -59,6 +59,13 @@ fn group_messages(api: ApiKey) -> Option<(Describe, Describe)> {
         ApiKey::ConsumerGroupHeartbeat => both::<messages::ConsumerGroupHeartbeatRequest>(),
         ApiKey::OffsetCommit => both::<messages::OffsetCommitRequest>(),
         ApiKey::OffsetFetch => both::<messages::OffsetFetchRequest>(),
+        ApiKey::ListOffsets => both::<messages::ListOffsetsRequest>(),
+        ApiKey::OffsetForLeaderEpoch => both::<messages::OffsetForLeaderEpochRequest>(),
+        ApiKey::InitProducerId => both::<messages::InitProducerIdRequest>(),
+        ApiKey::AddPartitionsToTxn => both::<messages::AddPartitionsToTxnRequest>(),
+        ApiKey::AddOffsetsToTxn => both::<messages::AddOffsetsToTxnRequest>(),
+        ApiKey::TxnOffsetCommit => both::<messages::TxnOffsetCommitRequest>(),
+        ApiKey::EndTxn => both::<messages::EndTxnRequest>(),
         ApiKey::ShareGroupHeartbeat => both::<messages::ShareGroupHeartbeatRequest>(),
         ApiKey::ShareFetch => both::<messages::ShareFetchRequest>(),
         ApiKey::ShareAcknowledge => both::<messages::ShareAcknowledgeRequest>(),
@@ -159,7 +166,7 @@ pub(crate) fn respond(seen: Seen, frame: &Bytes) -> Option<String> {
                 add(outcome.partition_index, outcome.error_code, now);
             }
         }
-        api => return group_messages(api)?.1(&mut decoder, seen.version),
+        api => return small_messages(api)?.1(&mut decoder, seen.version),
     }
     Some(summary)
 }

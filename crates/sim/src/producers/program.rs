@@ -13,6 +13,7 @@ use super::session::Session;
 use super::writer::Writer;
 use crate::chance::Chance;
 use crate::checkers::liveness::RECOVERY;
+use crate::note;
 use crate::plan::{ProducerPlan, ms, secs};
 use crate::process::{held_bytes, spawn};
 use crate::sim::{Phase, Sim};
@@ -133,6 +134,7 @@ async fn end(
     ending: Ending,
 ) -> Option<JoinHandle<()>> {
     let ledger = &session.ledger;
+    note!(ledger.sim.trace, "c{} ends its producer: {ending:?}", ledger.id);
     let (limit, patience) = match ending {
         Ending::Close(limit) => (limit, Duration::MAX),
         Ending::DropClose(patience) => (close_timeout(&ledger.plan), patience),
