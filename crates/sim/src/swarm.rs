@@ -15,6 +15,50 @@ use crate::memory::Charged;
 /// The value of a feature that is on.
 const ON: &str = "on";
 
+/// Features and settings that meet in the same code, by the ends of their names. Three of them would rarely be on together by chance, so
+/// half of the seeds have a theme.
+const THEMES: [(&str, &[&str]); 7] = [
+    (
+        "sequences",
+        &[
+            "producer-expiry",
+            "size-limits",
+            "timestamp-limits",
+            "changed-settings",
+            "retriable-errors",
+            "lost-responses",
+            "link/distant",
+            "/idles",
+            "/floods",
+            "/large-records",
+            "/timestamps",
+        ],
+    ),
+    ("links", &["link/narrow", "link/changes", "link/lasting", "link/size-limit", "/floods", "no-harm"]),
+    (
+        "addresses",
+        &["stale-metadata", "isolation", "reassignment", "wire/moved", "wire/swapped", "wire/silent"],
+    ),
+    ("new-topics", &["topic-recreated", "stale-metadata", "-stores", "-worker", "-handlers", "side-topic"]),
+    (
+        "membership",
+        &[
+            "static-processors",
+            "/group.instance.id",
+            "same-settings",
+            "lost-requests",
+            "late-requests",
+            "frozen-consumers",
+            "cut-off-consumers",
+            "long-run",
+        ],
+    ),
+    ("disks", &["retention", "compaction", "empty-disk", "damaged-disk", "outage", "delete-records"]),
+    ("pauses", &["/idles", "/freezes", "/connections.max.idle.ms", "/retries", "/linger.ms", "wire/silent"]),
+];
+/// The least share of a theme's seeds that have each of its features, in percent.
+const THEME_PERCENT: u64 = 60;
+
 /// Choices that do not depend on the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Forced {
@@ -61,6 +105,7 @@ impl Forced {
 pub struct Swarm {
     seed: u64,
     forced: Arc<Forced>,
+    theme: &'static [&'static str],
     choices: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -68,7 +113,16 @@ impl Swarm {
     /// Creates the choices of a seed.
     #[must_use]
     pub fn new(seed: u64, forced: Forced) -> Self {
-        Self { seed, forced: Arc::new(forced), choices: Arc::default() }
+        let mut swarm = Self { seed, forced: Arc::new(forced), theme: &[], choices: Arc::default() };
+        let names: Vec<_> = THEMES.iter().flat_map(|(name, _)| ["none", name]).collect();
+        let drawn = swarm.pick("theme", &names);
+        swarm.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
+        swarm
+    }
+
+    /// The share of the seeds with this theme in which a choice is on, at least.
+    fn least_percent(&self, name: &str) -> u64 {
+        if self.theme.iter().any(|end| name.ends_with(end)) { THEME_PERCENT } else { 0 }
     }
 
     /// Returns a generator that depends only on the seed and on `name`.
@@ -81,6 +135,7 @@ impl Swarm {
     /// Whether a feature is on, as it is in `percent` % of the seeds.
     #[must_use]
     pub fn has(&self, name: &str, percent: u64) -> bool {
+        let percent = percent.max(self.least_percent(name));
         let is_on = self.forced.is_on(name).unwrap_or_else(|| self.chance(name).percent(percent));
         if is_on {
             self.note(name, ON);
@@ -118,7 +173,10 @@ impl Swarm {
         for setting in table {
             let name = format!("{owner}/{}", setting.name);
             let mut chance = self.chance(&name);
-            let is_drawn = chance.below(10_000) < setting.percent * share || setting.percent >= 100;
+            // The tables with the far ends of ranges stay rare.
+            let least = if setting.percent >= 10 { self.least_percent(&name) * 100 } else { 0 };
+            let is_drawn =
+                chance.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
             if !self.forced.is_on(&name).unwrap_or(is_drawn) {
                 continue;
             }
