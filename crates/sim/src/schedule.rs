@@ -41,7 +41,8 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
     // Without the check of KIP-1242, a client keeps a connection that leads to another broker.
     let choices = sim.plan.swarm.choices();
     let is_unchecked = |(name, value): (&String, &String)| {
-        name.ends_with("/metadata.cluster.check.enable") && value == "false"
+        (name.ends_with("/metadata.cluster.check.enable") && value == "false")
+            || (name.ends_with("/metadata.recovery.strategy") && value == "none")
     };
     if choices.contains_key("wire/swapped") && choices.iter().any(is_unchecked) {
         break_client_connections(sim);

@@ -226,11 +226,6 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
 ) {
     let mut chance = sim.plan.swarm.chance(&plan.name);
     let mut zombies = JoinSet::new();
-    if sim.plan.spare_ids > 0 {
-        // A client that never uses its bootstrap addresses again cannot find a cluster whose brokers are all replaced.
-        plan.producer.remove("metadata.recovery.strategy");
-        plan.consumer.remove("metadata.recovery.strategy");
-    }
     loop {
         let longest = ms(chance.pick(&[10, 500, 3_000]));
         sleep(chance.time(ms(1), longest)).await;

@@ -7,7 +7,7 @@ use crate::history::{
     CommitResponse, ConsumerEvent, ConsumerId, EventId, History, Partition, Point, Release, Step,
 };
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// An offset in an OffsetCommit request.
 struct SentCommit {

@@ -10,6 +10,7 @@ use milena::consumer::StartAt;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::evidence::Evidence;
+use super::group::OFFSETS_TOPIC;
 use crate::history::{
     CommitResponse, ConsumerEvent, ConsumerState, EventId, History, NO_PARTITION, Point, Release, Step,
 };
@@ -269,7 +270,9 @@ impl<'a> Track<'a> {
             (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
             // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
             (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
-                is_static && history.group.unanswered_joins.get(&consumer.machine) > Some(&0)
+                // A coordinator that has lost its log knows an older instance.
+                let has_late_join = history.group.unanswered_joins.get(&consumer.machine) > Some(&0);
+                is_static && (has_late_join || history.has_lost(OFFSETS_TOPIC))
             }
             _ => false,
         };

@@ -238,6 +238,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
     }
     for (id, conditions) in &conditions {
         let found = check_limits(conditions.machine).into_iter().chain(check_progress(conditions, history));
+        let found = found.chain(check_promptness(*id, conditions, history));
         violations.extend(found.map(|(kind, details)| format!("{kind}: producer {id}: {details}")));
     }
     violations
@@ -263,6 +264,29 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     ];
     let exceeded = limits.into_iter().filter(|(_, bytes, limit)| bytes > limit);
     exceeded.map(|(kind, bytes, limit)| (kind, format!("{bytes} bytes, at most {limit}"))).collect()
+}
+
+/// Checks that the records arrive soon after the cluster has recovered, and not only after a timeout.
+fn check_promptness(
+    id: u32,
+    conditions: &Conditions<'_>,
+    history: &History,
+) -> Option<(&'static str, String)> {
+    let ProducerHistory { promises, world, freezes, .. } = conditions.machine;
+    let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)?;
+    if world.is_slow || world.loses_requests || !conditions.fits_connection || !history.deleted.is_empty() {
+        return None;
+    }
+    let healed_at = freezes.iter().map(|freeze| *freeze.end()).fold(history.healed_at, Duration::max);
+    let mut own = places(history).filter(|place| place.record.producer == id && !place.is_lost);
+    own.find_map(|place| {
+        let due_at = history.sent.get(&place.record)?.queued?.at.max(healed_at) + allowed;
+        let committed = history.watermarks.iter().find(|watermark| {
+            (watermark.topic_id, watermark.partition) == (place.topic_id, place.partition)
+                && watermark.offset > place.offset
+        })?;
+        (committed.at > due_at).then(|| ("slow recovery", format!("{place:?} arrives at {:?}", committed.at)))
+    })
 }
 
 /// Checks that calls end in time, and that the producer works again.

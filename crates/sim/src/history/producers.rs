@@ -131,6 +131,8 @@ pub struct ProducerPromises {
     pub metadata_max_idle: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
     pub recovery_time: Option<Duration>,
+    /// How long it may need to notice that, if it does not wait for request.timeout.ms (unhealthy_40).
+    pub prompt_time: Option<Duration>,
 }
 
 /// The properties of the world that a producer's promises depend on.
@@ -142,6 +144,8 @@ pub struct ProducerWorld {
     pub has_faults: bool,
     /// Whether a response may contain an error that the broker has not returned, or outdated metadata.
     pub has_false_responses: bool,
+    /// Whether a connection may fall silent at any request, also in its handshake.
+    pub loses_requests: bool,
     /// Whether the link may need longer for a burst than the producer waits.
     pub is_slow: bool,
     /// The size of a request above which a broker or a proxy closes the connection.

@@ -69,7 +69,7 @@ const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
 
 /// Draws the settings of the client `name` from [`CLIENT`] and `tables`, and in a few seeds from [`EXTREME`].
 pub(crate) fn draw(swarm: &Swarm, name: &str, tables: &[&[Setting]]) -> Drawn {
-    let mut drawn = swarm.settings(name, CLIENT);
+    let mut drawn = draw_common(swarm, name);
     for table in tables {
         drawn.extend(swarm.settings(name, table));
     }
@@ -77,13 +77,19 @@ pub(crate) fn draw(swarm: &Swarm, name: &str, tables: &[&[Setting]]) -> Drawn {
     if swarm.has(&extreme, 4) {
         drawn.extend(swarm.settings(&extreme, EXTREME));
     }
+    drawn.set("client.id", name);
+    drawn
+}
+
+/// Draws the settings of [`CLIENT`].
+pub(crate) fn draw_common(swarm: &Swarm, name: &str) -> Drawn {
+    let mut drawn = swarm.settings(name, CLIENT);
     // Without a new bootstrap, a client that has missed the replacement knows no broker that exists.
     if drawn.get("metadata.recovery.strategy") == Some("none")
         && swarm.choices().contains_key("fault/all-replaced")
     {
         drawn.remove("metadata.recovery.strategy");
     }
-    drawn.set("client.id", name);
     drawn
 }
 
@@ -116,12 +122,18 @@ const BACKOFFS: [(&str, i64); 4] = [
 /// How long the client may need to notice that the cluster works again: a request and a connection attempt time out, and a few
 /// backoffs pass.
 pub(crate) fn recovery_time(drawn: &Drawn) -> Duration {
-    let value = |(name, default): (&str, i64)| {
-        ms(drawn.number(name).unwrap_or(default).clamp(0, TIMEOUT_MAX).unsigned_abs())
-    };
-    let [request, setup, setup_max] = TIMEOUTS.map(value);
-    let [retry, retry_max, reconnect, reconnect_max] = BACKOFFS.map(value);
-    request + setup.max(setup_max) + (retry.max(retry_max) + reconnect.max(reconnect_max)) * 3
+    let [request, setup, setup_max] = TIMEOUTS.map(|setting| time(drawn, setting));
+    request + setup.max(setup_max) + backoff_time(drawn)
+}
+
+/// The time of a few backoffs.
+pub(crate) fn backoff_time(drawn: &Drawn) -> Duration {
+    let [retry, retry_max, reconnect, reconnect_max] = BACKOFFS.map(|setting| time(drawn, setting));
+    (retry.max(retry_max) + reconnect.max(reconnect_max)) * 3
+}
+
+fn time(drawn: &Drawn, (name, default): (&str, i64)) -> Duration {
+    ms(drawn.number(name).unwrap_or(default).clamp(0, TIMEOUT_MAX).unsigned_abs())
 }
 
 #[cfg(test)]

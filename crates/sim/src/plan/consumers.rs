@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::clients::{self, CLIENT, EXTREME};
+use super::clients::{self, EXTREME};
 use super::consumer_settings::{CONSUMER, CONSUMER_EXTREME, GROUP_EXTREME};
 use super::coordinator::{CoordinatorPlan, remove_other_protocol};
 use crate::swarm::{Drawn, Swarm};
@@ -239,7 +239,8 @@ impl ConsumersPlan {
                 machine.selection = if by_broker { Selection::BrokerPattern } else { Selection::Pattern };
             }
         } else {
-            [CLIENT, CONSUMER].iter().for_each(|table| settings.extend(swarm.settings(&name, table)));
+            *settings = clients::draw_common(swarm, &name);
+            settings.extend(swarm.settings(&name, CONSUMER));
             machine.style = swarm.pick(&choice("style"), &[Poll, Poll, Stream]);
         }
         if is_busy {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use milena_broker::BrokerConfig;
 
-use super::clients::{self, CLIENT};
+use super::clients;
 use super::consumer_settings::{ASSIGNORS, CONSUMER, GROUP};
 use crate::swarm::{Drawn, Setting, Swarm};
 
@@ -93,8 +93,11 @@ impl CoordinatorPlan {
         drawn.set("session.timeout.ms", 6_000);
         drawn.set("heartbeat.interval.ms", 1_000);
         drawn.set("max.poll.interval.ms", 8_000);
-        for table in [CLIENT, CONSUMER, GROUP] {
-            drawn.extend(swarm.settings(name, table));
+        // The members of a real group are often copies of one program.
+        let owner = if swarm.has("same-settings", 30) { "members" } else { name };
+        drawn.extend(clients::draw_common(swarm, owner));
+        for table in [CONSUMER, GROUP] {
+            drawn.extend(swarm.settings(owner, table));
         }
         drawn.set("client.id", name);
         if drawn.get("group.instance.id").is_some() {

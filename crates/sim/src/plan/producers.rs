@@ -231,6 +231,14 @@ impl ProducerPlan {
         clients::recovery_time(&self.settings) + self.config.linger
     }
 
+    /// The same without the timeouts. `None` if the settings make the client wait for them.
+    #[must_use]
+    pub fn prompt_time(&self) -> Option<Duration> {
+        let floor = self.config.client.suspicion_floor;
+        let is_prompt = self.config.idempotence && !floor.is_zero() && floor <= Duration::from_millis(500);
+        is_prompt.then(|| clients::backoff_time(&self.settings) + self.config.linger)
+    }
+
     /// Whether the built-in partitioner selects the partition of a record by its key.
     #[must_use]
     pub fn hashes_keys(&self) -> bool {

@@ -126,7 +126,12 @@ impl Process {
             note!(self.0.sim.trace, "c{} goes on", self.0.id);
             let lasted = self.0.sim.now() - state.frozen_since;
             state.frozen_for += lasted;
-            state.frozen_tasks.drain(..).for_each(Waker::wake);
+            // A scheduler continues them in any order.
+            while !state.frozen_tasks.is_empty() {
+                let count = state.frozen_tasks.len();
+                let next = state.chance.index(count);
+                state.frozen_tasks.swap_remove(next).wake();
+            }
         }
         state.freezes = state.freezes.saturating_sub(1);
     }

@@ -69,6 +69,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
         metadata_max_idle: config.client.metadata_max_idle,
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
+        prompt_time: plan.prompt_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)),
     }
 }
 
@@ -79,6 +80,7 @@ fn world(sim: &Sim) -> ProducerWorld {
         brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
         has_false_responses: crate::process::has_false_responses(&sim.plan),
+        loses_requests: sim.plan.swarm.choices().contains_key("wire/lost-requests"),
         is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),
         request_limit: request_limit
             .into_iter()

@@ -98,7 +98,8 @@ impl Writer {
             drafts.truncate(usize::try_from(plan.burst).unwrap_or(1));
         }
         // Some bursts take a while, so that records arrive while earlier ones are in flight.
-        let pause_every = self.chance.pick(&[usize::MAX, usize::MAX, drafts.len().div_ceil(20)]);
+        let pause_every = self.chance.pick(&[usize::MAX, drafts.len().div_ceil(20)]);
+        let pauses = (pause_every, self.chance.pick(&[ms(2), ms(10)]));
         let drops_deliveries = self.chance.one_in(2);
         let longest = self.chance.pick(&[ms(0), ms(10), secs(1)]);
         let patience = self.chance.time(ms(0), longest);
@@ -106,7 +107,7 @@ impl Writer {
         let burst = async {
             match style {
                 SendStyle::SendAll => self.send_all(&drafts).await,
-                _ => self.send_each(&drafts, style, pause_every, drops_deliveries).await,
+                _ => self.send_each(&drafts, style, pauses, drops_deliveries).await,
             }
         };
         if !is_cancelled {
@@ -120,7 +121,7 @@ impl Writer {
         &self,
         drafts: &[Draft],
         style: SendStyle,
-        pause_every: usize,
+        (pause_every, pause): (usize, Duration),
         drops_deliveries: bool,
     ) {
         let session = &self.session;
@@ -130,7 +131,7 @@ impl Writer {
                 break;
             }
             if count % pause_every == 0 {
-                sleep(ms(2)).await;
+                sleep(pause).await;
             }
             let Some(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
             let now = session.ledger.sim.now();

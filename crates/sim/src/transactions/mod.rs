@@ -23,6 +23,8 @@ use crate::supervisor::supervise;
 
 /// The time for the remaining work in a healthy cluster, apart from the recovery of the clients.
 const WORK_TIMEOUT: Duration = secs(120);
+/// The largest metadata.max.age.ms of a program that works.
+const METADATA_MAX_AGE: Duration = secs(300);
 
 /// Creates the topics of the transactions. Returns whether they exist.
 pub(crate) async fn create_topics(sim: &Sim, until: Instant) -> bool {
@@ -52,7 +54,11 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
 pub(crate) async fn wait_for_end(sim: &Sim) {
     let Some(plan) = &sim.plan.transactions else { return };
     sim.history().transactions.rules = plan.rules(&sim.plan.swarm);
-    let until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
+    let mut until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
+    if sim.plan.partitions_max > sim.plan.partitions {
+        // Only a routine refresh shows new partitions to the leader of a classic group.
+        until += METADATA_MAX_AGE;
+    }
     while Instant::now() < until && !exactly_once::unfinished(&sim.history()).is_empty() {
         sleep(secs(1)).await;
     }
