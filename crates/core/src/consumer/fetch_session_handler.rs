@@ -115,6 +115,10 @@ impl FetchSessionHandler {
             self.by_id = by_id;
             self.epoch = INITIAL_EPOCH;
         }
+        // A topic was created again. Below version 13 both topics have only their name, and the broker would forget the new one.
+        if self.forgotten.iter().any(|(partition, _)| self.partitions.contains_key(partition)) {
+            self.epoch = INITIAL_EPOCH;
+        }
         (request.session_id, request.session_epoch) = (self.session_id, self.epoch);
         let forgotten = std::mem::take(&mut self.forgotten);
         let mut first = 0;
@@ -363,14 +367,14 @@ mod tests {
     }
 
     #[test]
-    fn consumer_25_replaced_topic_id_is_forgotten() {
+    fn consumer_25_replaced_topic_id_starts_a_new_session() {
         let mut session = established();
         let replaced = PartitionFetch { topic_id: Uuid([8; 16]), ..at(0) };
         session.insert(&partition(0), replaced);
         let mut request = FetchRequest::default();
         session.next_request(1, &mut request);
-        assert_eq!(request.forgotten_topics_data[0].topic_id, ID);
-        assert_eq!(request.topics[0].topic_id, replaced.topic_id);
+        assert_eq!((request.session_epoch, request.forgotten_topics_data.len()), (INITIAL_EPOCH, 0));
+        assert!(request.topics.iter().any(|topic| topic.topic_id == replaced.topic_id));
         assert_eq!(
             session.requested("", ID, 1),
             Some((partition(1), 10)),
