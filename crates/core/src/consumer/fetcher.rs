@@ -126,6 +126,7 @@ impl Fetcher {
             turn.state.buffer.note_topic_id(partition, topic_id);
         }
         if !turn.state.subscription.update_topic_id(partition, topic_id) {
+            turn.poll_again |= turn.state.subscription.has_unpositioned();
             return;
         }
         if self.config.reset_lookup().is_some() {

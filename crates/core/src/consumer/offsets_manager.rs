@@ -101,6 +101,13 @@ impl OffsetsManager {
         unpositioned: &SortedSet<TopicPartition>,
         turn: &mut Turn<'_, ConsumerState>,
     ) {
+        if unpositioned.is_empty() {
+            return;
+        }
+        // The response to an earlier question must not count for the new one.
+        for query in self.queries.iter_mut().filter(|query| !matches!(query.purpose, Purpose::Call(_))) {
+            query.asked.retain(|partition, _| !unpositioned.contains(partition));
+        }
         let state = &mut *turn.state;
         let (mut lookups, mut validations) = (OffsetQuery::default(), OffsetQuery::default());
         for partition in unpositioned {

@@ -318,8 +318,19 @@ impl SubscriptionState {
         }
         known.leader_epoch = None;
         known.position.offset_epoch = None;
-        // A pending lookup will return an offset of the new log.
-        !matches!(known.state, FetchState::AwaitOffset(_) | FetchState::AwaitCommitted)
+        match known.state {
+            // The response in flight may be from the old log.
+            state @ FetchState::AwaitOffset(_) => {
+                self.set_state(partition, state);
+                false
+            }
+            state => state != FetchState::AwaitCommitted,
+        }
+    }
+
+    /// Whether a lookup must start.
+    pub(super) fn has_unpositioned(&self) -> bool {
+        !self.unpositioned.is_empty()
     }
 
     /// Finds a new position by auto.offset.reset.

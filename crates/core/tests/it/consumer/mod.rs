@@ -604,6 +604,31 @@ fn consumer_20_topic_created_again_is_read_by_the_policy() {
     }
 }
 
+/// The old log starts at 6, and its leader's response is slow.
+#[test]
+fn consumer_20_offset_of_the_deleted_log_is_not_used() {
+    for is_seek in [false, true] {
+        let set = [("auto.offset.reset", "earliest"), ("metadata.max.age.ms", "500")];
+        let mut consumer = Consumer::new(&[1], &set);
+        consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 6, epochs: vec![0; 6] });
+        let (logs, mut delay) = (Arc::clone(&consumer.logs), secs(4));
+        consumer.harness.peer.script(ApiKey::ListOffsets, move |asked, cluster| {
+            let response = logs.lock().expect("no panic").list_offsets(asked, cluster);
+            Reply::After(std::mem::take(&mut delay), Box::new(response))
+        });
+        consumer.assign(&[(0, 0)]);
+        if is_seek {
+            consumer.handle.seek(&partition(0), StartAt::Beginning);
+        }
+        consumer.run(ms(300));
+        consumer.cluster().topics.remove("t");
+        consumer.cluster().create("t", &[1]);
+        consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 0, epochs: vec![0; 9] });
+        consumer.run(secs(10));
+        assert_eq!(consumer.read[&0], all(0..9), "{is_seek}");
+    }
+}
+
 /// One response lacks the topic, then no response comes for a long time. This does not prove that the topic is still missing.
 #[test]
 fn silence_of_the_brokers_does_not_make_a_topic_missing() {
