@@ -44,7 +44,8 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
         (name.ends_with("/metadata.cluster.check.enable") && value == "false")
             || (name.ends_with("/metadata.recovery.strategy") && value == "none")
     };
-    if choices.contains_key("wire/swapped") && choices.iter().any(is_unchecked) {
+    let may_mislead = choices.contains_key("wire/swapped") || choices.contains_key("wire/moved");
+    if may_mislead && choices.iter().any(is_unchecked) {
         break_client_connections(sim);
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use milena_protocol::ErrorCode;
+use milena_protocol::records::RecordBatch;
 
 use crate::history::{History, RecordId, Refused, Step, records_of};
 use crate::plan::TOPIC;
@@ -13,9 +14,12 @@ pub(super) fn check(history: &History) -> Vec<String> {
         let Step::Passed { topic_id, offsets, is_hole: true } = &event.step else { continue };
         let mut ids =
             history.archive.topic_ids(event.partition.0).filter(|id| topic_id.is_zero() || id == topic_id);
-        if !ids.any(|id| {
-            offsets.clone().all(|offset| history.may_be_removed(id, event.partition.1, offset, event.at))
-        }) {
+        let is_gone = |id, offset| {
+            let mut lost = history.archive.lost(id, event.partition.1).map(RecordBatch::header);
+            history.may_be_removed(id, event.partition.1, offset, event.at)
+                || lost.any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset))
+        };
+        if !ids.any(|id| offsets.clone().all(|offset| is_gone(id, offset))) {
             violations.push(format!("skipped by a broker: {event:?}"));
         }
     }

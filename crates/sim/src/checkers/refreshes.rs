@@ -29,6 +29,9 @@ pub(super) fn check(history: &History) -> Vec<String> {
 
 /// The time of a request that may create the topic, although no record has waited since the last responses (metadata_65).
 fn find_idle_creation(id: u32, machine: &ProducerHistory, history: &History) -> Option<Duration> {
+    if machine.world.has_false_responses {
+        return None;
+    }
     let mut responses: Vec<Duration> = Vec::new();
     // Afterwards the program calls `partitions_for`.
     for Exchange { at, kind, .. } in

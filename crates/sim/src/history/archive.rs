@@ -158,8 +158,17 @@ impl ArchivedLog {
                 header.base_offset >= end_offset || found.is_some_and(|found| !is_same(found, &batch));
             has_diverged |= is_replaced;
             let is_removed = || {
-                let mut offsets = records_of(&batch).map(|record| record.offset);
-                offsets.all(|offset| offset < start_offset || self.may_be_compacted(offset, Duration::MAX))
+                // A former leader may have compacted with records that the archive does not have yet.
+                let is_replaced = |record: &Record| {
+                    let mut later = stored.iter().flat_map(records_of);
+                    self.compactable.is_some()
+                        && later.any(|later| later.offset > record.offset && later.key == record.key)
+                };
+                records_of(&batch).all(|record| {
+                    record.offset < start_offset
+                        || self.may_be_compacted(record.offset, Duration::MAX)
+                        || is_replaced(&record)
+                })
             };
             if !has_diverged && (found.is_some() || header.next_offset() <= start_offset || is_removed()) {
                 self.batches.push(batch);

@@ -75,12 +75,20 @@ pub(super) async fn run(ledger: Ledger) {
         }
         sleep(chance.time(ms(1), ms(300))).await;
     }
+    if !background.is_empty() && has_unknown_results(&ledger) {
+        // A dropped producer may still be delivering them.
+        sleep(close_timeout(plan)).await;
+    }
     for collector in background {
         let _panic_is_reported = collector.await;
     }
     // The tasks of the connections end a moment after their driver.
     sleep(ms(100)).await;
     ledger.update_machine(|machine| machine.memory.at_end = held_bytes());
+}
+
+fn has_unknown_results(Ledger { sim, id, .. }: &Ledger) -> bool {
+    sim.history().sent_by(*id).any(|sent| sent.queued.is_some() && sent.outcome.is_none())
 }
 
 /// Waits until the input ends, the producer fails, or the program wants a new one.
