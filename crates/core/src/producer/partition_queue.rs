@@ -45,7 +45,7 @@ pub(crate) struct PartitionQueue {
 struct Hints {
     /// When the oldest batch was created, in nanoseconds; `u64::MAX` when there is none.
     oldest: AtomicU64,
-    /// Whether the oldest batch has reached batch.size, or there is a second batch.
+    /// Whether the oldest batch has reached batch.size, or accepts no more records.
     full: AtomicBool,
     /// The batch size at which to wake the Sender. The Sender sets it: larger while the partition's broker is
     /// busy.
@@ -82,7 +82,7 @@ pub(crate) struct Appended {
     pub(crate) index: u32,
     /// The encoded size of the record.
     pub(crate) bytes: usize,
-    /// Whether the batch has reached the size at which to wake the Sender.
+    /// Whether the batch has reached the size at which to wake the Sender, or one of its limits.
     pub(crate) became_ready: bool,
 }
 
@@ -191,14 +191,27 @@ impl PartitionQueue {
         sizes.largest_record = sizes.largest_record.max(after - before);
         let crossed = |size: usize| before < size && after >= size;
         let mut wake_size = self.hints.wake_size.load(Ordering::Relaxed);
-        if crossed(self.batch_size) {
+        let is_at_limit = self.is_at_limit(batch, state.max_batch);
+        if crossed(self.batch_size) || is_at_limit {
             // Sequentially consistent: either the Sender sees the full batch, or this thread sees the new wake size.
             // See `set_wake_size`.
             self.hints.full.swap(true, Ordering::SeqCst);
             wake_size = self.hints.wake_size.load(Ordering::SeqCst);
         }
-        let became_ready = crossed(wake_size);
+        let became_ready = crossed(wake_size) || is_at_limit;
         Some(Appended { index, bytes: after - before, became_ready })
+    }
+
+    /// Whether no further record fits into the batch. It then has no reason to wait for linger.ms (accumulator_70).
+    #[inline]
+    fn is_at_limit(&self, batch: &OpenBatch, max_batch: usize) -> bool {
+        batch.builder.record_count() >= self.max_records || batch.builder.len() >= max_batch
+    }
+
+    /// Whether the oldest batch accepts no more records.
+    fn is_oldest_closed(&self, state: &QueueState) -> bool {
+        !state.full.is_empty()
+            || state.open.as_ref().is_some_and(|open| self.is_at_limit(open, state.max_batch))
     }
 
     /// Returns when the oldest batch was created. None when the queue is empty.
@@ -207,7 +220,7 @@ impl PartitionQueue {
         (nanos != u64::MAX).then(|| Instant::from_nanos(nanos))
     }
 
-    /// Whether the oldest batch has reached batch.size, or there is a second batch.
+    /// Whether the oldest batch has reached batch.size, or accepts no more records.
     pub(crate) fn is_full(&self) -> bool {
         self.hints.full.load(Ordering::SeqCst)
     }
@@ -226,7 +239,7 @@ impl PartitionQueue {
         let open = state.open.as_ref().map_or(0, |batch| batch.builder.len());
         let first = state.full.front().map_or(open, |batch| batch.builder.len());
         let all = open + state.full.iter().map(|batch| batch.builder.len()).sum::<usize>();
-        QueueSizes { first, all, closed: !state.full.is_empty() }
+        QueueSizes { first, all, closed: self.is_oldest_closed(&state) }
     }
 
     /// How many records are queued.
@@ -318,7 +331,8 @@ impl PartitionQueue {
     fn update_hints(&self, state: &QueueState) {
         let next = state.full.front().or(state.open.as_ref());
         let oldest = next.map_or(u64::MAX, |next| next.created_at.as_nanos());
-        let full = !state.full.is_empty() || next.is_some_and(|next| next.builder.len() >= self.batch_size);
+        let full =
+            self.is_oldest_closed(state) || next.is_some_and(|next| next.builder.len() >= self.batch_size);
         self.hints.oldest.store(oldest, Ordering::Relaxed);
         self.hints.full.store(full, Ordering::Relaxed);
     }

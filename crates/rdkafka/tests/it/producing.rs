@@ -96,8 +96,7 @@ fn accumulator_69_large_batch_is_split_only_in_order() {
         cluster
             .0
             .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE]);
-        // The third record closes the batch of the first two.
-        for value in ["a", "b", "c"] {
+        for value in ["a", "b"] {
             producer.send(record(value)).unwrap();
         }
         // A flush could send the first record alone.

@@ -216,6 +216,25 @@ fn accumulator_66_size_limit_of_a_topic_is_found_once() {
 }
 
 #[test]
+fn accumulator_70_batch_at_its_limit_does_not_linger() {
+    let lingering = || ProducerConfig { linger: secs(10), ..config() };
+    let limits = [
+        (ProducerConfig { batch_max_records: 3, ..lingering() }, 3),
+        (ProducerConfig { batch_max_bytes: RECORD_BYTES, ..lingering() }, 1),
+    ];
+    for (config, count) in limits {
+        let mut test = Test::warm(config, 1, &[1]);
+        let mut sent = queue(&mut test, 0..count - 1, 1);
+        test.harness.advance(secs(1));
+        assert!(test.produced().is_empty());
+        sent.extend(queue(&mut test, count - 1..count, 1));
+        assert!(assert_delivered(&mut test, sent, 1) < ms(10));
+        // The second batch is at its limit when the first one leaves the queue.
+        assert!(deliver(&mut test, 2 * count, 1) < ms(10));
+    }
+}
+
+#[test]
 fn unhealthy_60_link_that_turns_slow_sends_nothing_twice() {
     assert_link_is_used_well(&mut grown(), 25_000, 1_000, 1);
 }
@@ -249,7 +268,6 @@ fn unhealthy_61_throttle_time_is_no_silence() {
     assert_eq!(test.produced().len(), 2);
 }
 
-/// The old socket would still deliver its bytes, behind those of the new one.
 #[test]
 fn unhealthy_62_acks_0_stays_on_its_connection() {
     let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
