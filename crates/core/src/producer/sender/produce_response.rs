@@ -67,6 +67,8 @@ enum Verdict {
     Shrink(usize),
     /// Fail these records, and send the others again.
     RemoveInvalid { code: ErrorCode, records: Arc<[(u32, Option<Arc<str>>)]> },
+    /// Fail it, because it is too large and cannot be split. Later batches must not grow to its size.
+    FailTooLarge(Outcome),
     /// Fail it.
     Fail(Outcome),
     /// Fail it and the whole producer.
@@ -393,10 +395,11 @@ impl Sender {
         }
         match code {
             // A batch grows beyond batch.size, so it may also exceed the topic's segment.bytes.
-            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE
-                if batch.can_split() && self.settings.splits_large_batches =>
-            {
-                Verdict::Split
+            ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
+                match batch.can_split() && self.settings.splits_large_batches {
+                    true => Verdict::Split,
+                    false => Verdict::FailTooLarge(refusal(batch, response)),
+                }
             }
             // Otherwise one invalid record fails its whole batch. That must not be more than batch.size of other records.
             ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP
@@ -482,6 +485,10 @@ impl Sender {
                         batch.complete(Outcome::Refused { code, records });
                     }
                 }
+            }
+            Verdict::FailTooLarge(outcome) => {
+                self.lower_max_batch(id, self.settings.batch_size.max(batch.size() / 2), now);
+                self.apply_verdict(id, batch, Verdict::Fail(outcome), turn);
             }
             Verdict::Fail(outcome) => {
                 partition.sequence.lost(&batch);

@@ -216,6 +216,17 @@ fn accumulator_66_size_limit_of_a_topic_is_found_once() {
 }
 
 #[test]
+fn accumulator_66_refused_record_limits_later_batches() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.logs.borrow_mut().max_batch = 500_000;
+    let huge = test.send(0, &"x".repeat(600_000));
+    test.outcome(huge).expect_err("too large");
+    test.logs.borrow_mut().produced.clear();
+    deliver(&mut test, 2_000, 1);
+    assert!((250_000..=500_000).contains(&largest_batch(&test)), "{}", largest_batch(&test));
+}
+
+#[test]
 fn accumulator_70_batch_at_its_limit_does_not_linger() {
     let lingering = || ProducerConfig { linger: secs(10), ..config() };
     let limits = [
