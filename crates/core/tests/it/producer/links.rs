@@ -279,6 +279,40 @@ fn unhealthy_61_throttle_time_is_no_silence() {
     assert_eq!(test.produced().len(), 2);
 }
 
+/// The old socket would still deliver its bytes, behind those of the new one.
+/// Returns how long 2,000 records need at a broker that handles one request at a time, and needs seconds for every tenth.
+fn deliver_to_starved_broker(config: ProducerConfig) -> Duration {
+    let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(500), ..config }, 1, &[1]);
+    test.logs.borrow_mut().max_batch = 100_000;
+    let busy_until = Rc::new(Cell::new(test.harness.now));
+    for api in [ApiKey::Produce, ApiKey::Metadata] {
+        let (logs, busy_until) = (Rc::clone(&test.logs), Rc::clone(&busy_until));
+        let mut rng = SmallRng::seed_from_u64(api as u64);
+        test.harness.peer.script(api, move |request, cluster| {
+            let work = ms(if rng.random_bool(0.1) { rng.random_range(600..3_000) } else { 20 });
+            busy_until.set(busy_until.get().max(request.at) + work);
+            let reply = if api == ApiKey::Produce {
+                logs.borrow_mut().serve(request, cluster)
+            } else {
+                Reply::AsUsual
+            };
+            Reply::After(busy_until.get() - request.at, Box::new(reply))
+        });
+    }
+    deliver(&mut test, 2_000, 1)
+}
+
+#[test]
+fn suspicion_does_not_slow_down_a_starved_broker() {
+    for (acks, idempotence) in [(Acks::All, true), (Acks::Leader, false)] {
+        let ours = ProducerConfig { acks, idempotence, ..config() };
+        let mut plain = ours.clone();
+        plain.turn_off_inventions();
+        let [ours, plain] = [ours, plain].map(deliver_to_starved_broker);
+        assert!(ours < plain * 12 / 10, "{ours:?} against {plain:?}");
+    }
+}
+
 #[test]
 fn unhealthy_62_acks_0_stays_on_its_connection() {
     let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
