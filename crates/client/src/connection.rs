@@ -7,6 +7,7 @@ use std::mem;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use milena_core::engine::Event;
@@ -14,6 +15,7 @@ use milena_core::network::ConnectionId;
 use milena_protocol::frame::FrameError;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use crate::receive_buffer::ReceiveBuffer;
 use crate::transport::{ChannelBuilder, Connector, ProgressReporter, alert_or};
@@ -23,6 +25,8 @@ const MAX_SLICES: usize = 64;
 /// The maximum size of a response in the first handshake, when the broker is not authenticated yet. The largest real one lists the
 /// brokers of the cluster.
 const MAX_HANDSHAKE_FRAME: usize = 1 << 20;
+/// The minimum time between two reports that a part of a response has arrived.
+const PARTIAL_RESPONSE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A frame to write, as the driver queues it.
 pub(crate) struct Outgoing {
@@ -79,6 +83,8 @@ struct Connection<'a, S> {
     needs_flush: bool,
     /// The number of frames since the last flush whose completion must be reported.
     unreported: usize,
+    /// When a part of a response was last reported.
+    partial_response_at: Option<Instant>,
 }
 
 /// The next event of a connection.
@@ -94,7 +100,16 @@ enum Progress {
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     fn new(id: ConnectionId, stream: S, events: &'a mpsc::Sender<Event>) -> Self {
         let (inbox, outbox) = (ReceiveBuffer::default(), Outbox::default());
-        Self { id, stream, events, inbox, outbox, needs_flush: false, unreported: 0 }
+        Self {
+            id,
+            stream,
+            events,
+            inbox,
+            outbox,
+            needs_flush: false,
+            unreported: 0,
+            partial_response_at: None,
+        }
     }
 
     /// Returns `Ok` if the driver has closed the connection.
@@ -123,9 +138,22 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
                     while let Some(frame) = self.next_frame(max_frame)? {
                         report(self.events, Event::Received { connection: self.id, frame }).await?;
                     }
+                    self.report_partial_response().await?;
                 }
             }
         }
+    }
+
+    /// On a slow link, a fetch response can need longer than request.timeout.ms. Asking again would never end (unhealthy_65).
+    async fn report_partial_response(&mut self) -> io::Result<()> {
+        if self.inbox.is_empty()
+            || !self.outbox.is_handshake_done
+            || self.partial_response_at.is_some_and(|at| at.elapsed() < PARTIAL_RESPONSE_INTERVAL)
+        {
+            return Ok(());
+        }
+        self.partial_response_at = Some(Instant::now());
+        report(self.events, Event::Progressed { connection: self.id }).await
     }
 
     fn next_frame(&mut self, max_frame: usize) -> io::Result<Option<Bytes>> {
@@ -270,7 +298,7 @@ mod tests {
     /// Sends a request, and returns the error of the connection if the broker answers with a large frame and hangs up.
     async fn end_after_large_response(is_handshake: bool) -> String {
         let (stream, mut broker) = tokio::io::duplex(2 * MAX_HANDSHAKE_FRAME);
-        let ((events, _received), (requests, mut frames)) = (mpsc::channel(1), mpsc::unbounded_channel());
+        let ((events, _received), (requests, mut frames)) = (mpsc::channel(100), mpsc::unbounded_channel());
         let request = Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
         assert!(requests.send(request).is_ok());
         broker.write_u32(MAX_HANDSHAKE_FRAME as u32 + 1).await.expect("writes");
@@ -284,6 +312,33 @@ mod tests {
     async fn large_response_is_refused_only_in_the_handshake() {
         assert!(end_after_large_response(true).await.contains("in the handshake"));
         assert_eq!(end_after_large_response(false).await, "the broker closed the connection");
+    }
+
+    /// The response arrives in ten parts, with 60 ms between them.
+    #[tokio::test(start_paused = true)]
+    async fn unhealthy_65_part_of_a_response_is_progress() {
+        for (is_handshake, expected_reports) in [(false, 5), (true, 0)] {
+            let (stream, mut broker) = tokio::io::duplex(100);
+            let ((events, mut received), (requests, mut frames)) =
+                (mpsc::channel(100), mpsc::unbounded_channel());
+            let request = Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
+            assert!(requests.send(request).is_ok());
+            let respond = async {
+                for byte in [0, 0, 0, 6, 1, 2, 3, 4, 5, 6] {
+                    broker.write_u8(byte).await.expect("writes");
+                    tokio::time::sleep(Duration::from_millis(60)).await;
+                }
+                drop(requests);
+            };
+            let connection = Connection::new(ConnectionId(1), stream, &events);
+            tokio::join!(connection.run(&mut frames, usize::MAX), respond)
+                .0
+                .expect("the driver has closed it");
+            let reports: Vec<Event> = std::iter::from_fn(|| received.try_recv().ok()).collect();
+            let [parts @ .., Event::Received { .. }] = &reports[..] else { panic!("{reports:?}") };
+            assert!(parts.iter().all(|event| matches!(event, Event::Progressed { .. })));
+            assert_eq!(parts.len(), expected_reports);
+        }
     }
 
     #[test]
@@ -338,8 +393,9 @@ mod tests {
             ended.expect_err("the broker has hung up").to_string().ends_with("in the middle of a response")
         );
         let reports: Vec<Event> = std::iter::from_fn(|| received.try_recv().ok()).collect();
+        let [written @ .., Event::Progressed { .. }] = &reports[..] else { panic!("{reports:?}") };
         assert!(
-            reports.len() == 64 && reports.iter().all(|event| matches!(event, Event::Transmitted { .. }))
+            written.len() == 64 && written.iter().all(|event| matches!(event, Event::Transmitted { .. }))
         );
     }
 

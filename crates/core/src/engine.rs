@@ -104,7 +104,7 @@ pub enum Event {
         /// The connection.
         connection: ConnectionId,
     },
-    /// A socket that was full has accepted more bytes, so the peer has received earlier ones.
+    /// A slow link still moves bytes: a part of a response has arrived, or the peer has received bytes that had to wait.
     Progressed {
         /// The connection.
         connection: ConnectionId,
