@@ -22,6 +22,9 @@ use crate::config::ClientConfig;
 use crate::invariant::bug;
 use crate::time::Instant;
 
+/// A handshake or a first request can be slow without a fault. It may take this multiple of milena.suspicion.floor.ms after its suspicion.
+const SLOW_START_FLOORS: u32 = 5;
+
 /// The reason if a handshake waits too long for the SASL mechanism.
 pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
 
@@ -293,11 +296,30 @@ impl NodeConnection {
         match &self.backup {
             Some(backup) => Some(backup.next_at(silent_since + bound * REPEAT_AFTER)),
             None if self.last_address.is_some() && in_flight.are_repeatable() => {
-                let transfer = slowest_transfer(in_flight.iter().map(|request| request.bytes).sum());
-                Some(silent_since + transfer.max(bound * OPEN_AFTER))
+                Some(silent_since + self.slowest_transfer().max(bound * OPEN_AFTER))
             }
             None => None,
         }
+    }
+
+    /// Until when a slow link or a slow start can explain the suspicion. In the past if the node cannot be connected.
+    pub(super) fn may_be_slow_until(&self, floor: Duration) -> Instant {
+        let Some(suspected_since) = self.suspected_since.filter(|_| !self.has_failed_to_connect()) else {
+            return Instant::ORIGIN;
+        };
+        let mut in_flight = self.channel.iter().flat_map(|channel| channel.in_flight.iter());
+        match self.silent_since() {
+            Some(since) if in_flight.any(|request| request.api == ApiKey::Produce) => {
+                since + self.slowest_transfer()
+            }
+            _ => suspected_since + floor * SLOW_START_FLOORS,
+        }
+    }
+
+    /// How long the requests in flight may be on a slow link.
+    fn slowest_transfer(&self) -> Duration {
+        let in_flight = self.channel.iter().flat_map(|channel| channel.in_flight.iter());
+        slowest_transfer(in_flight.map(|request| request.bytes).sum())
     }
 
     /// When the silence becomes suspicious. `None` if no response is expected, or the node is already suspected.

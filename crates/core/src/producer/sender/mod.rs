@@ -284,7 +284,7 @@ impl RequestManager<ProducerState> for Sender {
         }
         self.route(turn);
         self.update_load(&turn.client.network, now);
-        if self.limit_suspected_memory(&turn.client.network) {
+        if self.limit_suspected_memory(&turn.client.network, now) {
             self.take_arrivals(now);
             self.route(turn);
         }

@@ -248,7 +248,7 @@ pub(super) struct SuspectedMemory {
 impl Sender {
     /// Limits the memory for suspected brokers. Moves records without a key that were never sent to partitions of other brokers. Returns
     /// whether any records were moved.
-    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient) -> bool {
+    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient, now: Instant) -> bool {
         if !network.any_suspected()
             && self.routes.leaderless.is_empty()
             && self.suspected_memory.partitions.is_empty()
@@ -266,7 +266,12 @@ impl Sender {
         let mut rescued = false;
         for id in self.suspected_memory.partitions.keys() {
             let Some(partition) = self.partitions.expected(*id) else { continue };
-            if let Some(topic) = cluster.topic(&partition.queue.topic) {
+            // A moved record can follow later ones in its new partition, so a slow link must not move it (unhealthy_66).
+            let moves_at =
+                partition.leader.map_or(Instant::ORIGIN, |leader| network.may_be_slow_until(leader));
+            if now < moves_at {
+                self.wake_at = self.wake_at.min(moves_at);
+            } else if let Some(topic) = cluster.topic(&partition.queue.topic) {
                 // If no broker responds, leave all records in place. Moving them would only create small batches.
                 let leader = |id| topic.partition(id).and_then(|partition| partition.leader);
                 let is_usable = |id| leader(id).is_some_and(|leader| !network.is_suspected(leader));
