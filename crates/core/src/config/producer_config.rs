@@ -116,6 +116,9 @@ settings! {
         /// Whether a batch that is too large is split also if later batches can overtake its pieces. Java does that, librdkafka does not.
         #[doc(hidden)]
         pub splits_out_of_order: bool = true,
+        /// Whether a producer goes on after an abort if its transactional.id has expired. librdkafka does that, Java does not.
+        #[doc(hidden)]
+        pub survives_id_expiry: bool = false,
     }
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.

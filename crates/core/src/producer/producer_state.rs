@@ -28,6 +28,7 @@ impl ProducerState {
             transactional_id: config.transactional_id.as_deref().unwrap_or_default().into(),
             timeout: config.transaction_timeout,
             has_two_phases: config.two_phase_commit,
+            survives_id_expiry: config.survives_id_expiry,
             ..TransactionSettings::default()
         };
         Self { settings, ..Self::default() }
@@ -104,6 +105,8 @@ pub(crate) struct TransactionSettings {
     pub(crate) transactional_id: Arc<str>,
     pub(crate) timeout: Duration,
     pub(crate) has_two_phases: bool,
+    /// Whether INVALID_PRODUCER_ID_MAPPING only fails the transaction (transaction_errors_08).
+    pub(crate) survives_id_expiry: bool,
     /// Whether the producer uses transaction version 2. It changes only together with the epoch.
     pub(crate) is_v2: bool,
     /// Whether a broker would append a batch after the end of its transaction. That transaction would hang (KIP-890).

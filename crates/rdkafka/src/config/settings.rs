@@ -55,6 +55,7 @@ impl NativeClientConfig {
                 .max(config.max_request_size);
             config.suspect_memory_percent = 100;
             config.splits_out_of_order = false;
+            config.survives_id_expiry = true;
             if let (codec @ ("gzip" | "lz4" | "zstd"), level @ 1..) =
                 (self.text("compression.type"), self.number("compression.level"))
             {

@@ -9,6 +9,7 @@ use crate::authentication::AuthenticationFailure;
 use crate::cluster::TopicPartition;
 use crate::error::{Error, ErrorKind, Fault};
 use crate::producer::ProduceError;
+use crate::producer::producer_state::TransactionSettings;
 
 /// The error of a call of a transactional producer. The variant says how the application continues.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -123,11 +124,13 @@ impl TransactionFailure {
 }
 
 /// Whether this error ends the producer, whichever request has caused it.
-pub(super) fn is_always_fatal(code: ErrorCode) -> bool {
+pub(super) fn is_always_fatal(code: ErrorCode, settings: &TransactionSettings) -> bool {
+    if code == ErrorCode::INVALID_PRODUCER_ID_MAPPING {
+        return !settings.survives_id_expiry;
+    }
     matches!(
         code,
         ErrorCode::PRODUCER_FENCED
-            | ErrorCode::INVALID_PRODUCER_ID_MAPPING
             | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
             | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
             | ErrorCode::INVALID_TRANSACTION_TIMEOUT

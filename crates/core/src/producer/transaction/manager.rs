@@ -79,7 +79,7 @@ impl TransactionManager {
             Some((_, ProduceError::TransactionAborted)) | None => {}
             Some((partition, error)) => {
                 let failure = TransactionFailure::of_record(partition, &error);
-                match failure.code.is_some_and(is_always_fatal) {
+                match failure.code.is_some_and(|code| is_always_fatal(code, &turn.state.settings)) {
                     true => self.fail_producer(failure, turn),
                     false => self.fail_transaction(failure, turn),
                 }
@@ -287,10 +287,12 @@ impl TransactionManager {
         // No addition has succeeded, so the coordinator has nothing to abort.
         let may_be_empty =
             !settings.is_v2 && transaction.partitions.is_empty() && transaction.groups.is_empty();
-        if may_be_empty
-            && code == ErrorCode::INVALID_TXN_STATE
+        // Only an id without an open transaction expires. InitProducerId then gets a new producer id, or is fenced by a successor.
+        let has_expired = settings.survives_id_expiry && code == ErrorCode::INVALID_PRODUCER_ID_MAPPING;
+        if (has_expired || (may_be_empty && code == ErrorCode::INVALID_TXN_STATE))
             && matches!(request, TxnRequest::End { commits: false })
         {
+            turn.state.transaction.needs_new_epoch |= has_expired;
             return self.handle_success(request, &TxnResponse::default(), turn);
         }
         let failure = request.failure(response, settings);
@@ -298,7 +300,7 @@ impl TransactionManager {
             code,
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
         );
-        match request.effect_of(code, settings.is_v2) {
+        match request.effect_of(code, settings) {
             ErrorEffect::Retry => {
                 turn.client.note_coordinator_error(&request.target(settings), code);
                 let is_busy =

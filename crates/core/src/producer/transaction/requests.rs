@@ -197,7 +197,7 @@ impl TxnRequest {
         })
     }
 
-    pub(super) fn effect_of(&self, code: ErrorCode, is_v2: bool) -> ErrorEffect {
+    pub(super) fn effect_of(&self, code: ErrorCode, settings: &TransactionSettings) -> ErrorEffect {
         match (self, code) {
             // The consumer has read these topics, so one was probably deleted. A retry by name could reach its successor.
             (
@@ -207,8 +207,12 @@ impl TxnRequest {
                 ErrorEffect::Abortable
             }
             _ if code.is_retriable() => ErrorEffect::Retry,
-            _ if is_always_fatal(code) => ErrorEffect::Fatal,
-            (Self::End { commits: true }, ErrorCode::INVALID_TXN_STATE) if is_v2 => ErrorEffect::Abortable,
+            _ if is_always_fatal(code, settings) => ErrorEffect::Fatal,
+            // The coordinator no longer knows whether an earlier attempt has committed.
+            (Self::End { .. }, ErrorCode::INVALID_PRODUCER_ID_MAPPING) => ErrorEffect::Fatal,
+            (Self::End { commits: true }, ErrorCode::INVALID_TXN_STATE) if settings.is_v2 => {
+                ErrorEffect::Abortable
+            }
             (Self::InitProducerId { .. }, _)
             | (_, ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE) => ErrorEffect::Fatal,
             (Self::End { commits }, ErrorCode::TRANSACTION_ABORTABLE | ErrorCode::UNKNOWN_PRODUCER_ID) => {

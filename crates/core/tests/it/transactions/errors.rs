@@ -1,6 +1,9 @@
 //! What each error of each request leads to.
 
+use milena_core::config::ProducerConfig;
+
 use super::*;
+use crate::support::producer::config;
 
 const TO_COORDINATORS: [ApiKey; 4] = [AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn];
 const ALL: [ApiKey; 5] = [AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn, Produce];
@@ -154,6 +157,34 @@ fn transaction_errors_03_failed_abort_is_fatal() {
         let (mut test, _) = run(2, Produce, ErrorCode::INVALID_PRODUCER_EPOCH);
         test.inject(EndTxn, Refuse(code));
         assert_fails(test.abort(), "failed permanently");
+    }
+}
+
+#[test]
+fn transaction_errors_08_expired_id_can_be_abortable() {
+    let expired = ErrorCode::INVALID_PRODUCER_ID_MAPPING;
+    for (version, api, code) in cases(&ALL, &[expired]) {
+        for has_successor in [false, true] {
+            let config = ProducerConfig { survives_id_expiry: true, ..config() };
+            let mut test = TransactionTest::with_config(version, config).initialized();
+            test.inject(api, Refuse(code));
+            test.begin();
+            test.send(0, "v");
+            let result = test.send_offsets().and_then(|()| test.commit());
+            if api == EndTxn {
+                assert_fails(result, "failed permanently");
+                continue;
+            }
+            assert!(matches!(result, Err(TransactionError::Abortable(_))), "{api}: {result:?}");
+            test.inject(EndTxn, Refuse(expired));
+            if has_successor {
+                test.inject(InitProducerId, Refuse(ErrorCode::PRODUCER_FENCED));
+                assert_fails(test.abort(), "PRODUCER_FENCED");
+            } else {
+                test.abort().unwrap();
+                assert_eq!(test.transact(0), (4, 1, 0), "{api}");
+            }
+        }
     }
 }
 

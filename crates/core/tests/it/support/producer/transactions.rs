@@ -129,8 +129,13 @@ pub struct TransactionTest {
 impl TransactionTest {
     /// Creates an uninitialized producer in a cluster with this transaction.version.
     pub fn new(version: i16, settings: &[(&str, &str)]) -> Self {
-        let mut config = ProducerConfig { transactional_id: Some("tx".to_owned()), ..config() };
+        let mut config = config();
         settings.iter().for_each(|(key, value)| config.set(key, value).expect("a valid setting"));
+        Self::with_config(version, config)
+    }
+
+    pub fn with_config(version: i16, config: ProducerConfig) -> Self {
+        let config = ProducerConfig { transactional_id: Some("tx".to_owned()), ..config };
         let mut test = Test::new(config, 3, &[1, 2, 3]);
         test.harness.peer.cluster.transaction_version = Some((1, version));
         let coordinator =
