@@ -281,7 +281,7 @@ impl FetchQueues {
             && if self.paused.contains(name) { self.core.pause(name) } else { self.core.resume(name) }
     }
 
-    /// Returns false if the partition is not assigned.
+    /// Returns false if the partition is not in the program's assignment.
     pub(super) fn seek(&mut self, name: &TopicPartition, offset: Offset) -> bool {
         let Some(partition) = self.partitions.get_mut(name) else { return false };
         let (bytes, end) = (partition.unread_bytes, self.core.position_in_log(name).map(|[.., end]| end));
@@ -295,7 +295,9 @@ impl FetchQueues {
         }
         self.release(bytes);
         self.wake_reader(name);
-        self.core.seek(name, offset.to_start())
+        // The group may have taken the partition already. The program learns that only in its next poll (rdkafka_67).
+        self.core.seek(name, offset.to_start());
+        true
     }
 
     pub(super) fn remove(&mut self, name: &TopicPartition) {

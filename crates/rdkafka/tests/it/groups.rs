@@ -203,6 +203,18 @@ fn rdkafka_26_former_member_cannot_commit_in_a_transaction() {
     assert!(matches!(&refusal, KafkaError::Transaction(error) if error.txn_requires_abort()), "{refusal}");
 }
 
+#[test]
+fn rdkafka_67_lost_partition_can_seek_until_it_is_revoked() {
+    let cluster = TestCluster::new(1, 1);
+    let (consumer, _queue) = member_with_queue(&cluster);
+    assert_eventually(|| {
+        let listed = consumer.fetch_group_list(Some("g"), LONG).unwrap();
+        listed.groups().iter().all(|group| group.members().is_empty())
+    });
+    assert_eq!(consumer.seek("t", 0, Offset::Offset(0), LONG), Ok(()));
+    assert!(consumer.seek("t", 1, Offset::Offset(0), LONG).is_err());
+}
+
 /// The test runs itself as the program that exits.
 #[tokio::test]
 async fn rdkafka_21_exit_waits_for_the_last_commit() {
