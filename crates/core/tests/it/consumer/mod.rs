@@ -608,10 +608,14 @@ fn consumer_20_topic_created_again_is_read_by_the_policy() {
 #[test]
 fn consumer_20_offset_of_the_deleted_log_is_not_used() {
     for is_seek in [false, true] {
-        let set = [("auto.offset.reset", "earliest"), ("metadata.max.age.ms", "500")];
+        let set = [
+            ("auto.offset.reset", "earliest"),
+            ("metadata.max.age.ms", "500"),
+            ("milena.suspicion.floor.ms", "0"),
+        ];
         let mut consumer = Consumer::new(&[1], &set);
         consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 6, epochs: vec![0; 6] });
-        let (logs, mut delay) = (Arc::clone(&consumer.logs), secs(4));
+        let (logs, mut delay) = (Arc::clone(&consumer.logs), secs(8));
         consumer.harness.peer.script(ApiKey::ListOffsets, move |asked, cluster| {
             let response = logs.lock().expect("no panic").list_offsets(asked, cluster);
             Reply::After(std::mem::take(&mut delay), Box::new(response))
@@ -624,7 +628,7 @@ fn consumer_20_offset_of_the_deleted_log_is_not_used() {
         consumer.cluster().topics.remove("t");
         consumer.cluster().create("t", &[1]);
         consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 0, epochs: vec![0; 9] });
-        consumer.run(secs(10));
+        consumer.run(secs(15));
         assert_eq!(consumer.read[&0], all(0..9), "{is_seek}");
     }
 }
