@@ -446,6 +446,10 @@ impl LogManager {
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
             match compact(&handle, cleanable, now_ms) {
+                // The high watermark of a follower can be in the middle of the first dirty batch. Another pass would be the same.
+                Ok(true) if handle.log().lock().first_dirty_offset() <= cleanable.first_dirty => {
+                    skipped.insert(name.clone());
+                }
                 Ok(true) => {
                     tracing::debug!(partition = %name, ?cleanable, "compacted");
                     passes += 1;

@@ -237,6 +237,24 @@ fn log_32_truncation_cancels_a_running_compaction() {
 }
 
 #[test]
+fn log_32_compaction_ends_if_the_high_watermark_is_within_a_batch() {
+    let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
+    let (fs, options) = (MemoryFileSystem::shared(), LogManagerOptions::new(meta));
+    let logs = LogManager::open(fs, Path::new("data"), options, |_| compacted(), NOW).unwrap();
+    let handle = logs.get_or_create(&topic_partition(), None, compacted(), NOW).unwrap();
+    for _ in 0..40 {
+        put(&mut handle.log().lock(), &[("k", Some("a")), ("k", Some("b"))]);
+    }
+    let calls = std::cell::Cell::new(0);
+    let high_watermark = |_: &_| {
+        assert!(calls.replace(calls.get() + 1) < 10, "the same pass runs again and again");
+        Some(1)
+    };
+    assert_eq!(logs.clean_logs(NOW, high_watermark).unwrap(), 0);
+    assert_eq!(logs.clean_logs(NOW, |_| Some(i64::MAX)).unwrap(), 1);
+}
+
+#[test]
 fn log_32_compaction_progress_survives_a_restart() {
     let fs: SharedFileSystem = MemoryFileSystem::shared();
     let manager = |fs: &SharedFileSystem| {
