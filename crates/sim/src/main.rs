@@ -179,7 +179,7 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
 
 fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> {
     let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
-    let failed = Mutex::new(Vec::new());
+    let (failed, times) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
     let coverage = Mutex::new(BTreeMap::<String, u64>::new());
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
@@ -189,7 +189,9 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> 
                     if seed >= seeds.end {
                         return;
                     }
+                    let seed_started = Instant::now();
                     let report = run(seed, options.clone());
+                    times.lock().push((seed_started.elapsed(), seed));
                     if !report.violations.is_empty() {
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
@@ -207,6 +209,10 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> 
     for (what, seeds) in coverage.into_inner() {
         writeln!(out, "{seeds:>7} seeds: {what}")?;
     }
+    let mut times = times.into_inner();
+    times.sort_unstable();
+    let slowest = times.iter().rev().take(5).map(|(took, seed)| format!("{seed} ({took:.1?})"));
+    writeln!(out, "the slowest seeds: {}", slowest.collect::<Vec<_>>().join(", "))?;
     writeln!(out, "{count} seeds in {took:.1?}, {:.0} a second", count as f64 / took.as_secs_f64())?;
     if !failed.is_empty() {
         writeln!(out, "{} failed: {failed:?}", failed.len())?;
