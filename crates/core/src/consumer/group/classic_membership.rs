@@ -85,7 +85,7 @@ impl ClassicMembership {
             protocol: String::new(),
             last_owned: SortedSet::new(),
             last_generation: None,
-            heartbeats: Heartbeats::new(config.heartbeat_interval, config.session_timeout),
+            heartbeats: Heartbeats::new(config.classic_heartbeat_interval(), config.session_timeout),
             leader: None,
             successor_check: SuccessorCheck::Done,
         }

@@ -118,6 +118,12 @@ impl GroupConfig {
         self.assignors.iter().all(|assignor| assignor.is_cooperative())
     }
 
+    /// heartbeat.interval.ms, but at most half of max.poll.interval.ms. A rebalance waits only that long, so members with rarer
+    /// heartbeats would remove each other for ever.
+    pub(super) fn classic_heartbeat_interval(&self) -> Duration {
+        self.heartbeat_interval.min((self.max_poll_interval / 2).max(Duration::from_millis(100)))
+    }
+
     /// Checks settings that depend on each other.
     ///
     /// # Errors

@@ -61,6 +61,17 @@ fn consumer_39_heartbeats_do_not_depend_on_polls() {
     assert_eq!(world.group().members.len(), 1);
 }
 
+#[test]
+fn consumer_39_heartbeats_come_within_the_rebalance_timeout() {
+    let mut world = World::new(2);
+    world.add(&[("max.poll.interval.ms", "2000")]);
+    world.settle();
+    let before = world.members[0].harness.peer.count(ApiKey::Heartbeat);
+    world.run(secs(20));
+    let sent = world.members[0].harness.peer.count(ApiKey::Heartbeat) - before;
+    assert!((19..=21).contains(&sent), "{sent} in 20 s");
+}
+
 /// A second member joins, and the application is busy.
 #[test]
 fn consumer_39_heartbeats_go_on_during_a_rebalance() {
