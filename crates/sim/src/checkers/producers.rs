@@ -274,7 +274,7 @@ fn check_promptness(
 ) -> Option<(&'static str, String)> {
     let ProducerHistory { promises, world, freezes, .. } = conditions.machine;
     let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)?;
-    if world.is_slow || world.loses_requests || !conditions.fits_connection || !history.deleted.is_empty() {
+    if world.is_slow || world.holds_requests || !conditions.fits_connection || !history.deleted.is_empty() {
         return None;
     }
     let healed_at = freezes.iter().map(|freeze| *freeze.end()).fold(history.healed_at, Duration::max);
@@ -303,7 +303,11 @@ fn check_progress(conditions: &Conditions<'_>, history: &History) -> Vec<(&'stat
     }
     let promises = &machine.promises;
     if history.deleted.is_empty() && !machine.world.has_false_responses {
-        let recent = machine.unknown_topics.iter().filter(|(_, idle)| *idle < promises.metadata_max_idle / 2);
+        // After a freeze, the topic may expire just before its next record.
+        let recent = machine.unknown_topics.iter().filter(|(at, idle)| {
+            *idle < promises.metadata_max_idle / 2
+                && !machine.was_frozen(at.saturating_sub(promises.metadata_max_idle), *at)
+        });
         violations
             .extend(recent.map(|(at, _)| ("a forgotten topic", format!("a record is refused at {at:?}"))));
     }

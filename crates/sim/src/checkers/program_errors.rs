@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use milena::{ErrorCode, ErrorKind, Fault};
 
-use crate::history::{History, Instance, ProgramError};
+use crate::history::{History, Instance, Leader, ProgramError};
+
+const STATE_TOPIC: &str = "__transaction_state";
 
 /// A producer repeats its first InitProducerId only after this time (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
@@ -65,9 +67,14 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
     let last_init = own.inits.last().map_or(Duration::ZERO, |init| init.at);
     let has_late_copy =
         own.inits.iter().any(|init| !init.has_response && init.at + FIRST_INIT_PAUSE <= last_init);
+    // As in Kafka, only the memory of a coordinator has the epoch before the last one.
+    let is_state = |leader: &&Leader| history.archive.topic_ids(STATE_TOPIC).any(|id| id == leader.topic_id);
+    let has_moved = history.leaders.iter().filter(is_state).any(|leader| leader.leader_epoch > 0);
+    let has_repeated = matches!(own.raised_from[..], [.., before, last] if before == last);
     // Below version 2, the coordinator fences a producer whose transaction has timed out.
     has_rival
         || has_late_copy
+        || (has_moved && has_repeated)
         || !rules.has_v2
         || rules.has_old_brokers
         || rules.may_expire_ids

@@ -62,7 +62,7 @@ fn find_useless_refreshes<'a>(machine: &'a ProducerHistory, history: &History) -
     };
     let (mut refuser, mut known): (Option<i32>, &[i32]) = (None, &[]);
     let mut useless: Vec<&Exchange> = Vec::new();
-    for exchange in machine.exchanges.iter().filter(|_| !machine.world.has_false_responses) {
+    for exchange in machine.exchanges.iter().filter(|_| !machine.world.has_bad_connections) {
         match &exchange.kind {
             ExchangeKind::Refusal => refuser = Some(exchange.broker),
             ExchangeKind::Metadata { brokers } => known = brokers,

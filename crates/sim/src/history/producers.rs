@@ -144,8 +144,10 @@ pub struct ProducerWorld {
     pub has_faults: bool,
     /// Whether a response may contain an error that the broker has not returned, or outdated metadata.
     pub has_false_responses: bool,
-    /// Whether a connection may fall silent at any request, also in its handshake.
-    pub loses_requests: bool,
+    /// Whether a connection may fall silent at any request, also in its handshake, or a quota may hold it for long.
+    pub holds_requests: bool,
+    /// Whether a connection to a healthy broker may break or be late.
+    pub has_bad_connections: bool,
     /// Whether the link may need longer for a burst than the producer waits.
     pub is_slow: bool,
     /// The size of a request above which a broker or a proxy closes the connection.

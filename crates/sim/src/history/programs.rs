@@ -39,6 +39,8 @@ pub struct Instance {
     pub is_done: bool,
     /// The requests with which its producer has started.
     pub inits: Vec<FirstInit>,
+    /// The producer id and epoch in each of its requests for the next epoch.
+    pub raised_from: Vec<(i64, i16)>,
     /// Its errors, in order.
     pub errors: Vec<ProgramError>,
 }

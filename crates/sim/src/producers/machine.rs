@@ -76,11 +76,15 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
 fn world(sim: &Sim) -> ProducerWorld {
     let of_brokers = |name| sim.plan.cluster.broker_settings.number(name);
     let request_limit = of_brokers("socket.request.max.bytes").and_then(|limit| usize::try_from(limit).ok());
+    let has = |prefix| sim.plan.swarm.choices().keys().any(|name| name.starts_with(prefix));
     ProducerWorld {
         brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
         has_false_responses: crate::process::has_false_responses(&sim.plan),
-        loses_requests: sim.plan.swarm.choices().contains_key("wire/lost-requests"),
+        holds_requests: has("wire/lost-requests") || has("fault/quotas"),
+        has_bad_connections: has("wire/")
+            || has("fault/broken-connections")
+            || has("fault/connection-limits"),
         is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),
         request_limit: request_limit
             .into_iter()

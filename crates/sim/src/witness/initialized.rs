@@ -14,9 +14,13 @@ pub(super) struct AskedInit {
 impl AskedInit {
     /// Returns None unless the request fences the earlier producers of a transactional.id.
     pub(super) fn new(sim: &Sim, client_id: Option<&str>, request: &InitProducerIdRequest) -> Option<Self> {
-        request.transactional_id.as_ref().filter(|_| request.producer_id < 0)?;
+        request.transactional_id.as_ref()?;
         let instances = &mut sim.history().instances;
         let instance = instances.iter().position(|instance| Some(&*instance.name) == client_id)?;
+        if request.producer_id >= 0 {
+            instances[instance].raised_from.push((request.producer_id, request.producer_epoch));
+            return None;
+        }
         let inits = &mut instances[instance].inits;
         inits.push(FirstInit { at: sim.now(), has_response: false });
         Some(Self { instance, index: inits.len() - 1 })
