@@ -332,6 +332,7 @@ impl SimulatedBroker {
     pub fn kill(self) -> KilledBroker {
         let Self { background, session, entry } = self;
         let remains = KilledBroker(Arc::downgrade(&session.broker));
+        session.broker.controller.kill();
         drop((background, session, entry));
         remains
     }

@@ -169,6 +169,12 @@ impl Controller {
         }
     }
 
+    /// Sends no further request, also while a caller still waits for one of its operations.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn kill(&self) {
+        *self.active.lock() = None;
+    }
+
     fn channels(&self) -> Option<ControllerChannelManager> {
         match &self.delivery {
             ControlTransport::Local(_) => None,
