@@ -45,8 +45,14 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
             || (name.ends_with("/metadata.recovery.strategy") && value == "none")
     };
     let may_mislead = choices.contains_key("wire/swapped") || choices.contains_key("wire/moved");
-    if may_mislead && choices.iter().any(is_unchecked) {
-        break_client_connections(sim);
+    // An injected UNSUPPORTED_VERSION makes a broker look too old for the check.
+    if may_mislead && (choices.iter().any(is_unchecked) || choices.contains_key("wire/any-errors")) {
+        let sim = Arc::clone(sim);
+        tokio::spawn(async move {
+            // Some connections are still being opened.
+            sleep(secs(2)).await;
+            break_client_connections(&sim);
+        });
     }
 }
 

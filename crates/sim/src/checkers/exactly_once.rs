@@ -184,7 +184,12 @@ fn starts(history: &History) -> BTreeMap<(String, i32), i64> {
 }
 
 fn is_owed(history: &History, starts: &BTreeMap<(String, i32), i64>, input: &Written) -> bool {
-    if history.transactions.rules.starts_at_beginning {
+    // Offsets that name their topic can reach a new topic before the client knows of it (docs/limits.md).
+    let rules = &history.transactions.rules;
+    if (!rules.has_v2 || rules.has_old_brokers) && input.is_below_stray_offset(history) {
+        return false;
+    }
+    if rules.starts_at_beginning {
         return input.is_kept(history);
     }
     // A position that is no longer in the log is reset to its end.

@@ -10,6 +10,9 @@ use crate::history::{History, InputId, OutputRecord};
 /// The key of a commit marker: version 0, type 1.
 const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
 
+/// How long a client may take to believe that a topic was created again (metadata_64).
+const STRAY_TIME: Duration = Duration::from_secs(6);
+
 /// The state of a record's transaction. A record without one is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
@@ -63,6 +66,23 @@ pub(super) fn written(history: &History, topics: &[&'static str]) -> Vec<Written
 }
 
 impl Written {
+    /// Whether a transaction has committed a higher offset of a deleted topic with this name, after this topic was created.
+    pub(super) fn is_below_stray_offset(&self, history: &History) -> bool {
+        let Some(created) = history.leaders.iter().find(|leader| leader.topic_id == self.topic_id) else {
+            return false;
+        };
+        let is_new = history.archive.topic_ids(self.topic).next() != Some(self.topic_id);
+        let stray = history.transactions.attempts.iter().filter(|attempt| {
+            let is_soon_after = |at| (created.at..created.at + STRAY_TIME).contains(&at);
+            attempt.is_committed != Some(false) && attempt.commit_called_at.is_some_and(is_soon_after)
+        });
+        let mut positions = stray.flat_map(|attempt| &attempt.positions);
+        is_new
+            && positions.any(|((topic, partition), offset)| {
+                (&**topic, *partition) == (self.topic, self.id.partition) && *offset > self.id.offset
+            })
+    }
+
     /// Whether the record is certain to be in its log at the end of the run.
     pub(super) fn is_kept(&self, history: &History) -> bool {
         !history.deleted.contains(&self.topic_id)

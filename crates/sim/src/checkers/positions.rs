@@ -201,6 +201,11 @@ impl<'a> Track<'a> {
         if self.evidence.allows(from.clone(), point, *since, self.is_recreated()) {
             return true;
         }
+        // A reset after a seek may take the commit back. That skips nothing.
+        let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
+        if self.ownership.has_jumped && self.evidence.has_lost_position() && from.iter().any(covers) {
+            return true;
+        }
         // A seek stores nothing, but a seek back takes back what was stored.
         let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
         let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated());
@@ -270,9 +275,9 @@ impl<'a> Track<'a> {
             (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
             // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
             (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
-                // A coordinator that has lost its log knows an older instance.
+                // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
                 let has_late_join = history.group.unanswered_joins.get(&consumer.machine) > Some(&0);
-                is_static && (has_late_join || history.has_lost(OFFSETS_TOPIC))
+                is_static && (has_late_join || history.has_moved(OFFSETS_TOPIC))
             }
             _ => false,
         };

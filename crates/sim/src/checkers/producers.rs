@@ -165,11 +165,10 @@ impl<'a> Conditions<'a> {
                 on_the_wire(content.size) > promises.max_request_size.min(promises.buffer_memory)
             }
             (ErrorKind::RecordTooLarge, Some(_)) => on_the_wire(content.size) > self.topic.batch_bytes,
-            (_, Some(ErrorCode::INVALID_RECORD)) => {
-                self.topic.needs_keys && (!content.has_key || is_batch_mate)
-            }
-            (_, Some(ErrorCode::INVALID_TIMESTAMP)) => {
-                self.topic.refuses_current_time || content.timestamp.is_some() || is_batch_mate
+            // A batch has only one code, also if its records are invalid for different reasons.
+            (_, Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP)) => {
+                let lacks_key = self.topic.needs_keys && !content.has_key;
+                lacks_key || self.topic.refuses_current_time || content.timestamp.is_some() || is_batch_mate
             }
             (ErrorKind::UnknownPartition, _) => sent.partition.is_some(),
             (ErrorKind::Closed, _) => {
@@ -273,8 +272,16 @@ fn check_promptness(
     history: &History,
 ) -> Option<(&'static str, String)> {
     let ProducerHistory { promises, world, freezes, .. } = conditions.machine;
-    let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)?;
-    if world.is_slow || world.holds_requests || !conditions.fits_connection || !history.deleted.is_empty() {
+    // The second connection waits until the slowest link would have carried the requests (unhealthy_63).
+    let in_flight = conditions.machine.largest_request.saturating_mul(promises.max_in_flight);
+    let transfer = Duration::from_secs((in_flight >> 12) as u64);
+    let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)? + transfer;
+    if world.is_slow
+        || world.holds_requests
+        || conditions.may_be_refused
+        || !conditions.fits_connection
+        || !history.deleted.is_empty()
+    {
         return None;
     }
     let healed_at = freezes.iter().map(|freeze| *freeze.end()).fold(history.healed_at, Duration::max);

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use milena::{ErrorCode, ErrorKind, Fault};
 
-use crate::history::{History, Instance, Leader, ProgramError};
-
-const STATE_TOPIC: &str = "__transaction_state";
+use super::group::OFFSETS_TOPIC;
+use crate::history::{History, Instance, ProgramError};
 
 /// A producer repeats its first InitProducerId only after this time (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
@@ -43,6 +42,8 @@ fn is_explained(history: &History, instance: &Instance, ProgramError { at, error
         (ErrorKind::Bug, _) => false,
         _ if history.injected_errors.iter().any(|(machine, ..)| *machine == instance.machine) => true,
         (ErrorKind::Unsupported, _) if history.transactions.rules.has_old_brokers => true,
+        // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC) => true,
         (_, Some(code)) if error.is_fatal() && FENCED.contains(&code) => {
             may_be_fenced(history, instance, *at)
         }
@@ -68,13 +69,11 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
     let has_late_copy =
         own.inits.iter().any(|init| !init.has_response && init.at + FIRST_INIT_PAUSE <= last_init);
     // As in Kafka, only the memory of a coordinator has the epoch before the last one.
-    let is_state = |leader: &&Leader| history.archive.topic_ids(STATE_TOPIC).any(|id| id == leader.topic_id);
-    let has_moved = history.leaders.iter().filter(is_state).any(|leader| leader.leader_epoch > 0);
     let has_repeated = matches!(own.raised_from[..], [.., before, last] if before == last);
     // Below version 2, the coordinator fences a producer whose transaction has timed out.
     has_rival
         || has_late_copy
-        || (has_moved && has_repeated)
+        || (has_repeated && history.has_moved("__transaction_state"))
         || !rules.has_v2
         || rules.has_old_brokers
         || rules.may_expire_ids

@@ -29,7 +29,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
 
 /// The time of a request that may create the topic, although no record has waited since the last responses (metadata_65).
 fn find_idle_creation(id: u32, machine: &ProducerHistory, history: &History) -> Option<Duration> {
-    if machine.world.has_false_responses {
+    if machine.world.has_bad_connections {
         return None;
     }
     let mut responses: Vec<Duration> = Vec::new();

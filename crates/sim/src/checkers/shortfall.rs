@@ -23,7 +23,10 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     };
     for (id, sent) in history.sent.iter().rev() {
         let is_short = match sent.outcome.as_ref().map(|(_, outcome)| outcome) {
-            Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::BufferFull => true,
+            Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::BufferFull => history
+                .producers
+                .get(&id.producer)
+                .is_some_and(|machine| !machine.promises.has_own_suspect_limit),
             Some(Outcome::Failed(failure)) if !failure.is_retriable && is_injected(id.producer, failure) => {
                 false
             }

@@ -179,6 +179,11 @@ impl ArchivedLog {
         if !missing.is_empty() || !self.losses.is_empty() {
             self.end_offset = self.batches.last().map_or(0, |batch| batch.header().next_offset());
         }
+        if let Some(compactable) = self.compactable.as_mut().filter(|_| !missing.is_empty()) {
+            // A transaction whose marker is lost may still be aborted.
+            (compactable.last_offsets, compactable.open) = Default::default();
+            self.batches.iter().for_each(|batch| compactable.add(batch, Duration::ZERO));
+        }
         missing
     }
 

@@ -133,6 +133,8 @@ pub struct ProducerPromises {
     pub recovery_time: Option<Duration>,
     /// How long it may need to notice that, if it does not wait for request.timeout.ms (unhealthy_40).
     pub prompt_time: Option<Duration>,
+    /// Whether the program has set milena.suspect.memory.percent, and so wants records to be refused early.
+    pub has_own_suspect_limit: bool,
 }
 
 /// The properties of the world that a producer's promises depend on.

@@ -69,6 +69,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
         metadata_max_idle: config.client.metadata_max_idle,
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
+        has_own_suspect_limit: plan.settings.get("milena.suspect.memory.percent").is_some(),
         prompt_time: plan.prompt_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)),
     }
 }
