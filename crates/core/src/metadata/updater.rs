@@ -197,9 +197,13 @@ impl MetadataUpdater {
 
     /// The least loaded node. Prefers nodes that have not failed recently.
     fn candidate(&self, network: &mut NetworkClient, now: Instant) -> Option<LeastLoaded> {
-        network
-            .least_loaded_but(now, |node| self.failed.contains(&node))
-            .or_else(|| network.least_loaded_node(now))
+        self.untried(network, now).or_else(|| network.least_loaded_node(now))
+    }
+
+    /// The least loaded node that has not failed recently, unless it has been connecting for so long that it may be dead.
+    fn untried(&self, network: &mut NetworkClient, now: Instant) -> Option<LeastLoaded> {
+        let found = network.least_loaded_but(now, |node| self.failed.contains(&node))?;
+        (found.readiness != NodeReadiness::Connecting || !network.is_suspected(found.node)).then_some(found)
     }
 
     fn send(
@@ -312,7 +316,7 @@ impl MetadataUpdater {
     ) {
         metadata.handle_failure(planned, text, now);
         self.failed.insert(node);
-        if network.least_loaded_but(now, |other| self.failed.contains(&other)).is_some() {
+        if self.untried(network, now).is_some() {
             metadata.retry_at_once(now);
         } else {
             self.failed.clear();

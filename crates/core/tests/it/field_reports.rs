@@ -7,7 +7,7 @@ use bytes::{BufMut, BytesMut};
 use milena_core::admin::{PendingResponse, RetryPolicy, Target};
 use milena_core::config::ClientConfig;
 use milena_core::metadata::RefreshReason;
-use milena_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
+use milena_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
 use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config, ms, secs};
@@ -240,6 +240,22 @@ fn field_13_rebootstrap_resolves_the_names_again() {
     client.harness.run_until(secs(30), |h| h.engine.metadata().cluster().node(9).is_some());
     assert!(client.cluster().nodes().map(|node| node.id).eq([9]));
     assert!(client.harness.peer.resolves.iter().any(|(_, host)| host.starts_with('b')));
+}
+
+/// The only live broker has just started, and does not know the cluster yet.
+#[test]
+fn field_15_dead_address_does_not_delay_the_retry_at_a_live_one() {
+    let mut peer = peer(2);
+    peer.broker(1).reach = Reach::BlackHole;
+    let mut empty = 0..2;
+    peer.script(ApiKey::Metadata, move |request, _| match empty.next() {
+        Some(_) => request.respond(&MetadataResponse::default()),
+        None => Reply::AsUsual,
+    });
+    let mut client = Client::new(peer, &config(2));
+    client.handle.metadata().request_update(RefreshReason::Requested);
+    client.harness.advance(secs(2));
+    assert!(!client.cluster().is_bootstrap());
 }
 
 #[test]
