@@ -504,7 +504,10 @@ impl GroupHandle {
         // The coordinator would accept offsets without a generation from any consumer.
         let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
         if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone())) {
-            let text = format!("the offset commit failed, because the consumer has lost {lost}");
+            let text = format!(
+                "the offset commit failed, because the consumer has lost {lost}; if its work takes longer than \
+                 `max.poll.interval.ms`, raise that, or lower `max.poll.records`"
+            );
             return Err(TransactionFailure { partition: Some(lost), ..TransactionFailure::temporary(text) });
         }
         let member = if is_subscribed { state.member.clone() } else { GroupMetadata::default() };
