@@ -13,6 +13,8 @@ const LIMITS: [(&str, i64); 5] = [
     ("buffer.memory", 32 << 20),
     ("max.request.size", 1 << 20),
 ];
+/// The same for a consumer.
+const POLL_RECORDS: (&str, i64) = ("max.poll.records", 5);
 
 /// The settings of a program. It has a producer, a consumer, or both.
 #[derive(Debug, Clone, Default)]
@@ -53,12 +55,20 @@ impl ProgramPlan {
         LIMITS
             .into_iter()
             .map(|(name, _)| name)
-            .filter(|name| self.producer.get(name).is_some() && is_named(name))
+            .filter(|name| self.producer.get(name).is_some())
+            .chain(
+                (self.consumer.number(POLL_RECORDS.0).unwrap_or(i64::MAX) > POLL_RECORDS.1)
+                    .then_some(POLL_RECORDS.0),
+            )
+            .filter(|name| is_named(name))
             .collect()
     }
 
-    /// Corrects a limit of the producer, as its operator would.
+    /// Corrects a limit, as the program's operator would.
     pub(crate) fn correct_limit(&mut self, name: &str) {
+        if name == POLL_RECORDS.0 {
+            self.consumer.set(POLL_RECORDS.0, POLL_RECORDS.1);
+        }
         for (limit, enough) in LIMITS.into_iter().filter(|(limit, _)| *limit == name) {
             self.producer.set(limit, enough);
         }

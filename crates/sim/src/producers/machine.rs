@@ -41,6 +41,8 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
         }
     }
     process.ended().await;
+    // The process has drawn the faults of its connections only now.
+    ledger.update_machine(|machine| machine.world = world(&sim));
 }
 
 /// The maximum time from the end of the input until the program has ended.

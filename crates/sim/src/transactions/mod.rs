@@ -23,6 +23,9 @@ use crate::supervisor::supervise;
 
 /// The time for the remaining work in a healthy cluster, apart from the recovery of the clients.
 const WORK_TIMEOUT: Duration = secs(120);
+/// Programs that need longer repeat their work for ever.
+const RUN_TIME_MAX: Duration = secs(3_000);
+const PAUSE_MAX: Duration = secs(20);
 /// The largest metadata.max.age.ms of a program that works.
 const METADATA_MAX_AGE: Duration = secs(300);
 
@@ -59,7 +62,15 @@ pub(crate) async fn wait_for_end(sim: &Sim) {
         // Only a routine refresh shows new partitions to the leader of a classic group.
         until += METADATA_MAX_AGE;
     }
+    let (mut pause, mut reads) = (secs(1), 0);
     while Instant::now() < until && !exactly_once::unfinished(&sim.history()).is_empty() {
-        sleep(secs(1)).await;
+        sleep(pause).await;
+        // Each check reads the whole history.
+        pause = (pause * 5 / 4).min(PAUSE_MAX);
+        // Small fetches can make the auditor slow.
+        let read = sim.history().transactions.passes.iter().map(|pass| pass.reads.len()).sum();
+        if std::mem::replace(&mut reads, read) < read && sim.now() < RUN_TIME_MAX {
+            until = until.max(Instant::now() + WORK_TIMEOUT);
+        }
     }
 }
