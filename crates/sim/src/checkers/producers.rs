@@ -310,11 +310,7 @@ fn check_progress(conditions: &Conditions<'_>, history: &History) -> Vec<(&'stat
     }
     let promises = &machine.promises;
     if history.deleted.is_empty() && !machine.world.has_false_responses {
-        // After a freeze, the topic may expire just before its next record.
-        let recent = machine.unknown_topics.iter().filter(|(at, idle)| {
-            *idle < promises.metadata_max_idle / 2
-                && !machine.was_frozen(at.saturating_sub(promises.metadata_max_idle), *at)
-        });
+        let recent = machine.unknown_topics.iter().filter(|(_, idle)| *idle < promises.metadata_max_idle / 2);
         violations
             .extend(recent.map(|(at, _)| ("a forgotten topic", format!("a record is refused at {at:?}"))));
     }

@@ -27,6 +27,8 @@ pub(super) struct Session {
     on_end: Notify,
     /// The number of queued records, and the time of the last one.
     queued: Mutex<(u64, Option<Duration>)>,
+    /// The longest time between two queued records. The topic may have expired in it.
+    longest_pause: Mutex<Duration>,
     /// The number of results that the interceptor has seen.
     intercepted: Arc<AtomicU64>,
     /// Deliveries that nothing reads until the producer is closed.
@@ -60,6 +62,7 @@ impl Session {
             is_over: AtomicBool::new(false),
             on_end: Notify::new(),
             queued: Mutex::default(),
+            longest_pause: Mutex::default(),
             intercepted,
             unread: Mutex::default(),
         };
@@ -87,8 +90,9 @@ impl Session {
     }
 
     pub(super) fn note_queued(&self, record: RecordId) {
-        let mut queued = self.queued.lock();
-        *queued = (queued.0 + 1, Some(self.ledger.sim.now()));
+        let (mut queued, mut longest, now) = (self.queued.lock(), self.longest_pause.lock(), self.ledger.sim.now());
+        *longest = (now - queued.1.unwrap_or(now)).max(*longest);
+        *queued = (queued.0 + 1, Some(now));
         self.ledger.note_queued(record, self.client);
     }
 
@@ -105,7 +109,8 @@ impl Session {
             && is_wait
             && producer.metadata().view().cluster.topic(TOPIC).is_none()
         {
-            self.ledger.update_machine(|machine| machine.unknown_topics.push((now, now - last_at)));
+            let idle = (now - last_at).max(*self.longest_pause.lock());
+            self.ledger.update_machine(|machine| machine.unknown_topics.push((now, idle)));
         }
         self.end_if_fatal(error);
     }
