@@ -40,7 +40,7 @@ pub(crate) struct Args {
     /// How many seeds of the simulation count as tests.
     #[arg(long, default_value_t = 20)]
     sim_seeds: u64,
-    /// Keeps what the last run has learned, and records only tests with new names. Use it after adding tests.
+    /// Keeps what the last run has learned, and records only tests that are new or have failed. Use it after adding tests.
     #[arg(long)]
     reuse: bool,
     /// How many tests run at the same time.
@@ -67,7 +67,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         if args.reuse { serde_json::from_slice(&std::fs::read(&cache_file)?)? } else { Cache::default() };
 
     let mut mutants = mutant::list(&source::root())?;
-    let build = scratch::build(&directory.join("tree"), &mutants, args.sim_seeds > 0, &mut cache.unviable);
+    let build = scratch::build(&directory.join("tree"), &mutants, &mut cache.unviable);
     std::fs::write(&cache_file, serde_json::to_vec(&cache)?)?;
     let build = build?;
     println!("{} of {} mutants compile", build.viable.len(), mutants.len());
@@ -77,6 +77,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     for program in &build.programs {
         tests.extend(runner::list(program, args.sim_seeds)?);
     }
+    cache.baselines.retain(|_, baseline| baseline.has_passed);
     let new: Vec<&Test<'_>> = tests.iter().filter(|test| !cache.baselines.contains_key(&test.name)).collect();
     println!("recording what {} tests reach", new.len());
     let baseline = |test: &&Test<'_>| Ok((test.name.clone(), test.baseline(&directory)?));
@@ -88,6 +89,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         println!("not used, because it fails without a mutant: {}", test.name);
     }
     tests.sort_by_key(|(_, baseline)| baseline.duration);
+    let lines: Vec<String> = mutants.iter().map(|it| format!("{:7} {}\n", it.id, it.name)).collect();
+    std::fs::write(directory.join("all.txt"), lines.concat())?;
     write_unreached(&directory.join("unreached.txt"), &mutants, &tests)?;
 
     let time_limit = Duration::from_secs(args.seconds);
@@ -114,11 +117,14 @@ fn draw<'a>(mutants: &'a [Mutant], args: &Args) -> Vec<&'a Mutant> {
         .collect()
 }
 
-/// Runs the tests that reach the mutant, those of its own crate first, and prints the result.
+/// Runs the tests that reach the mutant, those of its own module and crate first, and prints the result.
 fn is_caught(mutant: &Mutant, tests: &[(&Test<'_>, &Baseline)], time_limit: Duration) -> Result<bool> {
     let mut reaching: Vec<_> = tests.iter().filter(|(_, it)| it.reached.contains(&mutant.id)).collect();
     let (total, mut spent) = (reaching.len(), Duration::ZERO);
-    reaching.sort_by_key(|(test, _)| test.program.package != mutant.package);
+    let folder = mutant.file.rsplit('/').nth(1).unwrap_or_default();
+    let module = Path::new(&mutant.file).file_stem().unwrap_or_default().to_string_lossy();
+    let module = if module == "mod" { folder } else { &module };
+    reaching.sort_by_key(|(test, _)| (test.program.package != mutant.package, !test.name.contains(module)));
     reaching.retain(|(_, baseline)| {
         let fits = spent + baseline.duration <= time_limit;
         spent += baseline.duration * u32::from(fits);

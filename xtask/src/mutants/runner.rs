@@ -12,7 +12,7 @@ use super::mutant::{MutantId, hash};
 use super::scratch::Program;
 
 /// A test that needs longer without a mutant is not used.
-const BASELINE_TIMEOUT: Duration = Duration::from_secs(60);
+const BASELINE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A test hangs if it needs `HANG_FACTOR` times its usual time, and `HANG_MARGIN` more.
 const HANG_FACTOR: u32 = 4;
 const HANG_MARGIN: Duration = Duration::from_secs(15);
@@ -74,8 +74,7 @@ impl Test<'_> {
         let timeout = baseline.duration * HANG_FACTOR + HANG_MARGIN;
         let mutated = || wait(self.command().env("MILENA_MUTANT", id.to_string()), timeout);
         let (outcome, _) = mutated()?;
-        let is_flaky = outcome == Outcome::Failed && mutated()?.0 == Outcome::Passed;
-        if outcome == Outcome::Passed || is_flaky {
+        if outcome == Outcome::Passed || mutated()?.0 == Outcome::Passed {
             return Ok(Outcome::Passed);
         }
         // The short timeout shows whether the machine has become slow.
@@ -86,6 +85,8 @@ impl Test<'_> {
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program.path);
         command.args(&self.arguments).current_dir(&self.program.directory);
+        // The smallest failing case is of no interest, and its search could look like a hang.
+        command.env("PROPTEST_MAX_SHRINK_ITERS", "0");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         command
     }

@@ -35,25 +35,20 @@ pub(super) struct Build {
 }
 
 /// Builds in `scratch`. Adds the mutants that do not compile to `unviable`, and repeats the build without them.
-pub(super) fn build(
-    scratch: &Path,
-    mutants: &[Mutant],
-    with_simulation: bool,
-    unviable: &mut BTreeSet<MutantId>,
-) -> Result<Build> {
-    let packages: BTreeSet<&str> = mutants.iter().map(|mutant| mutant.package.as_str()).collect();
+pub(super) fn build(scratch: &Path, mutants: &[Mutant], unviable: &mut BTreeSet<MutantId>) -> Result<Build> {
+    let packages: BTreeSet<&str> = mutants.iter().map(|it| it.package.as_str()).chain([SIMULATION]).collect();
     let packages: Vec<&str> = packages.iter().flat_map(|package| ["--package", package]).collect();
-    // The libraries come first, because they show the same errors sooner.
+    // Both steps have the same features, so no library is built twice. Unit tests come last, because they would repeat each error.
     let steps = [
-        [&["build", "--profile", "test", "--keep-going", "--lib"], &packages[..]].concat(),
+        [&["build", "--profile", "test", "--keep-going", "--test", "*"], &packages[..]].concat(),
         [&["test", "--no-run", "--lib", "--test", "*"], &packages[..]].concat(),
-        vec!["build", "--profile", "test", "--package", SIMULATION, "--bins"],
     ];
     'build: loop {
         let compiled: Vec<&Mutant> = mutants.iter().filter(|mutant| !unviable.contains(&mutant.id)).collect();
         let viable = copy_with_switches(scratch, &compiled)?;
         let mut programs = Vec::new();
-        for arguments in &steps[..2 + usize::from(with_simulation)] {
+        for arguments in &steps {
+            programs.clear();
             let blamed = cargo_build(scratch, arguments, &mut programs)?;
             if !blamed.is_empty() {
                 println!("{} mutants do not compile: building again", blamed.len());
@@ -61,6 +56,7 @@ pub(super) fn build(
                 continue 'build;
             }
         }
+        programs.retain(|program| !program.is_simulation() || program.target == "sim");
         programs.sort_by(|a, b| (&a.package, &a.target).cmp(&(&b.package, &b.target)));
         return Ok(Build { programs, viable });
     }
