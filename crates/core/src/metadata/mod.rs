@@ -8,6 +8,8 @@ mod merge;
 mod rebootstrap;
 mod refresh;
 mod refresh_schedule;
+#[cfg(test)]
+mod tests;
 mod updater;
 mod view;
 mod wait;
