@@ -212,4 +212,13 @@ mod tests {
         assert_eq!(failures.warn(start + WARN_INTERVAL), start + 2 * WARN_INTERVAL);
         assert_eq!(failures.warn(start + 2 * WARN_INTERVAL), Instant::FAR_FUTURE, "nothing is left");
     }
+
+    #[test]
+    fn total_may_be_written_if_any_part_may_be() {
+        for parts in [[false, false], [true, false], [false, true]] {
+            let mut total = None;
+            parts.iter().for_each(|part| Undelivered::add(&mut total, 2, &ProduceError::Closed, *part));
+            assert_eq!(total.map(|it| (it.records, it.maybe_written)), Some((4, parts.contains(&true))));
+        }
+    }
 }

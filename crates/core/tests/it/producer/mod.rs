@@ -1,5 +1,6 @@
 //! Tests of the whole producer with simulated brokers in virtual time.
 
+mod decisions;
 mod links;
 mod metrics;
 mod results;
