@@ -200,4 +200,16 @@ mod tests {
             assert_eq!((error.class(), error.kind()), (class, kind), "{:?}", error.code());
         }
     }
+
+    #[test]
+    fn unqueued_record_fails_temporarily_unless_its_topic_is_unknown() {
+        for (kind, is_retriable, is_temporary) in [
+            (ErrorKind::Timeout, true, true),
+            (ErrorKind::UnknownTopic, true, false),
+            (ErrorKind::RecordTooLarge, false, false),
+        ] {
+            let error = Error::new(kind, Fault::Environment, "refused").retriable(is_retriable);
+            assert_eq!(TransactionFailure::of_unqueued(&error).is_temporary, is_temporary, "{kind:?}");
+        }
+    }
 }

@@ -395,3 +395,24 @@ impl fmt::Debug for TransactionOffsets {
         write!(f, "TransactionOffsets({}: {:?})", self.group_id, self.offsets)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn worst_result_of_a_partition_decides() {
+        let (ok, skipped) = (ErrorCode::NONE, ErrorCode::OPERATION_NOT_ATTEMPTED);
+        let (busy, denied) = (ErrorCode::CONCURRENT_TRANSACTIONS, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        for (codes, expected) in [
+            (&[ok, ok][..], (ok, None)),
+            (&[ok], (ErrorCode::UNKNOWN_SERVER_ERROR, None)),
+            (&[skipped, busy], (busy, Some(1))),
+            (&[busy, denied], (denied, Some(1))),
+        ] {
+            let results = (0..).zip(codes).map(|(partition, code)| ("t", partition, *code));
+            let response = TxnResponse::of_partitions(results, 2);
+            assert_eq!((response.code, response.partition.map(|it| it.partition)), expected);
+        }
+    }
+}

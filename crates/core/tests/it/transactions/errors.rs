@@ -238,3 +238,62 @@ fn transactions_12_abort_works_if_no_partition_was_added() {
     test.abort().unwrap();
     assert_eq!(test.transact(0), (4, 1, 0));
 }
+
+#[test]
+fn transaction_errors_01_long_busy_coordinator_gets_a_backoff() {
+    for api in [Produce, EndTxn] {
+        let mut test = TransactionTest::ready(2);
+        (0..28).for_each(|_| test.inject(api, Refuse(ErrorCode::CONCURRENT_TRANSACTIONS)));
+        test.transact(0);
+        let is_soon: Vec<bool> = test.harness.peer.gaps(api).iter().map(|gap| *gap == ms(21)).collect();
+        assert_eq!(is_soon, [&[true; 25][..], &[false; 3]].concat(), "{api}");
+    }
+}
+
+/// A `TransactSession` repeats the transaction after a temporary failure, and returns the others.
+#[test]
+fn transaction_errors_02_failure_says_whether_it_is_temporary() {
+    for (api, code, is_temporary) in [
+        (Produce, ErrorCode::INVALID_PRODUCER_EPOCH, true),
+        (Produce, ErrorCode::INVALID_RECORD, false),
+        (TxnOffsetCommit, ErrorCode::ILLEGAL_GENERATION, true),
+        (TxnOffsetCommit, ErrorCode::UNKNOWN_TOPIC_ID, true),
+        (TxnOffsetCommit, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, true),
+        (TxnOffsetCommit, ErrorCode::GROUP_AUTHORIZATION_FAILED, false),
+    ] {
+        let (_, result) = run(2, api, code);
+        let Err(TransactionError::Abortable(failure)) = result else { panic!("{code}: {result:?}") };
+        assert_eq!(failure.is_temporary, is_temporary, "{code}");
+    }
+}
+
+#[test]
+fn errors_of_transactions_explain_their_causes() {
+    for (api, code, text) in [
+        (EndTxn, ErrorCode::PRODUCER_FENCED, Some("a newer producer has the same")),
+        (EndTxn, ErrorCode::UNSUPPORTED_VERSION, Some("does not support producers with")),
+        (AddPartitionsToTxn, ErrorCode::INVALID_TXN_STATE, None),
+        (TxnOffsetCommit, ErrorCode::GROUP_AUTHORIZATION_FAILED, None),
+    ] {
+        assert_fails(run(1, api, code).1, text.unwrap_or(code.message()));
+    }
+    let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6);
+    test.inject(InitProducerId, Refuse(ErrorCode::UNSUPPORTED_VERSION));
+    assert_fails(test.init(), "does not support `transaction.two.phase.commit.enable`");
+    let mut test = TransactionTest::new(2, &[("max.block.ms", "100")]);
+    assert_fails(test.commit(), "cannot commit the transaction");
+    (0..9).for_each(|_| test.inject(InitProducerId, Refuse(ErrorCode::CONCURRENT_TRANSACTIONS)));
+    assert_fails(test.init(), "the previous transaction has not ended");
+}
+
+#[test]
+fn transactions_12_only_an_empty_transaction_needs_no_abort() {
+    for version in [1, 2] {
+        let mut test = TransactionTest::ready(version).with_record(0);
+        test.inject(EndTxn, Refuse(ErrorCode::INVALID_TXN_STATE));
+        assert_fails(test.abort(), "failed permanently");
+    }
+    let (mut test, _) = run(1, AddPartitionsToTxn, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    test.inject(EndTxn, Refuse(ErrorCode::PRODUCER_FENCED));
+    assert_fails(test.abort(), "failed permanently");
+}
